@@ -1,4 +1,4 @@
-// The time axis: where things lived, on one line for each node.
+// The time axis: one lane for each node, showing when it was up and what happened on it.
 const STEPS = [.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1800, 3600, 21600, 86400];
 const clock = (at, step = 1) => {
   const day = new Date(at * 1000), text = day.toLocaleTimeString("en-GB");
@@ -12,7 +12,7 @@ class Axis {
     const { sheet } = this, { width } = view, gutter = width < 500 ? 74 : 90, from = view.to - view.span, scale = (width - gutter) / view.span;
     const x = at => gutter + (at - from) * scale, clip = at => Math.max(gutter, Math.min(width, x(at)));
     const inside = (a, b = a) => b >= from && a <= view.to;
-    // A node that has left keeps its line for as long as its past is in sight.
+    // A node that has left keeps its lane while any of its uptime is in view.
     const lived = name => run.lives[name].some(({ at, value }, i, all) => !["down", "gone"].includes(value) && inside(at, all[i + 1]?.at ?? view.last));
     const names = [...new Set([...Object.keys(state.nodes), ...Object.keys(run.lives).filter(lived)])].sort(inOrder);
     const strip = names.length > 8 ? 14 : 22, bottom = 18 + names.length * strip;
@@ -22,7 +22,7 @@ class Axis {
       patternTransform="rotate(45)"><path d="M0 0V6" stroke="var(--line)" opacity=".7"/></pattern>`;
     const ruler = sheet.put("ruler", "rect", { class: "ruler", x: gutter, y: 0, width: width - gutter, height: 14, rx: 2 });
     sheet.put("zoom", "title", {}, "Drag along the time axis to zoom", ruler);
-    // What is new must not cover what is there: bars lie behind, words before them.
+    // Fixed layers keep new elements from covering old ones: bars are at the back, and labels in front.
     const [back, way, front, top] = ["back", "way", "front", "top"].map(name => sheet.put(name, "g", {}));
     Object.assign(this, { back, way, front });
     const step = STEPS.find(one => one * scale > (one < 1 ? 100 : 74)) ?? 86400;
@@ -30,7 +30,7 @@ class Axis {
     for (let t = Math.ceil(from / step) * step; t <= view.to; t += step)
       if (x(t) > gutter + half && x(t) < width - half)
         sheet.put(`tick ${t.toFixed(3)}`, "text", { class: "small soft middle", x: x(t), y: 11 }, clock(t, step));
-    const taken = [], label = (key, left, y, text) => { // left out where another one stands already
+    const taken = [], label = (key, left, y, text) => { // omitted if it would overlap another label
       const long = text.length * 6.4;
       if (left + long > width) left -= long + 18;
       if (left < gutter || taken.some(one => Math.abs(one.y - y) < 11 && left < one.right && left + long + 12 > one.left)) return;
@@ -38,14 +38,14 @@ class Axis {
       sheet.put(key, "text", { class: "small halo", x: left, y }, text, front);
     };
     names.forEach((name, i) => this.strip(name, run, { clip, inside, to: view.last, y: 18 + i * strip, high: strip }));
-    // In a storm, of the processes that died on a node within 8 pixels only the first has a cross.
+    // Of the process exits on one node within 8 pixels, only the first gets a cross.
     const seen = new Set(), apart = ({ at, kind, nodes: [name] }) => {
       const place = `${name} ${Math.floor(at * scale / 8)}`;
       return kind !== "process_exited" || (!seen.has(place) && seen.add(place));
     };
     const marks = run.marks.filter(mark => inside(mark.at) && apart(mark)).flatMap(({ nodes, ...mark }) => nodes
       .map(name => ({ ...mark, name, y: 18 + names.indexOf(name) * strip + strip / 2 })).filter(({ name }) => names.includes(name)));
-    const crossed = (left, y) => taken.some(one => one.y === y && Math.abs(one.left - left) < 8); // one stands there already
+    const crossed = (left, y) => taken.some(one => one.y === y && Math.abs(one.left - left) < 8); // that spot already has a cross
     for (const { at, name, end, y } of marks) if (end && !crossed(x(at) - 6, y + 4)) {
       sheet.put(`mark ${at} ${name}`, "path", { class: "sign", d: cross(x(at), y) }, undefined, front);
       taken.push({ left: x(at) - 6, right: x(at) + 6, y: y + 4 });
@@ -77,7 +77,7 @@ class Axis {
     });
   }
 
-  /** The way of the chosen sandbox from node to node, as one line. */
+  /** Draw the selected sandbox's path from node to node, as one line. */
   home(run, view, names, { clip, inside, strip, label }) {
     const homes = run.homes[view.chosen.split("/")[0]] ?? [], level = node => 18 + names.indexOf(node) * strip + strip - 4;
     let d = "", broken = true;

@@ -1,8 +1,8 @@
-// Drawing: one element for each key, kept between drawings so that focus and transitions survive.
+// Draws the stage. Each key has one element, which is reused so that focus and transitions survive a redraw.
 const cross = (x, y) => `M${x - 3.5} ${y - 3.5}l7 7m0-7l-7 7`;
 const still = matchMedia("(prefers-reduced-motion: reduce)");
 
-//: For so many milliseconds the stage stays higher than it needs to be.
+//: Milliseconds before the stage shrinks to the height that it needs.
 const KEEP = 10000;
 
 class Sheet {
@@ -30,23 +30,23 @@ const WORDS = { up: "", suspected: "? silent", down: "✕ lost", fenced: "■ fe
 const NOTES = { died: "✕ died", stopped: "■ stopped", exited: "■ exited", restarting: "↻ restarting", suspended: "‖ suspended", gone: "" };
 const SANDBOX = { stuck: "? not responding", ended: "✕ OS process exited", gone: "✕ lost", starting: "starting", restarting: "starting", failed: "✕ failed",
   stopped: "■ stopped", lost: "? waiting for a node", suspended: "‖ suspended" };
-//: What became of a prediction: a word, and what is in the ring.
+//: By the outcome of a prediction: its label, and the path inside its ring.
 const MARKED = { predicted: ["predicted", "M0 0h.01"], true: ["as you said", "M-3 0l2 2.5l4-5"], false: ["not as you said", "M-3-1.5h6m-6 3h6m-1-5l-4 7"] };
 const shorten = (text, width) => text.length > width ? `${text.slice(0, Math.max(1, width - 1))}…` : text;
-const ending = (text, width) => text.length > width ? `…${text.slice(-Math.max(1, width - 1))}` : text; // ids of sandboxes differ there
+const ending = (text, width) => text.length > width ? `…${text.slice(-Math.max(1, width - 1))}` : text; // sandbox ids differ at their end
 
-/** What is said of the state of a sandbox; nothing of one that runs. */
+/** The label for a sandbox's status; empty while it is running. */
 const phaseOf = ({ phase, status }) => phase ? (phase === "start" ? "copying state" : "paused") : SANDBOX[status] ?? "";
-/** The attributes of what can be chosen. */
+/** The attributes of a selectable element. */
 const thing = (key, chosen, label, states) => ({ "data-thing": key, role: "button", "aria-label": label, "aria-pressed": chosen === key,
   tabindex: chosen === key ? 0 : -1, class: ["thing", chosen === key && "chosen", ...states].filter(Boolean).join(" ") });
 
-/** The stage of one moment. `view` says what is chosen, how wide the stage is, and the time of the picture. */
+/** The stage at one moment. `view` has the selection, the width and the displayed time. */
 class Scene {
   constructor(svg, id) { this.sheet = new Sheet(svg); this.svg = svg; this.id = id; this.bodies = new Map(); this.high = 0; this.of = ""; }
 
   draw(state, view) {
-    // What has not changed is not drawn again: a quiet cluster costs next to nothing.
+    // Skip the layout if nothing has changed, so that an idle cluster costs almost nothing.
     const { width } = view, { nodes, sandboxes, processes, left } = state, counts = Object.values(nodes).some(node => node.lease);
     if (!width) return;
     const drawn = [nodes, sandboxes, processes, left, width, view.chosen, view.marks, view.room, view.whole, counts ? view.now : 0];
@@ -72,26 +72,26 @@ class Scene {
     }
     sheet.end();
     for (const key of this.bodies.keys()) if (!sheet.kept.has(key)) this.bodies.delete(key);
-    // It keeps its greatest height for a while, so that nothing below it jumps when sandboxes change their place.
+    // Keep the greatest height for a while, so that the content below does not jump when sandboxes move.
     const of = `${width} ${view.chosen.split("/")[0]} ${Object.keys(state.nodes).length}`;
     if (this.of !== of || where.height >= this.high) this.fit(); else this.later ??= setTimeout(() => this.shrink(), KEEP);
     this.of = of;
     this.stop();
   }
 
-  /** Take the height that is needed. */
+  /** Resize to the height of the content. */
   fit() {
     clearTimeout(this.later);
     this.later = null;
     this.high = this.where.height;
     this.svg.setAttribute("height", this.high);
   }
-  /** The same, unless that would move what the mouse is on. */
+  /** Like `fit`, but postponed while that would move an element under the mouse. */
   shrink() {
     if (this.svg.parentNode.parentNode?.querySelector(".scene ~ :hover")) this.later = setTimeout(() => this.shrink(), KEEP); else this.fit();
   }
 
-  /** The one Tab stop is what is chosen, else the first thing. */
+  /** Put the only tab stop on the selected element, or else on the first one. */
   stop() {
     const stop = this.svg.querySelector(".thing.chosen") ?? this.svg.querySelector(".thing");
     if (this.entry !== stop) this.entry?.setAttribute("tabindex", -1);
@@ -99,7 +99,7 @@ class Scene {
     this.entry = stop;
   }
 
-  /** Links between neighbours in one row; where nothing passes they are broken. */
+  /** Draw the links between nodes that are in one row; a cut link is drawn broken. */
   cables({ nodes }) {
     const names = Object.keys(nodes).sort(inOrder), { columns, nodes: at } = this.where;
     if (columns < 2 || names.length > columns) return;
@@ -141,7 +141,7 @@ class Scene {
   }
   ghost({ key, id, ghost, epoch, x, y, w, h }) {
     const known = this.sheet.kept.has(key), group = this.sheet.put(key, "g", { class: "ghost", transform: `translate(${x} ${y})` });
-    if (!known) this.svg.prepend(group); // below what lives
+    if (!known) this.svg.prepend(group); // behind the live sandboxes
     this.sheet.put(`${key} body`, "rect", { class: "body", width: w, height: h, rx: 3 }, undefined, group);
     this.sheet.put(`${key} name`, "text", { x: 10, y: 17 }, id, group);
     this.sheet.put(`${key} word`, "text", { class: "small right", x: w - 10, y: 17 }, `${ghost} · epoch ${epoch}`, group);
@@ -149,7 +149,7 @@ class Scene {
 
   sandbox(item) {
     const { key, one, x, y } = item, known = this.sheet.kept.has(key);
-    // Only a planned move travels; after a loss a new instance appears.
+    // Only a migration glides; after a failover, a new instance fades in.
     const group = this.sheet.put(key, "g", { class: `sandbox ${one.status} ${one.phase === "start" ? "glide" : ""}` });
     if (!known) this.bodies.set(key, new SandboxBody(group));
     const body = this.bodies.get(key), at = `translate(${x}px, ${y}px)`;

@@ -1,4 +1,4 @@
-// What was measured, below the time axis and with its cursor: a row for each figure, which opens to one for each thing.
+// The metrics below the time axis: a row for each metric, which expands to a row for each node or sandbox.
 const size = value => {
   const step = value >= 2 ** 30 ? 3 : value >= 2 ** 20 ? 2 : value >= 2 ** 10 ? 1 : 0, number = value / 1024 ** step;
   return `${number >= 100 || !step ? Math.round(number) : number.toFixed(1)} ${["B", "KiB", "MiB", "GiB"][step]}`;
@@ -6,11 +6,11 @@ const size = value => {
 const lasting = value => value < .01 ? `${(value * 1000).toFixed(1)} ms` : value < .9995 ? `${Math.round(value * 1000)} ms` : `${value.toFixed(1)} s`;
 const percent = value => `${value < 10 ? value.toFixed(1) : Math.round(value)} %`;
 const often = value => `${value && value < 10 ? value.toFixed(1) : Math.round(value)}/s`;
-/** Write a figure; what was not measured is "–". */
+/** Format a value; a missing one is "–". */
 const written = (write, value) => value === null || Number.isNaN(value) ? "–" : write(value);
 
-//: Of what, its place in a sample, how it is written, and the least value that fills the height of a row: small noise stays small.
-//: A row shows the greatest value of all nodes or sandboxes, or their sum.
+//: `place` is the metric's index in a sample, and `least` the minimum full scale of its row, so that noise stays small.
+//: A row shows the maximum over all nodes or sandboxes, or with `sum` their total.
 const FIGURES = [
   { name: "CPU", kind: "node", place: 0, write: percent, least: 100, title: "CPU usage of each node, as a share of its machine" },
   { name: "memory", kind: "node", place: 1, write: size, least: 2 ** 26, title: "Memory usage of each node, including its sandboxes" },
@@ -19,7 +19,7 @@ const FIGURES = [
   { name: "calls", kind: "sandbox", place: 2, write: often, least: 10, sum: true, title: "Calls handled per second" },
   { name: "latency", kind: "sandbox", place: 3, write: lasting, least: .1, title: "Latency of the slowest call to each sandbox" },
 ];
-//: The height of a row; below an open one are at most so many things: those with the greatest values.
+//: The height of a row, and the most nodes or sandboxes below an expanded one; the highest values are kept.
 const HIGH = 28, PARTS = 8;
 
 class Figures {
@@ -28,7 +28,7 @@ class Figures {
     this.svg.setAttribute("aria-hidden", true);
     this.sheet = new Sheet(this.svg);
     this.open = "";
-    //: Where the mouse is, from the left: there the figures are read, and everything else stays at the cursor.
+    //: The mouse's x offset. The values are read there, while everything else stays at the time cursor.
     this.pointer = null;
     this.svg.addEventListener("pointermove", event => this.point(event.buttons || event.pointerType !== "mouse" ? null : event.offsetX, redraw));
     this.svg.addEventListener("pointerleave", () => this.point(null, redraw));
@@ -37,14 +37,14 @@ class Figures {
     this.element = make("div", { class: "figures", role: "group", "aria-label": "Metrics over time", onkeydown: event => this.keys(event) }, this.svg, ...this.buttons);
   }
 
-  /** Read the figures where the mouse is; null: at the cursor. */
+  /** Read the values at the mouse's position; with null, at the cursor. */
   point(pointer, redraw) {
     if (this.pointer === pointer) return;
     this.pointer = pointer;
     redraw();
   }
 
-  /** One Tab stop: the arrows go from row to row, Enter opens one. */
+  /** There is one tab stop: the arrow keys move between rows, and Enter expands one. */
   keys(event) {
     const here = this.buttons.indexOf(event.target), move = { ArrowDown: 1, ArrowUp: -1 }[event.key];
     if (!move || here < 0) return;
@@ -76,7 +76,7 @@ class Figures {
     this.range.setAttribute("width", end - start);
   }
 
-  /** Everything but the cursor and the values at it. */
+  /** Draw everything except the cursor and the values at it. */
   shapes(run, view, { step, first, count, gutter, width }) {
     const { sheet } = this, from = first * step, { samples } = run, chosen = [view.chosen.split("/")[0], view.chosen.slice(1)];
     const place = at => gutter + Math.max(0, Math.min(width - gutter, (at - from) / step * 2));
@@ -122,7 +122,7 @@ class Figures {
     this.svg.setAttribute("height", y);
   }
 
-  /** One series; it has gaps where nothing was measured. */
+  /** Draw one series, with gaps where there are no samples. */
   line(key, steps, { y, most, gutter, width, mine }) {
     const level = value => (y + HIGH - 3 - Math.min(1, value / most) * (HIGH - 6)).toFixed(1);
     let d = "";
@@ -136,10 +136,10 @@ class Figures {
     this.sheet.put(`line ${key}`, "path", { class: `series ${mine ? "mine" : ""}`, d });
   }
 
-  /** Faults and alerts are bands behind all rows; kills of nodes and sandboxes, cuts and moves are lines. */
+  /** Faults and alerts are bands behind all rows; kills of nodes and sandboxes, cuts and migrations are lines. */
   events({ bands, marks, homes }, back, { place, from, to }) {
     const inside = (at, end = at) => end >= from && at <= to;
-    // Those of one kind are one layer: where several lie over each other it is no darker.
+    // The bands of one kind share a layer, so that overlapping ones are not darker.
     const layers = Object.fromEntries(["faults", "alerts"].map(kind => [kind, this.sheet.put(`bands ${kind}`, "g", { class: kind }, undefined, back)]));
     // An alert about a past event marks only the moment at which it fired.
     for (const { kind, key, text, at, past, end = Infinity } of bands) if (inside(at, past ? at : end)) {
@@ -151,14 +151,14 @@ class Figures {
     const lines = times => [...new Set(times.filter(at => inside(at)).map(at => Math.round(place(at))))].map(x => `M${x} 0V${this.height}`).join("");
     const moves = Object.values(homes).flatMap(runs => {
       const lived = runs.filter(({ value }) => value).map(({ at, value }) => [at, ...value.split(" ")]);
-      // One with a lower epoch is another sandbox of the same name.
+      // A lower epoch belongs to a new sandbox with the same name.
       return lived.filter(([, node, epoch], i) => i && node !== lived[i - 1][1] && Number(epoch) > Number(lived[i - 1][2]));
     });
     this.sheet.put("ends", "path", { class: "ends", d: lines(marks.filter(({ end, kind }) => end && kind !== "process_exited").map(({ at }) => at)) }, undefined, back);
     this.sheet.put("moves", "path", { class: "moves", d: lines(moves.map(([at]) => at)) }, undefined, back);
   }
 
-  /** The figures at the cursor. */
+  /** Show the values at the cursor. */
   values(samples, at, gutter) {
     const told = {};
     for (const { figure, name } of this.parts) if (name) {

@@ -1,4 +1,4 @@
-// The page of a server: the traits are the server's, over a WebSocket, which reconnects while the page is open.
+// The standalone page: the server sends the traits over a WebSocket, which reconnects while the page is open.
 const traits = { marks: {}, saves: true }, listeners = {}, main = document.querySelector("main");
 const LOST = "The server is not responding. If this persists, restart it with superlearner lab or superlearner serve.";
 let socket, shown = false;
@@ -17,7 +17,7 @@ function take(news) {
   if (shown) for (const name of Object.keys(news)) tell(`change:${name}`);
 }
 function hear({ record, now, error, page, ...news }) {
-  if (traits.selected) delete news.selected; // the reader's own choice may be newer
+  if (traits.selected) delete news.selected; // the user's own selection may be newer
   take(news);
   if (error) lost(error);
   else if (page) tell("msg:custom", { page });
@@ -31,7 +31,7 @@ function hear({ record, now, error, page, ...news }) {
 }
 function lost(why) {
   if (!shown) { main.replaceChildren(make("section", { class: "sl-stage" }, make("h2", {}, why))); return; }
-  const note = traits.view.state.ended && why !== LOST ? "" : why; // of a cluster that has ended the picture says so itself
+  const note = traits.view.state.ended && why !== LOST ? "" : why; // the stage already shows that a cluster has stopped
   take({ past: why, view: { ...traits.view, changes: [], note }, toolbar: { ...traits.toolbar, buttons: [], armed: null } });
 }
 function connect() {

@@ -1,4 +1,4 @@
-// Why the chosen sandbox is on its node: the scores by which it was chosen, as bars; folded until they are wanted.
+// Why the selected sandbox is on its node: the placement scores as bars, collapsed by default.
 class Placement {
   constructor() {
     this.element = make("details", { class: "placement", hidden: true }, this.title = make("summary"), this.list = make("ul"));

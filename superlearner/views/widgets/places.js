@@ -1,15 +1,15 @@
-// Where everything stands on the stage: pure functions of one moment and the width.
+// The layout of the stage: pure functions of one moment and the width.
 const TOP = 12, HEAD = 34, TITLE = 24, WHY = 18, ROW = 26, FOLDED = 26, GAP = 36;
-//: Higher than this the trees of a node fold, except the chosen one. So many lines of folded ones are shown, over all rows.
+//: The height above which a node's trees collapse, except the selected one; and the most collapsed lines over all rows.
 const TALL = 460, LINES = 24;
-//: So high is the space that is always free below the stage.
+//: The height of the space that is always free below the stage.
 const BELOW = 30;
-//: In a tree of more than so many processes, more than a few siblings are drawn as cells, without words.
+//: In a tree of more than MANY processes, more than SOME sibling leaves are drawn as unlabelled cells, up to CELLS of them.
 const MANY = 30, SOME = 8, CELL = 13, CELLS = 800;
 
-//: Texts with numbers in them are in the order of the numbers: shop-2 before shop-10.
+//: Natural sort order: shop-2 comes before shop-10.
 const { compare: inOrder } = new Intl.Collator("en", { numeric: true });
-/** Why a sandbox is down; one that starts again needs no reason. */
+/** Why a sandbox is down; empty for one that is restarting. */
 const whyOf = ({ status, why = "" }) => ["failed", "stopped", "lost"].includes(status) ? why : "";
 const nodeOf = one => one.phase === "start" ? one.target : one.node;
 const calm = process => process.status === "up", NONE = [];
@@ -39,7 +39,7 @@ function tree(processes) {
   Object.assign(last, { of: processes, tree: found });
   return found;
 }
-/** Those of each sandbox, as in `superlearner.views.stage.layout.trees`. */
+/** The process tree of each sandbox, as in `superlearner.views.stage.layout.trees`. */
 const trees = remembered(processes => {
   const found = {};
   for (const id in processes) (found[id.slice(0, id.indexOf("/"))] ??= []).push(inTree(processes[id], id));
@@ -70,8 +70,8 @@ function treeRows(processes, width) {
   return rows;
 }
 
-/** Places of nodes and of what stands on them, by key, and the whole height; below what is chosen there is `room`. Of the node
-    `whole` all sandboxes are shown, of others only so many. `compact` saves height, for a replay. */
+/** The positions of the nodes and their sandboxes, and the total height. `room` is left free below the selection. The node
+    `whole` shows all its sandboxes, and the others a limited number. `compact` saves height, for a replay. */
 function places(state, width, chosen, room = 0, whole = "", compact = false) {
   const names = Object.keys(state.nodes).sort(inOrder), narrow = compact ? 150 : names.length > 6 ? 200 : 270, wide = width >= 576;
   const columns = wide ? Math.max(1, Math.min(names.length, Math.floor((width + GAP) / (narrow + GAP)))) : 1;

@@ -1,7 +1,7 @@
-// A run: a first moment and the changes since. Pure, apart from its own memory; the same for live and recorded runs.
+// A run, live or recorded: an initial state and the changes since. It does not touch the page.
 const TABLES = ["nodes", "sandboxes", "processes", "left"], KEPT = 4000, STRIDE = 100;
 
-/** The moment after a change; `superlearner.views.stage.playback.merged` in Python. */
+/** The state after a change; `superlearner.views.stage.playback.merged` in Python. */
 function merged(state, change) {
   const later = { ...state, at: change.at };
   for (const [name, rows] of Object.entries(change.rows ?? {})) {
@@ -20,7 +20,7 @@ class Run {
     this.placed = new Map();
     for (const one of placed) this.place(one);
   }
-  /** When the first node was there: before that there is nothing to see. */
+  /** When the first node joined; there is nothing to show before that. */
   get begin() {
     if (Object.keys(this.start.nodes).length) return this.start.at;
     return this.changes.find(({ rows }) => rows?.nodes)?.at ?? this.start.at;
@@ -35,7 +35,7 @@ class Run {
     this.note(change);
     if (this.changes.length >= KEPT + STRIDE * 5) this.forget(STRIDE * 5);
   }
-  /** Note by which scores a sandbox was placed. */
+  /** Record the scores with which a sandbox was placed. */
   place([at, id, scores]) {
     this.placed.set(id, [...this.placed.get(id) ?? [], { at, scores }].slice(-100));
     if (this.placed.size > KEPT) this.placed.delete(this.placed.keys().next().value);
@@ -48,7 +48,7 @@ class Run {
     this.index();
     for (const change of this.changes) this.note(change);
   }
-  /** The moment after the change with this number. */
+  /** The state after the change with this number. */
   moment(number) {
     const upto = Math.max(0, Math.min(this.changes.length, number - this.first)), frame = Math.floor(upto / STRIDE);
     return this.changes.slice(frame * STRIDE, upto).reduce(merged, this.frames[frame]);
@@ -62,12 +62,12 @@ class Run {
     }
     return this.first + low;
   }
-  /** What was told up to a change, in at most so many lines: each the changes that it is about, as all sandboxes of a lost node. */
+  /** The last `most` lines of the event list up to a change. A line groups related changes, such as the sandboxes of a lost node. */
   told(shown, most) {
     const lines = [], together = new Map();
     for (let i = shown - this.first - 1; i >= 0 && lines.length < most; i--) {
       const change = this.changes[i];
-      if (!change.say || change.kind === "operation_called") continue; // what it has led to is told
+      if (!change.say || change.kind === "operation_called") continue; // only its effects are listed
       if (change.with && together.has(change.with)) { together.get(change.with).unshift(change); continue; }
       lines.push([change]);
       if (change.with) together.set(change.with, lines.at(-1));
@@ -80,7 +80,7 @@ class Run {
     return null;
   }
 
-  // What the time axis shows, noted once for each change: how nodes were, where sandboxes were, marks, faults and alerts.
+  // The data of the time axis, updated once for each change: node statuses, sandbox locations, marks, faults and alerts.
   index() {
     Object.assign(this, { lives: {}, homes: {}, marks: [], bands: [], noted: (this.noted ?? 0) + 1 });
     this.note({ at: this.start.at, rows: this.start });
@@ -99,7 +99,7 @@ class Run {
       put(this.homes, id, lives ? `${one.node} ${one.epoch}` : "");
       if (!lives) this.samples.end("sandbox", id, at);
     }
-    if (off) { // nothing ran from then until the next run tells of it
+    if (off) { // the cluster was down from then until its next start
       for (const [where, value] of [[this.lives, "gone"], [this.homes, ""]]) for (const key of Object.keys(where)) put(where, key, value, off);
       for (const [kind, things] of Object.entries(this.samples.of)) for (const name of things.keys()) this.samples.end(kind, name, off);
     }
@@ -110,7 +110,7 @@ class Run {
     }
     if (off) for (const one of this.bands) one.end ??= Math.max(one.at, off);
     if (mark) this.marks.push({ at, kind, ...mark });
-    //: Grows with everything but the ends and starts of processes, which come in storms.
+    //: Invalidates the drawn metrics. Process exits and starts do not count, because they come in bursts.
     this.noted += Boolean(rows.sandboxes || rows.faults || rows.alerts || (mark && kind !== "process_exited"));
   }
 }

@@ -1,12 +1,12 @@
-// What was measured: of each node [cpu, memory, network, delay], of each sandbox [memory, cpu, calls, latency].
+// The metrics: [cpu, memory, network, delay] for each node, and [memory, cpu, calls, latency] for each sandbox.
 const IDLE = [0, 0, null];
 
 class Samples {
   constructor(samples = []) {
-    //: A sample stands for so many seconds, unless there is a newer one: for three intervals.
+    //: Seconds for which a sample stays valid unless a newer one arrives: three sampling intervals.
     this.hold = 6;
     this.count = 0;
-    //: When the first was taken.
+    //: The time of the first sample.
     this.start = Infinity;
     this.of = { node: new Map(), sandbox: new Map() };
     for (const sample of samples) this.add(sample);
@@ -14,13 +14,13 @@ class Samples {
 
   add([at, node, figures, sandboxes]) {
     const own = this.thing("node", node);
-    if (at <= own.at.at(-1)) return; // it is known
+    if (at <= own.at.at(-1)) return; // a duplicate
     const gaps = own.at.slice(-9).map((one, i, all) => (all[i + 1] ?? at) - one).sort((a, b) => a - b);
     if (gaps.length > 2) this.hold = Math.max(1, 3 * gaps[gaps.length >> 1]);
     this.put(own, at, figures);
     for (const [id, row] of Object.entries(sandboxes)) {
       const one = this.thing("sandbox", id), before = one.rows.at(-1);
-      if (at <= one.at.at(-1)) continue; // it has moved, and its new node was faster
+      if (at <= one.at.at(-1)) continue; // it has migrated, and its new node has reported first
       const same = row.length === 1 && before && before[0] === row[0] && before[1] === 0 && before[2] === 0;
       this.put(one, at, same ? before : row.length === 1 ? [...row, ...IDLE] : row);
     }
@@ -35,14 +35,14 @@ class Samples {
     thing.at.push(at);
     thing.rows.push(row);
   }
-  /** Note that something has ended: what was measured last does not hold any more. */
+  /** Record that a node or sandbox has stopped, so that its last sample is no longer valid. */
   end(kind, name, at) {
     const thing = this.of[kind].get(name), place = thing && this.after(thing, at);
     if (!thing || thing.at[place - 1] === at) return;
     thing.at.splice(place, 0, at);
     thing.rows.splice(place, 0, []);
   }
-  /** Forget what was measured before a time. */
+  /** Discard the samples before a time. */
   forget(before) {
     for (const things of Object.values(this.of)) for (const [name, thing] of things) {
       const old = this.after(thing, before);
@@ -51,7 +51,7 @@ class Samples {
     }
   }
 
-  /** The place of the first sample after a time. */
+  /** The index of the first sample after a time. */
   after({ at }, time) {
     let low = 0, high = at.length;
     while (low < high) {
@@ -60,12 +60,12 @@ class Samples {
     }
     return low;
   }
-  /** What stood at a moment; null where nothing was measured. */
+  /** A metric's value at a time; null if there is no valid sample. */
   figure(kind, name, place, time) {
     const thing = this.of[kind].get(name), i = thing ? this.after(thing, time) - 1 : -1;
     return i < 0 || time - thing.at[i] > this.hold ? null : thing.rows[i][place] ?? null;
   }
-  /** The greatest value in each of so many steps of time; NaN where nothing was measured. */
+  /** The maximum in each of `count` intervals; NaN where there is no sample. */
   steps(kind, name, place, from, step, count) {
     const values = new Float64Array(count).fill(NaN), { at, rows } = this.of[kind].get(name);
     for (let i = Math.max(0, this.after(this.of[kind].get(name), from) - 1); i < at.length; i++) {

@@ -1,12 +1,12 @@
 // One sandbox on the stage: its title, and its processes as a tree or as cells.
 
-//: From such a share of its one core on a sandbox says what it uses, as `cluster.bottlenecks` does.
+//: The share of one core from which a sandbox shows its CPU use, as in `cluster.bottlenecks`.
 const HOT = .7;
 
 class SandboxBody {
   constructor(group) { this.sheet = new Sheet(group); this.pids = new Map(); this.drawn = []; }
 
-  /** Draw it, unless all that it shows is as before. */
+  /** Draw the sandbox, unless nothing that it shows has changed. */
   draw({ id, one, processes, rows, folded, w, h }, { chosen, marks, moves, samples, now }) {
     const load = samples.figure("sandbox", id, 1, now), hot = load >= HOT ? `CPU ${Math.round(load * 100)} %` : "";
     const drawn = [one, processes, rows, folded, w, h, chosen.split("/")[0] === id ? chosen : "", marks?.[id], hot];
@@ -25,7 +25,7 @@ class SandboxBody {
     this.sheet.end();
   }
 
-  /** What its processes do, in the line of the title, which leaves so much room. */
+  /** Summarize its processes in the title line, within the width `w`. */
   summary(id, processes, w, title) {
     const busy = processes.filter(process => process.status !== "up").length;
     const told = busy ? `${busy} of ${processes.length} not running` : processes.filter(process => process.value !== undefined)
@@ -50,7 +50,7 @@ class SandboxBody {
     }
   }
 
-  /** One of many processes: a mark without words; its name is told when it is pointed at. */
+  /** Draw one of many processes as an unlabelled cell; its name is in the accessible label. */
   cell(process, x, y) {
     const { id, name, status, value, restarts, pid } = process, known = this.sheet.kept.get(id), chosen = this.chosen === id;
     const look = `${status} ${value} ${restarts} ${pid} ${x} ${y} ${chosen}`;
@@ -59,7 +59,7 @@ class SandboxBody {
     const made = this.sheet.put(id, "rect", { ...thing(id, this.chosen, words, ["cell", status === "died" ? "died" : `p-${status}`]),
       "data-look": look, "data-pid": pid ?? "", "data-status": status, x, y, width: CELL - 3, height: CELL - 3 });
     if (known && pid && this.pids.get(id) !== pid && this.moves && !still.matches)
-      made.animate([{ fill: "var(--ink)" }, { fill: "var(--paper)" }], { duration: 800, easing: "steps(2)" }); // each step paints the stage
+      made.animate([{ fill: "var(--ink)" }, { fill: "var(--paper)" }], { duration: 800, easing: "steps(2)" }); // few steps, since each repaints the stage
     if (pid) this.pids.set(id, pid);
   }
 
@@ -77,7 +77,7 @@ class SandboxBody {
     const group = this.sheet.put(key, "g", { ...thing(key, this.chosen, label, [status]), "data-pid": process.pid ?? "", "data-status": process.status });
     const add = (part, tag, attributes, text) => this.sheet.put(`${key} ${part}`, tag, attributes, text, group);
     const box = add("box", "rect", { class: "box", x, y: y - 11, width, height: 22, rx: supervisor ? 2 : 11 });
-    if (name.length + value.length >= letters) add("title", "title", {}, `${name} ${value}`.trim()); // what is clipped, on hover
+    if (name.length + value.length >= letters) add("title", "title", {}, `${name} ${value}`.trim()); // a tooltip with the full text
     add("name", "text", { class: "name", x: x + 11, y: y + 4 }, shorten(name, letters));
     if (value && letters - name.length > 2)
       add("value", "text", { class: "value right soft", x: x + width - 11, y: y + 4 }, shorten(value, letters - name.length - 1));

@@ -1,32 +1,32 @@
-// The component: it plays a run, live or recorded, and sends what is pressed to the kernel.
+// The stage widget: it plays a live or recorded run, and sends button presses to the kernel.
 const SPANS = [[3600, "1 h"], [600, "10 min"], [60, "1 min"], [6, "6 s"]];
-//: So many times faster than it was a run can be played.
+//: The playback speeds, relative to real time.
 const SPEEDS = [.25, .5, 1, 2, 5, 20];
-//: Live, the picture is at most so many seconds late: in a storm the holds become shorter.
+//: The most seconds by which the live view may lag; in a burst of events, the pauses are shortened.
 const LATE = 2;
-//: For so many milliseconds it is said what an action has done, and longer for each letter of it.
+//: Milliseconds for which the result of an action is shown, and the extra time for each of its characters.
 const SAID = 10000, READ = 60;
-//: Live, what is below the stage is drawn at most every so many milliseconds.
+//: In the live view, the minimum milliseconds between two redraws of what is below the stage.
 const PACE = 250;
-//: So many of the last events are listed.
+//: The most lines in the event list.
 const LOG = 100;
-//: The time axis shows at least so many seconds: enough for the order inside a crash.
+//: The shortest span of the time axis, in seconds: enough to see the order of events within a crash.
 const CLOSEST = .02;
-//: A drag over the times of so few pixels is a click.
+//: A drag along the time axis of fewer pixels counts as a click.
 const CLICK = 5;
-//: While a pointer presses an element, nothing is drawn for up to so many milliseconds: a new element would miss the click.
+//: The most milliseconds for which drawing pauses during a press: a replaced element would miss the click.
 const PRESSED = 1000;
-//: After so many milliseconds without an answer the kernel is busy.
+//: Milliseconds without a reply after which the kernel counts as busy.
 const BUSY = 600;
-//: With these its kernel has ended, and with it all that fed the picture; a new one does not know it.
+//: The kernel statuses after which no updates arrive: a new kernel does not know this widget.
 const KERNEL_ENDED = ["restarting", "autorestarting", "terminating", "dead"];
 let views = 0;
 
-/** Give this widget's messages a subshell, where Lab and the kernel know those: so they are heard while a cell runs. */
+/** Send this widget's messages through a subshell, if Lab and the kernel support that, so they are handled while a cell runs. */
 async function subshell(model) {
   const manager = model.widget_manager, comm = (await manager?.get_model?.(model.get("key")))?.comm?.jsServicesComm;
   if (!comm || !manager.kernel?.supportsSubshells) return;
-  comm.commsOverSubshells = "perCommTarget"; // one for all widgets that ask for it
+  comm.commsOverSubshells = "perCommTarget"; // shared by all widgets that request it
   await comm.subshellStarted;
 }
 
@@ -62,7 +62,7 @@ function render({ model, el }) {
     make("div", { class: "charts" }), $.placement = make("div"), $.tables = make("div"));
   root.dataset.part = model.get("part") ?? "";
   el.append(root);
-  // Plain keys belong to what has the focus: Lab's own (arrows change the cell, x cuts it) must not run.
+  // Unmodified keys go to the focused element, not to Lab's shortcuts (arrows change the cell, and x cuts it).
   root.addEventListener("keydown", event => { if (!(event.ctrlKey || event.metaKey || event.altKey)) event.stopPropagation(); });
 
   const scene = new Scene(stage, id), line = new Axis(axis, id), figures = new Figures(() => draw());
@@ -73,30 +73,30 @@ function render({ model, el }) {
   const first = model.get("view");
   let run = new Run(first.record ?? { start: first.state, first: first.n });
   const ended = () => !model.get("view").live;
-  //: How far this clock is ahead of the cluster's, with the way of the message; the quickest message tells it best.
+  //: How far this clock is ahead of the cluster's, including the message's latency; the minimum is the best estimate.
   const ahead = ({ now, state }) => Date.now() / 1000 - Math.max(now ?? 0, state.at);
   const view = { mode: ended() ? "still" : "live", shown: run.count, state: run.last, at: run.last.at, to: run.last.at, span: 60,
     chosen: model.get("selected"), open: false, room: 0, whole: "", speed: 1, pressed: -PRESSED, heldUntil: 0, timer: 0, paced: 0, skew: ahead(first),
-    kernelEnded: 0, range: null, wide: null }; // what is being chosen of the time axis, and what it showed before it was zoomed
+    kernelEnded: 0, range: null, wide: null }; // the time range that is being dragged, and the span before zooming
   if (ended()) view.span = Math.max(1, run.last.at - run.begin);
   const clusterNow = () => (view.kernelEnded || Date.now() / 1000) - view.skew;
-  //: Their cached width: reading it from the page would force a layout.
+  //: The cached widths of the observed elements: reading them from the page would force a layout.
   const widths = new Map();
   const ready = subshell(model).catch(console.warn), send = message => ready.then(() => model.send(message));
 
-  // ---- The clock of the picture: it stands still at what is too short to be seen. -----------------------------
+  // ---- Playback: the clock pauses at states that are too brief to be seen. -------------------------------------
   function advance() {
     clearTimeout(view.timer);
     const wall = performance.now();
     if (view.mode === "play") {
-      // A time in which nothing happens passes the faster the longer it is; a lease runs out in its own time.
+      // Longer idle periods are played faster, except while a lease is counting down.
       const quiet = Object.values(view.state.nodes).some(node => node.lease) ? 0 : (run.changes[view.shown - run.first]?.at ?? view.at) - view.at;
       if (wall >= view.heldUntil) view.at += Math.max(0, wall - Math.max(view.heldUntil, view.wall ?? wall)) / 1000 * view.speed * Math.max(1, quiet);
       view.wall = wall;
     }
     if (view.mode !== "still" && wall >= view.heldUntil) {
       const waiting = run.changes.slice(view.shown - run.first), sum = least => waiting.reduce((sum, { hold = 0 }) => hold < least ? sum : sum + hold, 0);
-      // In a storm only what is held longest is held at all: the end of a node, and not those of its processes.
+      // In a burst, only the events with the longest pause get one: a node's loss, but not the exits of its processes.
       const storm = view.mode === "live" && sum(0) > LATE, least = storm ? Math.max(...waiting.map(({ hold = 0 }) => hold)) : 0;
       const short = view.mode === "live" ? Math.min(1, LATE / sum(least)) : 1 / view.speed;
       for (const change of waiting) {
@@ -120,7 +120,7 @@ function render({ model, el }) {
     Object.assign(view, { mode: "live", shown: run.count, state: run.last, heldUntil: 0 });
     advance();
   }
-  /** Keep a moment in sight. */
+  /** Scroll the time axis so that a moment is visible. */
   function keep(at) { if (at < view.to - view.span || at > view.to) view.to = at + view.span * .4; }
   function go(at, number = run.numberAt(at)) {
     Object.assign(view, { mode: "still", at, shown: number, state: run.moment(number), heldUntil: 0 });
@@ -134,7 +134,7 @@ function render({ model, el }) {
     Object.assign(view, { mode: "play", wall: performance.now(), heldUntil: 0 });
     advance();
   }
-  /** Show only this part of the time axis, with its moment: the one that is shown, or the nearest to it. */
+  /** Zoom to a time range, and move the cursor into it if necessary. */
   function zoom(from, to) {
     const span = Math.max(CLOSEST, to - from), at = now();
     view.wide ??= { span: view.span, to: view.to };
@@ -142,15 +142,15 @@ function render({ model, el }) {
     if (view.mode === "live" && view.to >= at - span * .01) return advance();
     go(Math.max(from, Math.min(view.to, at)));
   }
-  /** Show as much as before it was zoomed. */
+  /** Restore the span from before zooming. */
   function zoomOut() {
     if (!view.wide) return;
     Object.assign(view, view.wide, { wide: null });
     keep(view.at);
-    if ($.spans.contains(document.activeElement)) $.time.focus(); // the button goes
+    if ($.spans.contains(document.activeElement)) $.time.focus(); // the focused button is about to be removed
     advance();
   }
-  /** Zoom around the moment, which keeps its place. */
+  /** Zoom around the cursor, which keeps its position. */
   function closer(by) {
     const at = now(), span = view.span * by;
     if (by > 1 && span >= (view.wide?.span ?? 0)) return zoomOut();
@@ -185,7 +185,7 @@ function render({ model, el }) {
     if (!widths.get(root) || pressed()) return;
     view.paced = performance.now();
     const at = now(), last = ended() ? run.last.at : clusterNow();
-    if (view.mode === "live") view.to = Math.max(at, Math.min(run.start.at, run.samples.start) + view.span); // a young run fills the axis from the left
+    if (view.mode === "live") view.to = Math.max(at, Math.min(run.start.at, run.samples.start) + view.span); // a short run fills the axis from the left
     if (view.mode === "play") keep(at);
     const timed = { ...view, at, last, width: widths.get($.time) };
     line.draw(run, view.state, timed);
@@ -214,10 +214,10 @@ function render({ model, el }) {
       advance();
     } }, name)));
   }
-  /** Lines that open below a word, which stays in sight: the list keeps its end in place. */
+  /** Collapsible lines. Their summary is scrolled into view, because the list is anchored at its end. */
   const folded = (summary, lines = []) => !lines.length ? "" : make("details", { ontoggle: ({ target }) => target.firstChild.scrollIntoView({ block: "nearest" }) },
     make("summary", {}, summary), ...lines.map(line => make("div", {}, line)));
-  /** A line of the list. What is made where the old lines are known would keep them all, by what its button remembers. */
+  /** A line of the event list. This is outside `log`, where its click handler would keep all the old lines alive. */
   const lineOf = ([first, ...more]) => make("li", { "data-n": first.n, "data-of": more.length }, make("button", { title: "Go to this event", tabindex: -1, onclick: () => go(first.at, first.n) },
     clock(first.at, .001)), make("span", {}, first.say, folded("what it was doing", first.doing), folded(`and ${more.length} more`, more.slice(-LOG).map(({ say }) => say))));
   function log() {
@@ -225,7 +225,7 @@ function render({ model, el }) {
     if ($.log.dataset.key === key) return;
     $.log.dataset.key = key;
     const old = new Map([...$.log.children].map(line => [line.dataset.n, line]));
-    // One that grows is rebuilt, unless the user has expanded it.
+    // A line whose group has grown is rebuilt, unless the user has expanded it.
     const lineFor = lines => {
       const known = old.get(String(lines[0].n));
       return known && (Number(known.dataset.of) === lines.length - 1 || known.querySelector("[open]")) ? known : lineOf(lines);
@@ -236,7 +236,7 @@ function render({ model, el }) {
       if ($.log.children[place] !== line) $.log.insertBefore(line, $.log.children[place] ?? null);
     });
     $.log.querySelector("[tabindex='0']")?.setAttribute("tabindex", -1);
-    $.log.querySelector("li:last-child button")?.setAttribute("tabindex", 0); // one Tab stop: the newest
+    $.log.querySelector("li:last-child button")?.setAttribute("tabindex", 0); // the only tab stop is the newest line
     if (!shown.length) $.log.append(make("li", { class: "soft" }, "No events since this view was opened."));
   }
   function wrong() {
@@ -251,7 +251,7 @@ function render({ model, el }) {
         one.known ? make("span", { class: "soft" }, `acknowledged by ${one.known}`) : button("acknowledge", one.key, "Acknowledge"))));
   }
 
-  // ---- What can be done, at the thing that is chosen. ------------------------------------------------------------
+  // ---- The actions for the selected element. --------------------------------------------------------------------
   const groupOf = key => key.startsWith("@") ? "Node" : key.includes("/") ? "Process" : "Sandbox";
   function press(name, target, more = {}) {
     send({ press: name, target, turn: model.get("toolbar").turn, choice: "", answer: "", ...more });
@@ -267,12 +267,12 @@ function render({ model, el }) {
     const toolbar = model.get("toolbar"), target = stage.querySelector(`[data-thing="${CSS.escape(view.chosen)}"]`);
     if (view.said !== toolbar.status.text) Object.assign(view, { said: toolbar.status.text, since: performance.now() });
     const old = !toolbar.turn || ["good", "quiet"].includes(toolbar.status.tone) && performance.now() - view.since > SAID + READ * toolbar.status.text.length;
-    const asks = toolbar.armed, atThing = asks && ["Node", "Process", "Sandbox"].includes(asks.group); // there the question stands
+    const asks = toolbar.armed, atThing = asks && ["Node", "Process", "Sandbox"].includes(asks.group); // the confirmation is shown at the element
     const advice = old || atThing && view.open ? view.state.glance.advice ?? "" : toolbar.status.text;
     say($.advice, view.mode === "live" ? model.get("view").note || advice : ended() ? "Recorded." : "You are viewing the past. Press Live to return to the present.");
     $.advice.classList.toggle("wrong", toolbar.status.tone === "bad" && view.mode === "live");
     const waits = view.open && toolbar.for !== view.chosen && performance.now() - view.opened > BUSY;
-    const why = whyOf(view.state.sandboxes[view.chosen] ?? {}); // the whole of it; in the picture there is little room
+    const why = whyOf(view.state.sandboxes[view.chosen] ?? {}); // in full, since the stage shortens it
     const key = JSON.stringify([toolbar, view.open && view.chosen, view.mode === "live", waits, why]);
     if (root.dataset.toolbar !== key) {
       root.dataset.toolbar = key;
@@ -289,7 +289,7 @@ function render({ model, el }) {
         : waits ? [make("p", {}, "Actions become available when the running cell finishes.")] : []));
       $.bar.setAttribute("aria-label", `Actions for ${name}`);
       const again = had && root.querySelector(`.sure, [data-action="${had}"]`);
-      if (again) again.focus(); else if (inside) { $.bar.focus(); view.enters ||= Boolean(had); } // they come back in a moment
+      if (again) again.focus(); else if (inside) { $.bar.focus(); view.enters ||= Boolean(had); } // the buttons will be back shortly
     }
     $.bar.hidden = !view.open || !target || view.mode !== "live";
     const { nodes, bodies } = scene.where ?? {}, own = $.bar.hidden ? null : view.chosen.startsWith("@") ? nodes[view.chosen.slice(1)]
@@ -297,13 +297,13 @@ function render({ model, el }) {
     const shape = own ? `${own.w} ${key}` : "";
     if ($.bar.dataset.shape !== shape) {
       $.bar.dataset.shape = shape;
-      $.bar.style.maxWidth = own ? `${own.w}px` : ""; // it hides nothing, neither beside it nor below it
+      $.bar.style.maxWidth = own ? `${own.w}px` : ""; // so that it does not cover the neighbouring column
       Object.assign(view, { barWidth: $.bar.offsetWidth, room: own ? $.bar.offsetHeight + 6 : 0 });
       return drawStage();
     }
     if (!own) return;
     $.bar.style.left = `${Math.max(0, Math.min(own.x, widths.get($.scene) - view.barWidth))}px`;
-    $.bar.style.top = `${own.y + Math.max(own.h, 26) + 4}px`; // below all of it: what else is there stays in sight
+    $.bar.style.top = `${own.y + Math.max(own.h, 26) + 4}px`; // below the whole element, so that none of it is covered
     const first = view.enters && $.bar.querySelector("button"); // the buttons come from the kernel, a little later
     if (first) { view.enters = false; first.focus(); }
   }
@@ -315,7 +315,7 @@ function render({ model, el }) {
     draw();
   }
 
-  /** Choose something that stands elsewhere on the page, and go there. */
+  /** Select an element from elsewhere on the page, and scroll to it. */
   function show(key) {
     choose(key);
     const found = stage.querySelector(`[data-thing="${CSS.escape(key)}"]`);
@@ -323,7 +323,7 @@ function render({ model, el }) {
     found?.scrollIntoView({ block: "center", behavior: still.matches ? "auto" : "smooth" });
   }
 
-  // ---- Handling. ---------------------------------------------------------------------------------------------------
+  // ---- Input. ------------------------------------------------------------------------------------------------------
   stage.addEventListener("click", ({ target }) => {
     const key = target.closest("[data-thing]")?.dataset.thing, more = target.dataset.more;
     if (more) choose(`@${more}`, false); else if (key) choose(key, !(view.open && view.chosen === key)); else { view.open = false; draw(); }
@@ -348,7 +348,7 @@ function render({ model, el }) {
     stage.querySelector(".chosen")?.focus();
   });
   const timeAt = pointer => line.from + Math.max(0, pointer.clientX - axis.getBoundingClientRect().left - line.gutter) / line.scale;
-  const seen = pointer => Math.min(timeAt(pointer), view.to, ended() ? run.last.at : clusterNow()); // there is nothing later
+  const seen = pointer => Math.min(timeAt(pointer), view.to, ended() ? run.last.at : clusterNow()); // clamped to the end of the run
   const scrub = pointer => {
     const at = timeAt(pointer);
     if (!ended() && at >= clusterNow() - view.span * .01) return live();
@@ -377,9 +377,9 @@ function render({ model, el }) {
   });
   const release = () => { view.pressed = -PRESSED; };
   root.addEventListener("pointerdown", ({ target }) => { if (target.closest("button, summary, [data-thing]")) view.pressed = performance.now(); }, true);
-  root.addEventListener("click", release, true); // before what it does, which draws
+  root.addEventListener("click", release, true); // in the capture phase, before the handler that redraws
   root.addEventListener("pointerup", () => { if (pressed()) setTimeout(() => { release(); draw(); }); }); // after the click, if one follows
-  // Of a recorded run a click anywhere gives the keys to the time axis.
+  // In a recorded run, a click on anything but a control focuses the time axis.
   root.addEventListener("click", ({ target }) => {
     if (ended() && !target.closest("button, select, summary, table, .charts")) $.time.focus({ preventScroll: true });
   });
@@ -390,13 +390,13 @@ function render({ model, el }) {
     if (next) { next.querySelector("button").focus(); event.preventDefault(); }
   });
 
-  // ---- What comes from the kernel. ------------------------------------------------------------------------------
+  // ---- Updates from the kernel. ---------------------------------------------------------------------------------
   const told = () => {
     const told = model.get("view"), { state, n, changes = [], samples = [], placed = [] } = told;
     if (ended() && view.mode === "live") view.mode = "still";
     view.skew = Math.min(view.skew, ahead(told));
     const next = changes.filter(change => change.n > run.count);
-    if (n > run.count && next[0]?.n !== run.count + 1) { // some were missed: begin with this moment, and ask for the past
+    if (n > run.count && next[0]?.n !== run.count + 1) { // changes were missed: start from this state, and request the history
       run = new Run({ start: state, first: n });
       send({ record: true });
       if (view.mode === "live") Object.assign(view, { shown: n, state });

@@ -1,5 +1,5 @@
-// The nodes, sandboxes and processes of the moment as tables that sort and filter, folded until they are wanted.
-//: So many rows are shown; of more, the filter finds the others.
+// Sortable, filterable tables of the current nodes, sandboxes and processes, collapsed by default.
+//: The most rows that are shown; the filter finds the others.
 const ROWS = 200;
 const COLUMNS = {
   nodes: ["node", "state", "cpu", "memory", "network", "loop delay", "sandboxes"],
@@ -8,9 +8,9 @@ const COLUMNS = {
 };
 const ONE = { nodes: "node", sandboxes: "sandbox", processes: "process" };
 const ALL = new Set(Object.values(COLUMNS).flat());
-/** The class of a column: numbers stand below each other. */
+/** The CSS class of a column, which aligns numbers. */
 const classOf = column => column === "state" ? "state" : ["node", "sandbox", "process", "value"].includes(column) ? "" : "number";
-/** A cell: what is written, and what it is sorted by. */
+/** A cell: its text, and its sort key. */
 const cell = (value, write = String) => ({ value, text: written(write, value) });
 
 function nodeRows({ nodes, sandboxes }, samples, at) {
@@ -34,14 +34,14 @@ function processRows({ processes, sandboxes }) {
     cells: [cell(name), cell(key.split("/")[0]), cell(nodeOf(sandboxes[key.split("/")[0]])), cell(NOTES[status] || status), cell(value ?? null), cell(restarts), cell(mailbox || null, count => `${count} queued`)] }));
 }
 
-/** The order of two rows by a column; what is unknown comes last either way. */
+/** Compare two rows by a column; missing values come last in both directions. */
 const compare = (column, down) => (a, b) => {
   const [x, y] = [a, b].map(({ cells }) => cells[column].value);
   if (x === null || y === null) return (x === null) - (y === null);
   return (typeof x === "number" ? x - y : inOrder(x, y)) * (down ? -1 : 1) || inOrder(a.key, b.key);
 };
 
-/** What a filter asks for: texts, each in any column, or in the one that is named before a colon. */
+/** Parse a filter into terms. A term matches any column, or only the one that is named before its colon. */
 const wanted = filter => filter.toLowerCase().split(/\s+/).filter(Boolean).map(word => {
   const [column, ...text] = word.split(":");
   return !text.length ? { text: word } : ALL.has(column) ? { column, text: text.join(":") } : { text: word, unknown: column };
@@ -49,11 +49,11 @@ const wanted = filter => filter.toLowerCase().split(/\s+/).filter(Boolean).map(w
 const meaning = asked => asked.length ? `Rows matching ${asked.map(({ column, text }) => column ? `“${text}” in ${column}` : `“${text}”`).join(" and ")}.${
   asked.filter(({ unknown }) => unknown).map(({ unknown }) => ` There is no column “${unknown}”.`).join("")}`
   : "Type a word, or column:word, such as state:failed or node:beta.";
-/** Whether a row of a table has all that is asked for. */
+/** Whether a row matches all terms. */
 const matches = (name, { cells }, asked) => asked.every(({ column, text }) =>
   cells.some((cell, i) => (!column || column === COLUMNS[name][i]) && cell.text.toLowerCase().includes(text)));
 
-/** Let the browser save a file. */
+/** Download a string as a file. */
 function save(name, type, text) {
   const link = make("a", { href: URL.createObjectURL(new Blob([text], { type })), download: name });
   link.click();
@@ -61,7 +61,7 @@ function save(name, type, text) {
 }
 
 class Tables {
-  /** `saveRun` asks for the run as a file; null where nobody can make one. */
+  /** `saveRun` requests the run as a file; it is null where that is not available. */
   constructor(id, choose, redraw, saveRun) {
     this.sorted = { nodes: [0, false], sandboxes: [0, false], processes: [1, false] };
     this.meaning = make("p", { class: "soft", id: `${id}-meaning` });
@@ -71,7 +71,7 @@ class Tables {
     this.tables = Object.entries(COLUMNS).map(([name, columns]) => {
       const heads = columns.map((column, i) => make("th", { scope: "col", class: classOf(column) }, make("button", { onclick: () => {
         const [by, down] = this.sorted[name];
-        this.sorted[name] = [i, by === i ? !down : classOf(column) === "number"]; // who looks for what is slow or large wants the most first
+        this.sorted[name] = [i, by === i ? !down : classOf(column) === "number"]; // numbers start in descending order
         redraw();
       } }, column)));
       const body = make("tbody"), more = make("p", { class: "soft" }), title = make("b");
@@ -103,14 +103,14 @@ class Tables {
       say(more, found.length > ROWS ? `and ${found.length - ROWS} more: filter to see them` : found.length ? "" : `No ${name}${asked.length || table.state ? " match the filter" : ""}.`);
     }
   }
-  /** Say how many rows there are in each state; return those in the chosen one. */
+  /** Show the number of rows in each state; return the rows in the selected state. */
   count(table, rows) {
     const { name, title, counts, states } = table, place = COLUMNS[name].indexOf("state"), of = ({ cells }) => cells[place].text;
     say(title, `${rows.length} ${rows.length === 1 ? ONE[name] : name}`);
     for (const state of new Set(rows.map(of))) if (!states.has(state)) {
       states.set(state, counts.appendChild(make("button", { onclick: () => { table.state = table.state === state ? "" : state; table.redraw(); } })));
     }
-    // One that is chosen or may be about to be stays, so that nothing moves below the mouse.
+    // An empty state's button stays while it is selected or the buttons are in use, so that nothing moves under the mouse.
     const used = counts.matches(":hover, :focus-within");
     for (const [state, button] of states) {
       const count = rows.filter(row => of(row) === state).length;
@@ -120,7 +120,7 @@ class Tables {
     }
     return table.state ? rows.filter(row => of(row) === table.state) : rows;
   }
-  /** The row of a thing, which stays the same element: it may have the focus. */
+  /** The row for a key. Its element is reused, because it may have the focus. */
   row({ name, rows }, { key, cells }) {
     const row = rows.get(key) ?? make("tr", {}, ...COLUMNS[name].map((column, i) => i ? make("td", { class: classOf(column) })
       : make("th", { scope: "row" }, make("button", { "data-key": key, title: "Select it on the stage" }))));

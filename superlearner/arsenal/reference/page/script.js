@@ -1,4 +1,4 @@
-// The page is whole without this: it adds a filter, buttons that copy, and the address it is read at.
+// The page works without this script, which adds a filter, copy buttons, and the server's address in the examples.
 const box = document.getElementById("filter");
 const count = document.getElementById("count");
 const said = document.getElementById("said");
@@ -83,7 +83,7 @@ function arrive() {
   if (op) show(op);
 }
 addEventListener("hashchange", arrive);
-// A link to where one is already changes no address, and still is followed.
+// A link to the current fragment fires no hashchange event, so handle its click here.
 document.querySelector(".toc").addEventListener("click", (event) => {
   if (event.target.hash && event.target.hash === location.hash) arrive();
 });
@@ -108,7 +108,7 @@ for (const figure of document.querySelectorAll("figure")) {
   figure.append(button);
 }
 
-// Behind a proxy only the browser knows by which address it asks.
+// Behind a proxy, only the browser knows the server's public address.
 if (location.protocol.startsWith("http")) {
   for (const place of document.querySelectorAll("[data-origin]")) place.textContent = location.origin;
 }
