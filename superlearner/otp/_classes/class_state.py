@@ -37,7 +37,7 @@ Values = dict[str, tuple[tuple[Any, ...], Any]]
 Update = tuple[type, Any, Values]
 #: The global that holds the versions of a module's variables, which its classes share.
 _VERSIONS = "__superlearner_versions__"
-#: Among the versions of a class once all its variables have one; a variable that appears later is a change.
+#: A key that is added to a class's versions once all its variables have one. A variable that appears later is a change.
 _USED = ""
 
 

@@ -65,7 +65,7 @@ def is_installed(obj: Any) -> bool:
 
 
 def special_method(cls: type, name: str) -> Any:
-    """Return a method of a class without running its descriptor; that of a MagicMock would create another mock."""
+    """Return a method of a class without running its descriptor, which in a MagicMock creates another mock."""
     for base in cls.__mro__:
         if name in vars(base):
             return vars(base)[name]

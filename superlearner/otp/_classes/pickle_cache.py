@@ -56,6 +56,7 @@ class ClassPickle:
         file = _SmallFile()
         pickler = new_pickler(file)
         pickler.dump(cls)
+        # The pickle must continue after the class, which is dropped from the stack but stays in the memo.
         self._bytes = file.getvalue().removesuffix(pickle.STOP) + pickle.POP
         self._memo = pickler.memo.copy()
         self._globals = pickler.globals_ref
@@ -70,7 +71,7 @@ class ClassPickle:
         hash_of_others, *_ = self._context
         if hash_of_others == _UNHASHABLE:
             raise TypeError(cls)
-        new_pickler(_SmallFile()).dump(cls)  # versions what another thread has changed meanwhile
+        new_pickler(_SmallFile()).dump(cls)  # gives a version to what another thread has changed
 
     def _watch(self, obj: Any, pickler: Any) -> None:
         kind = type(obj)
@@ -94,7 +95,7 @@ class ClassPickle:
             self._others.append(obj)
 
     def _hashed(self) -> tuple[Any, ...]:
-        """Add what cloudpickle consults: the imported submodules, the modules to copy, and virtual subclasses."""
+        """Return the hash of the other objects, followed by the global state that affects cloudpickle's output."""
         others = fingerprint(self._others, id) if self._others else None
         by_value = cloudpickle.list_registry_pickle_by_value(), copied_modules.thread.names
         return others, len(sys.modules), by_value, abc.get_cache_token()

@@ -17,9 +17,7 @@ from superlearner.otp._classes.class_state import (
     record_versions,
     replace_attributes,
 )
-from superlearner.otp._classes.fingerprints import (
-    attributes,
-)
+from superlearner.otp._classes.fingerprints import attributes
 from superlearner.otp._classes.identity import identify
 from superlearner.otp._classes.versions import CHANGED, RELOADED, Version
 
@@ -64,7 +62,8 @@ def _reloaded_versions(cls: type, values: Values) -> Values:
     reloaded = {}
     for path, ((origin, *_), value) in values.items():
         earlier = _earlier_origins(before[path]) if path in before else []
-        superseded = tuple(old for old in dict.fromkeys(earlier) if old and old != origin)[-_MAX_SUPERSEDED:]
+        replaced = [old for old in dict.fromkeys(earlier) if old and old != origin]
+        superseded = tuple(replaced[-_MAX_SUPERSEDED:])
         reloaded[path] = Version(origin, RELOADED, time.time_ns(), superseded).packed(), value
     return reloaded
 
@@ -95,8 +94,7 @@ def reloading() -> Iterator[Reload]:
         yield reload
         reload.apply()
         for cls in reversed(reload.classes):  # of several with one name, the first one counts
-            id = identify(cls).id
-            own.current[id.module, id.qualname] = cls
+            own.current[identify(cls).id.name] = cls
     except BaseException:
         reload.undo()
         raise

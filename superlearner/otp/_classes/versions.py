@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-#: Where a value comes from: a program's first use of the class, a reload, a program's later change, a sandbox's change.
-INITIAL, RELOADED, CHANGED, COMPUTED = range(4)
+# Where a value comes from. Checkpoints contain these numbers.
+INITIAL = 0  # a program's first use of the class
+RELOADED = 1  # a reload
+CHANGED = 2  # a program's later change
+COMPUTED = 3  # a sandbox's change
 
 
 class Version(NamedTuple):
@@ -27,12 +30,13 @@ class Version(NamedTuple):
 def accepts(new: Version, own: Version, *, edited: bool, in_program: bool) -> bool:
     """Return whether a receiver takes the value of a variable.
 
-    `edited`: it has changed its value since `own`. `in_program`: the variable is a client's, not a copy.
+    `edited` says whether the receiver has changed the value since its version `own`, and `in_program` whether the
+    variable is a client's original rather than a copy.
     """
     untouched = own.source == INITIAL and not edited
-    if in_program:
+    if in_program:  # a client takes only what a sandbox has computed
         return new.source == COMPUTED and (new.since > own.since or (untouched and new.origin == own.origin))
     sender_changed_it = new.source in (CHANGED, COMPUTED)
     if not sender_changed_it and (own.origin in (new.origin, None) or new.origin in own.superseded):
-        return False
+        return False  # an initial value that is not known to be new
     return new.since > own.since or untouched

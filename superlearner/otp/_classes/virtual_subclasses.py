@@ -31,14 +31,16 @@ def with_registrations(cls: type, state: Any, by_name: Callable[[Any], bool]) ->
         (base.__module__, base.__qualname__) if by_name(base) else tuple(identity.identify(base).id)
         for base in bases
     ]
-    return state[0], {**state[1], _KEY: sorted(references)}
+    namespace, slot_state = state
+    return namespace, {**slot_state, _KEY: sorted(references)}
 
 
 def register(cls: type, state: Any) -> None:
     """Repeat the registrations in the state of a class that has arrived: with other ABCs, and with itself."""
-    for subclass in state[0].get("_abc_impl", ()):
+    namespace, slot_state = state
+    for subclass in namespace.get("_abc_impl", ()):
         _register(cls, subclass)
-    for reference in state[1].get(_KEY, ()):
+    for reference in slot_state.get(_KEY, ()):
         _register(_find(reference), cls)
 
 

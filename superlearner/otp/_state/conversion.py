@@ -68,9 +68,9 @@ def reloaded_class(cls: type) -> type:
     if cls in arrived or (cls not in identity.records and cls not in identity.foreign):
         return cls
     id = identity.identify(cls).id
-    found = [new for new in arrived if identity.identify(new).id[:2] == id[:2]]
+    found = [new for new in arrived if identity.identify(new).id.name == id.name]
     # Several classes of one factory stay distinct.
-    unambiguous = not id.number or (len(found) == 1 and own.current.get(id[:2]) is cls)
+    unambiguous = not id.number or (len(found) == 1 and own.current.get(id.name) is cls)
     return found[0] if found and unambiguous else cls
 
 

@@ -91,7 +91,7 @@ class BoundaryWatcher:
         self.observations: list[Observation] = []
 
     def start(self, hosts: list[HostLoop]) -> None:
-        """Begin a block; messages that were handled earlier are no boundaries."""
+        """Begin a block; messages that were handled earlier do not count as boundaries."""
         for host in hosts:
             for worker in workers(host):
                 self._progress[worker] = (worker.handled, worker.handled)
@@ -195,8 +195,7 @@ class BoundaryWatcher:
         elif frame[0] == "ready":
             self.mark(f"{sandbox} has started")
         elif frame[0] == "out" and frame[1] in MESSAGE_VERBS:
-            target = frame[3]
-            body = frame[5]
+            _, _verb, _number, target, _process, body, _timeout = frame
             own = tuple(PlannedFault(kind, target) for kind in _COPIES)
             moment = self.mark(f"{sandbox} has sent a message to {target}", body, own)
             for strike in self._pending:

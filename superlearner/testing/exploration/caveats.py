@@ -11,7 +11,7 @@ from superlearner.testing.network.world import MAX_WARNINGS
 
 
 def caveats(network: Network, tally: Tally, *, passed: bool) -> Iterator[str]:
-    """Yield each warning. Only a pass can be empty: a counterexample shows what has happened."""
+    """Yield each warning. Only a pass is warned about low coverage: a counterexample is valid anyway."""
     yield from sorted(tally.warnings)[:MAX_WARNINGS]
     if tally.shared:
         names = ", ".join(sorted(tally.shared)[:MAX_WARNINGS])

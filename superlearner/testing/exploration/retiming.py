@@ -22,6 +22,8 @@ from superlearner.testing.network.world import World
 _MARGIN = 1e-7
 #: A step is moved to this many of the earliest similar moments.
 _EARLIEST = 3
+#: It is also moved to this many of the latest ones, and to the one in the middle.
+_LATEST = 2
 #: The most moves that are tried together with an added loss.
 _MAX_KEPT = 3
 
@@ -55,7 +57,7 @@ def moves_of(world: World) -> list[Move]:
 
 
 def play_moves(world: World, moves: Sequence[Move]) -> None:
-    """Take the moves that apply. The failure may come later than it did, so the run continues for as long again."""
+    """Take the moves that apply. The failure may now come later, so the run continues to twice their duration."""
     end = 2 * moves[-1].step.at
     next_times = [*(move.step.at for move in moves[1:]), end]
     world.begin()
@@ -180,7 +182,7 @@ def _shifts(world: World, earliest: float, step: NetworkStep) -> list[float]:
     if before:
         anchor = before[-1]
         similar = [one.at for one in before if (one.kind, one.member) == (anchor.kind, anchor.member)]
-        chosen = [*similar[:_EARLIEST], similar[len(similar) // 2], *similar[-2:]]
+        chosen = [*similar[:_EARLIEST], similar[len(similar) // 2], *similar[-_LATEST:]]
         shifts += [anchor.at - at for at in chosen]
     return sorted({shift for shift in shifts if shift > 2 * _MARGIN}, reverse=True)
 

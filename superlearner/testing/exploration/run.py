@@ -31,7 +31,7 @@ from superlearner.testing.virtual.world import World
 
 #: The virtual time at which each scenario starts, whether or not a recording was set up before.
 _START = 0.2
-#: After so many steps without any virtual time passing, the scenario is taken to be in a livelock.
+#: After this many steps without any virtual time passing, the scenario is taken to be in a livelock.
 _MOST_STEPS_AT_ONCE = 200_000
 #: Virtual seconds in which the last reports reach a recording.
 _FLUSH_TIME = 0.3

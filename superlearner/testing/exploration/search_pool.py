@@ -80,6 +80,7 @@ class SearchPool:
         groups = list(machines.values()) or [[]]
         batches = runs.divided()
 
+        # Each actor uses up one of `batches`, so the loops end when there are as many actors as batches.
         asked = [(nodes, self._start(nodes, 0).cores()) for nodes, _ in zip(groups, batches, strict=False)]
         for nodes, cores in asked:
             with suppress(*_LOST):  # the other machines do its share

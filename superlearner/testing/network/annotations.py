@@ -109,7 +109,7 @@ class _TracedWorld(World):
 
 
 class _PicturedRun:
-    """A run as its picture sees it: as a property does, with the messages of the last step."""
+    """The run that a picture function gets: what a property sees, and the messages of the last step."""
 
     def __init__(self, world: World, messages: list[StepMessage]) -> None:
         self._world = world
@@ -314,7 +314,7 @@ class Annotator:
         world = self._pictured
         assert self._network.picture is not None
         run = _PicturedRun(world, self._messages(world))
-        output: Any = ForwardingStream(len)
+        output: Any = ForwardingStream(len)  # discards the text
         clock = Member(world, "picture", 0.0)
         handlers.began.append(wall_clock())
         try:

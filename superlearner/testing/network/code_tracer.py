@@ -34,6 +34,7 @@ _HIDE = "__codeviewhide__"
 _RESUMABLE = inspect.CO_COROUTINE | inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 _YIELD = opmap["YIELD_VALUE"]
 _RESUME = opmap["RESUME"]
+_INSTRUCTION_BYTES = 2
 
 _Result = TypeVar("_Result")
 _Trace = Callable[[FrameType, str, Any], Any]
@@ -71,7 +72,7 @@ class StepTracer:
     def run(self, function: Callable[..., _Result], *arguments: Any) -> _Result:
         """Trace a call. A debugger or a coverage tool is suspended, and continues afterwards.
 
-        This is no context manager, since the other tool would see its frames begin, but not end. The garbage
+        This is not a context manager, since the other tool would see its frames begin, but not end. The garbage
         collector is paused, since the finalizer of any object would appear to be a call by the running member.
         """
         outer = sys.gettrace()
@@ -250,7 +251,7 @@ def _is_traced(code: CodeType) -> bool:
 def _is_shown(code: CodeType, namespace: dict[str, Any], cls: type) -> bool:
     """Return whether the user may see a function, which may be a method that `cls` has or inherits.
 
-    It must be no worked solution, and neither its module nor the class that defines it may have opted out.
+    It must not be a worked solution, and neither its module nor the class that defines it may have opted out.
     """
     if namespace.get("__tracebackhide__") or namespace.get(_HIDE) or is_solution_file(code.co_filename):
         return False
@@ -263,7 +264,8 @@ def _is_resumed(frame: FrameType) -> bool:
     code = frame.f_code
     if not code.co_flags & _RESUMABLE:
         return False
-    first_resume = 2 * code.co_code[::2].index(_RESUME)
+    opcodes = code.co_code[::_INSTRUCTION_BYTES]
+    first_resume = _INSTRUCTION_BYTES * opcodes.index(_RESUME)
     return frame.f_lasti > first_resume
 
 

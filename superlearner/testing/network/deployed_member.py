@@ -417,6 +417,7 @@ class DeployedMember(MemberGateway[TracedMessage]):
 
     def _begin_step(self, kind: StepKind, after: float = 0.0, message: TracedMessage | None = None) -> None:
         self._end_step()
+        # A hybrid logical clock: later than this member's previous step, and than the step that caused this one.
         self._time = max(self._loop.time() + self._offset, self._time + TICK, after + TICK)
         self._log.write("step", self._number, kind, self._time, message and astuple(message), after)
         self._began = self._loop.time()

@@ -34,7 +34,7 @@ QUORUM = _Sizes(0.3, 0.7, 8, 1)
 
 # -- What each run draws once; see `superlearner.testing.network.scheduler`
 
-#: The probability that a broadcast gets a new audience, and the sizes of such audiences, which are mostly too small.
+#: The probability that a broadcast gets a new audience, and the sizes of such audiences: mostly less than a majority.
 _CHURN = (0.4, 0.8)
 _CHURN_SIZES = (_Sizes(3, 3, 4, 0), _Sizes(5, 2, 2, 0), _Sizes(2, 5, 2, 0.5))
 #: The probability that a message arrives twice.
@@ -217,7 +217,8 @@ class Episodes(Scheduler):
         self._burst_chance = 0
         self.gather(_BURST_SIZES, name)
         audience = self.audience
-        usual_churn, self.churn = self.churn, 0
+        usual_churn = self.churn
+        self.churn = 0
         with self.extra_steps():
             for _ in range(self.rng.choice(BURSTS)):
                 if self.done or not self.request(name, self.world.time + self.network.latency):

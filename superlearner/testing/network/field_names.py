@@ -197,7 +197,7 @@ class FieldNames:
 
 def _is_running(call: ast.Call, caller: FrameType) -> bool:
     """Return whether this is the call that a frame is executing; its line may have several."""
-    position = _positions(caller.f_code)[caller.f_lasti // 2]
+    position = _positions(caller.f_code)[caller.f_lasti // 2]  # an instruction has two bytes
     return position in ((call.end_lineno, call.end_col_offset), (call.end_lineno, None))
 
 

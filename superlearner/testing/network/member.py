@@ -51,10 +51,12 @@ _TIMER_DELAY = 1e-6
 _MAX_CALLBACKS = 100_000
 #: More immediate timers in a row than this are a flood.
 _MAX_SPINS = 200
-#: A timer with a fixed rate makes up for being late with immediate ones, which are no flood. The shortest period for
-#: which that is allowed, the most periods, and the messages that each may cause for every member.
+#: A fixed-rate timer that is late catches up by firing immediately, once for each missed period. That is not a flood.
+#: Its period is unknown, so the missed periods are estimated from this one, in seconds.
 _SHORTEST_PERIOD = 0.01
+#: The most missed periods that a member may catch up on.
 _MAX_MISSED = 5000
+#: While it catches up, each period may exceed ``max_rate`` by this many messages for every member.
 _MESSAGES_PER_PERIOD = 4
 #: A timer that is later than this many seconds would take too many steps to catch up.
 _LONGEST_LATENESS = 600
@@ -281,7 +283,7 @@ class Instance(_Loop, MemberGateway[Message]):
     def due(self) -> float:
         """Return the run's time at which the next timer fires; infinity if there is none."""
         timers = self._timers
-        while timers and timers[0][2].callback is None:
+        while timers and timers[0][2].callback is None:  # cancelled
             heappop(timers)
         return timers[0][0] - self.member.offset if timers else inf
 
@@ -289,7 +291,8 @@ class Instance(_Loop, MemberGateway[Message]):
         """Fire the next timer, early if necessary; `due` has found it."""
         due, _, call = heappop(self._timers)
         self.member.offset = max(self.member.offset, due - self.world.time)
-        if 0 < (lateness := self.time() - due) < _LONGEST_LATENESS:
+        lateness = self.time() - due
+        if 0 < lateness < _LONGEST_LATENESS:
             self._missed = min(self._missed + lateness / _SHORTEST_PERIOD, _MAX_MISSED)
         if self.world.recorder is not None:
             self.world.recorder.timer(self.member.name, call.callback, call.args)
@@ -321,7 +324,7 @@ class Instance(_Loop, MemberGateway[Message]):
             self.world.background_error(self.member.name, error)
 
     def _process_crashed(self, traceback: str) -> None:
-        # `stop` closes the coroutines, which their processes take for a crash.
+        # Ignore a stopped instance: `stop` closes the coroutines, which their processes mistake for a crash.
         if self.member.instance is self:
             self.world.process_crashed(self.member.name, traceback)
 

@@ -66,6 +66,7 @@ class Outages(Timeline):
 
     def __init__(self, world: World, rates: ChangeRates, faults: frozenset[str]) -> None:
         super().__init__(world, rates, faults)
+        # Turn off the timeline's own random faults and requests. Duplicates and crashes remain.
         self._loss = self._lateness = self._cut = self._early_timer = self._load = 0
         self.length = self.full_length
         self._outages = self.rng.choice(_OUTAGES)
@@ -250,7 +251,7 @@ class Outages(Timeline):
         in_flight = sorted(self.world.in_flight, key=_ID)
         self._held = [one for one in in_flight if (one.source, one.target) in self._slow_links]
         ids = {one.id for one in self._held}
-        self._agenda = [planned for planned in self._agenda if planned[-1] not in ids]
+        self._agenda = [planned for planned in self._agenda if planned[-1] not in ids]  # by the step's detail
         heapify(self._agenda)
 
     def _reunite(self, apart: list[str]) -> None:
@@ -263,7 +264,9 @@ class Outages(Timeline):
         for name in apart:
             if "restart" in self.faults and name in self.members and world.instance_of(name) is None:
                 world.choose("restart", name)
-        held, self._held, self._slow_links = self._held, [], set()
+        held = self._held
+        self._held = []
+        self._slow_links = set()
         self.sent(held)
 
     def _echo(self) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import traceback
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from math import inf
@@ -75,12 +76,13 @@ def name_of(one: Any) -> str:
 def situations(network: Network) -> dict[str, Property]:
     """Return the functions of ``sometimes`` by name. Those that share a name, as lambdas do, are numbered."""
     names = [name_of(one) for one in network.sometimes]
-    return {
-        name if names.count(name) == 1 else f"{name} #{names[: index + 1].count(name)}": network.sometimes[
-            index
-        ]
-        for index, name in enumerate(names)
-    }
+    seen: Counter[str] = Counter()
+    by_name = {}
+    for name, function in zip(names, network.sometimes, strict=True):
+        seen[name] += 1
+        is_unique = names.count(name) == 1
+        by_name[name if is_unique else f"{name} #{seen[name]}"] = function
+    return by_name
 
 
 def check(world: World, began: list[float]) -> None:
@@ -168,8 +170,11 @@ def linearizable(history: Sequence[Operation], model: linearizability.Model, mes
     if verdict is False:
         culprits = shrink(tuple(history), still_fails)
         calls = "; ".join(map(describe_operation, culprits))
-        which = "these operations explains their" if is_register else "the operations explains these"
-        raise Unordered(message or f"No order of {which} results: {calls}", culprits)
+        if is_register:
+            problem = "No order of these operations explains their results"
+        else:
+            problem = "No order of the operations explains these results"
+        raise Unordered(message or f"{problem}: {calls}", culprits)
     return bool(verdict)
 
 

@@ -53,7 +53,7 @@ ASK_CHANGED_STATE = (
     "A handler changed its member's state when a property called run.ask, so checking the run has altered it. Make "
     "that handle_call read-only."
 )
-#: After such a step the faults have not ended, even if they had before.
+#: These steps end a stable period, so liveness is not checked again until the next ``stabilize``.
 _DISTURBING = frozenset({"kill", "restart", "drop", "partition", "request"})
 
 
@@ -108,6 +108,7 @@ class World:
         self.dead_task = ""
         #: Whether each call of `ask` by a property is checked for changes to the state, instead of a sample.
         self.checks_every_ask = recorder is not None
+        #: Counts the calls of `ask`. It starts at the seed, so that each run samples different calls.
         self._asks = seed
 
         #: A search's hook that decides whether the power fails during a write.
@@ -139,8 +140,9 @@ class World:
         self._sleeping = False
         #: The first exception of a background task, which may explain a later failure.
         self._background_error = ""
-        #: While the run is `active`: when the running handlers began, and the function that delivers an interrupt.
-        self._turns: list[float] | None = None
+        #: When each running handler began, for the time limit; None unless the run is `active`.
+        self._handler_starts: list[float] | None = None
+        #: Raises an interrupt that was held back during a step.
         self._let_through: Callable[[], None] = lambda: None
 
     # -- What properties read
@@ -182,7 +184,9 @@ class World:
         instance = self.instance_of(member)
         if instance is None or instance.server.status != "running":
             raise NoProcess(member)
-        if self._turns is None:  # the caller is not a property, so an exception does not fail the run
+        if (
+            self._handler_starts is None
+        ):  # the caller is not a property, so an exception does not fail the run
             with self.active():
                 return instance.ask(request)
 
@@ -234,21 +238,21 @@ class World:
     def active(self) -> Iterator[None]:
         """Take steps in this block. It guards against endless loops, and holds an interrupt until a step has ended.
 
-        It has one turn among the threads for all its steps: otherwise each could wait for a whole run of a search.
+        It holds the simulators' lock throughout: otherwise each step could wait for a whole run of another thread.
         """
-        if self._turns is not None:
+        if self._handler_starts is not None:
             yield
             return
         outer = current.environment
         with exclusive, installed(), outside_loops(), time_limit(), between_steps() as self._let_through:
             self.globals.refresh()
-            self._turns = handlers.began
+            self._handler_starts = handlers.began
             current.environment = None
             try:
                 with breakpoints.skipping_breakpoints(self._skips_breakpoint):
                     yield
             finally:
-                self._turns = None
+                self._handler_starts = None
                 current.environment = outer
 
     def begin(self) -> None:
@@ -370,7 +374,7 @@ class World:
         return True
 
     def _take(self, step: NetworkStep) -> None:
-        assert self._turns is not None
+        assert self._handler_starts is not None
         self._id = step.id
         self._failing_write = step.failing_write
         self._writes_before = self.writes
@@ -385,13 +389,13 @@ class World:
 
         if self.recorder is not None:
             self.recorder.begin_step(self, step)
-        self._turns.append(wall_clock())
+        self._handler_starts.append(wall_clock())
         try:
             self.perform(step)
             if self.violation is None:
-                violations.check(self, self._turns)
+                violations.check(self, self._handler_starts)
         finally:
-            self._turns.pop()
+            self._handler_starts.pop()
             if self.recorder is not None:
                 self.recorder.end_step(self)
 

@@ -23,9 +23,13 @@ _GAP = 10
 _LINE_HEIGHT = 17
 _CELL_HEIGHT = 42
 _MIN_CELL_WIDTH = 56
-#: A violation's message is wrapped at no fewer characters, and cut after so many lines.
+#: A violation's message is wrapped at no fewer than this many characters, and cut after this many lines.
 _MIN_LINE = 50
 _MAX_LINES = 6
+#: The baselines within a cell, from its top: for two lines of text, and for a single one.
+_UPPER_LINE = 17
+_LOWER_LINE = 34
+_ONLY_LINE = 26
 
 
 def figure(trace: ProtocolTrace, step: int, since: int | None = None) -> str:
@@ -69,8 +73,8 @@ def _draw_grid(canvas: Canvas, grid: Grid) -> None:
 
     y = 2 * _GAP
     for row in grid.rows:
-        canvas.text(0, y + (17 if row.note else 26), row.label, anchor="start", bold=True)
-        canvas.text(0, y + 34, row.note, TONE_COLOURS[palette_index(row.tone)], anchor="start")
+        canvas.text(0, y + (_UPPER_LINE if row.note else _ONLY_LINE), row.label, anchor="start", bold=True)
+        canvas.text(0, y + _LOWER_LINE, row.note, TONE_COLOURS[palette_index(row.tone)], anchor="start")
         for box, (left, width) in zip(row.boxes, places, strict=True):
             _draw_box(canvas, box, left, y, width, RED if grid.alarm else BLUE)
         pins = max((len(box.pins) for box in row.boxes), default=0)
@@ -105,10 +109,10 @@ def _draw_box(canvas: Canvas, box: Box, x: float, y: float, width: float, mark: 
             stroke=colour,
             stroke_dasharray=DASHES if cell.dashed else None,
         )
-        canvas.text(middle, y + (17 if cell.text else 26), cell.tag, colour)
-        canvas.text(middle, y + (34 if cell.tag else 26), cell.text, INK, bold=True)
+        canvas.text(middle, y + (_UPPER_LINE if cell.text else _ONLY_LINE), cell.tag, colour)
+        canvas.text(middle, y + (_LOWER_LINE if cell.tag else _ONLY_LINE), cell.text, INK, bold=True)
     elif box.marked:
-        canvas.text(middle, y + 26, "none", SOFT)
+        canvas.text(middle, y + _ONLY_LINE, "none", SOFT)
     if box.marked:
         ring = {"x": x - 3, "y": y - 3, "width": width + 6, "height": _CELL_HEIGHT + 6}
         canvas.shape("rect", "", **ring, rx=7, fill="none", stroke=mark, stroke_width=2)

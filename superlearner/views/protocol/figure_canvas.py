@@ -31,7 +31,7 @@ def text_width(*texts: str) -> int:
 
 
 class Canvas:
-    """Collects shapes. Those who draw say with `reach` how far they have come."""
+    """Collects shapes. It does not measure them: the caller sets its size with `reach`."""
 
     def __init__(self) -> None:
         self.width = 0.0

@@ -15,12 +15,13 @@ from superlearner.views.protocol.steps import Steps, lost_in
 _MAX_STEPS = 7
 _STEP_WIDTH = 86
 _LANE_HEIGHT = 44
-_LABEL = 12
+#: The most characters of a label.
+_MAX_LABEL = 12
 _LINE_HEIGHT = 15
 #: The most lines of messages in flight at the end of a lane.
 _MAX_INBOX = 2
 _SHADE = "#e6eaee"
-_DOT = 3.5
+_DOT_RADIUS = 3.5
 _ARROWHEAD = 8
 #: How far from its receiver's lane a lost message ends.
 _SHORTFALL = 13
@@ -81,7 +82,7 @@ def draw_diagram(canvas: Canvas, trace: ProtocolTrace, step: int, since: int, *,
         if frame.member in lanes and frame.message not in lost_in(frame):
             x, y = point(index, frame.member)
             colour = BLUE if index == step else INK
-            canvas.shape("circle", cx=x, cy=y, r=_DOT, fill=colour)
+            canvas.shape("circle", cx=x, cy=y, r=_DOT_RADIUS, fill=colour)
             _draw_label(canvas, x, y + 18 if frame.member == names[-1] else y - 9, _word(run, frame), colour)
     for line in dict.fromkeys(legend):
         canvas.text(0, canvas.height + 16, line, SOFT, anchor="start")
@@ -129,17 +130,18 @@ def _draw_inbox(canvas: Canvas, run: Steps, messages: list[TracedMessage], x: fl
     lines = [f"{label(message.text, run.lanes)} from {message.source}" for message in messages]
     if len(lines) > _MAX_INBOX:
         lines = [*lines[: _MAX_INBOX - 1], f"and {len(lines) - _MAX_INBOX + 1} more"]
+    middle = (len(lines) - 1) / 2
     for number, line in enumerate(lines):
-        canvas.text(x + 4, y + 4 + (number - (len(lines) - 1) / 2) * _LINE_HEIGHT, line, SOFT, anchor="start")
+        canvas.text(x + 4, y + 4 + (number - middle) * _LINE_HEIGHT, line, SOFT, anchor="start")
         canvas.reach(x + text_width(line), y)
 
 
 def _word(run: Steps, frame: Frame) -> str:
     if frame.kind == "deliver":
-        return label(run.messages[frame.message].text, run.lanes, _LABEL)
+        return label(run.messages[frame.message].text, run.lanes, _MAX_LABEL)
     if frame.kind == "request":
         request = next((effect.text for effect in frame.effects if effect.kind == "request"), "request")
-        return label(request, run.lanes, _LABEL)
+        return label(request, run.lanes, _MAX_LABEL)
     return _WORDS.get(frame.kind, "")
 
 
@@ -163,7 +165,7 @@ def _draw_arrow(
     down = end[1] - start[1]
     length = math.hypot(across, down)
     share = 1 - _SHORTFALL / max(abs(down), _LANE_HEIGHT)
-    tip = round(length * share if is_lost else length - _DOT)
+    tip = round(length * share if is_lost else length - _DOT_RADIUS)
     place = f"translate({start[0]:g} {start[1]:g}) rotate({math.degrees(math.atan2(down, across)):.1f})"
     dashes = DASHES if is_in_flight else None
     canvas.shape("path", d=f"M0 0H{tip}", transform=place, stroke=colour, stroke_dasharray=dashes)

@@ -29,12 +29,12 @@ from superlearner.views.protocol.steps import MAX_LANES, DebuggerStep, Steps, lo
 from superlearner.views.text.numbers import shorten
 
 #: The most characters of a message's label in the diagram, and of a value in a note beside a step.
-LABEL = 14
-NOTE = 16
-#: A longer message is called by its tag in a step's headline, and this is the longest tag.
-TAG = 28
+_MAX_LABEL = 14
+_MAX_NOTE_VALUE = 16
+#: The most characters of a message's tag. In a step's headline, a longer message is abbreviated to this length.
+_MAX_TAG = 28
 #: If more variables than this change, the busiest one, such as a timer's counter, gets no notes.
-FEW = 4
+_FEW_VARIABLES = 4
 #: The most notes beside one step.
 _MAX_NOTES = 2
 _FAILURES = {
@@ -66,7 +66,7 @@ def view(run: Steps, since: int = 0, *, walkthrough: str | None = None) -> dict[
     first = min(captioned(trace), default=0) if is_walkthrough else 0
     steps = run.steps[since:]
     frequency = run.frequency.copy()
-    if len(frequency) > FEW:
+    if len(frequency) > _FEW_VARIABLES:
         [(busiest, _)] = frequency.most_common(1)
         del frequency[busiest]
     start = run.steps[0].changes if run.steps else {}
@@ -128,7 +128,7 @@ def _tag(text: str, names: Collection[str]) -> str:
     """Return the string or the class with which a message begins, unless that is one of `names`."""
     match = _TAG.match(text)
     word = (match["string"] or match["cls"]) if match else ""
-    return "" if word in names else shorten(word, TAG)
+    return "" if word in names else shorten(word, _MAX_TAG)
 
 
 def _call(run: Steps, call: TracedCall) -> dict[str, Any]:
@@ -186,7 +186,7 @@ def _violation(violation: TracedViolation) -> dict[str, Any]:
     return asdict(violation) | {"details": details, "locations": locations}
 
 
-def label(text: str, names: Collection[str], limit: int = LABEL) -> str:
+def label(text: str, names: Collection[str], limit: int = _MAX_LABEL) -> str:
     """Abbreviate a message to its class, or to its least nested string that is neither a key nor one of `names`."""
     words = []
     for match in _WORD.finditer(text):
@@ -207,9 +207,9 @@ def label(text: str, names: Collection[str], limit: int = LABEL) -> str:
 def _headline(run: Steps, step: DebuggerStep) -> str:
     """Return a step's sentence, with a long message called by its tag."""
     message = run.messages.get(step.frame.message)
-    if message is None or len(message.text) <= TAG:
+    if message is None or len(message.text) <= _MAX_TAG:
         return step.sentence
-    return step.sentence.replace(run.plain(message.text), label(message.text, run.lanes, TAG))
+    return step.sentence.replace(run.plain(message.text), label(message.text, run.lanes, _MAX_TAG))
 
 
 def _step(run: Steps, step: DebuggerStep) -> dict[str, Any]:
@@ -242,7 +242,11 @@ def _alerts(step: DebuggerStep) -> list[str]:
     """Return the notes about a step's first failure and its first print."""
     kinds = {step.frame.kind, *(effect.kind for effect in step.effects)}
     failures = [note for kind, note in _FAILURES.items() if kind in kinds]
-    prints = [f"“{shorten(effect.text.strip(), NOTE)}”" for effect in step.effects if effect.kind == "print"]
+    prints = [
+        f"“{shorten(effect.text.strip(), _MAX_NOTE_VALUE)}”"
+        for effect in step.effects
+        if effect.kind == "print"
+    ]
     return [*failures[:1], *prints[:1]]
 
 
@@ -254,7 +258,7 @@ def _notes(step: DebuggerStep, frequency: Counter[str], start: Mapping[str, str]
     changes = step.changes.get(step.frame.member) or {}
     keys = [key for key in changes if key in frequency and not changes[key].startswith("Disk(")]
     keys.sort(key=lambda key: (changes[key] == start.get(key), frequency[key], key))
-    assignments = [f"{key}={changes[key]}" for key in keys if len(changes[key]) <= NOTE]
+    assignments = [f"{key}={changes[key]}" for key in keys if len(changes[key]) <= _MAX_NOTE_VALUE]
 
     notes = [*_alerts(step), *assignments]
     if not notes and keys:  # all new values are too long

@@ -175,7 +175,8 @@ def _by_occurrence(rows: Iterable[Row]) -> dict[tuple[str, int], Row]:
     """Return rows by their label, and by how many rows before them have the same."""
     keyed: dict[tuple[str, int], Row] = {}
     for row in rows:
-        keyed[row.label, sum(label == row.label for label, _ in keyed)] = row
+        occurrence = sum(label == row.label for label, _ in keyed)
+        keyed[row.label, occurrence] = row
     return keyed
 
 
@@ -235,6 +236,7 @@ def _pattern(column: Column, boxes: Sequence[Box]) -> Hashable:
     is_pointed_at = any(box.marked or box.pins for box in boxes)
     if is_pointed_at or (isinstance(column, str) and not _equal_everywhere(boxes)):
         return column
+    # A cell is described by the first row that has the same content, so only which rows agree matters.
     contents = [_content(box.cell) for box in boxes]
     return tuple(
         (box.cell and (contents.index(content), box.cell.dashed), box.changed)

@@ -145,7 +145,8 @@ class Steps:
         for step in self.steps[since:]:
             frame = step.frame
             active.add(frame.member)
-            for message in filter(None, [*frame.sent, *map(self.messages.get, [frame.message, *frame.lost])]):
+            handled = [self.messages[id] for id in (frame.message, *frame.lost) if id in self.messages]
+            for message in (*frame.sent, *handled):
                 active.update((message.source, message.target))
         return [client for client in self.trace.clients if client not in active]
 
