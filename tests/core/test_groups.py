@@ -703,15 +703,15 @@ def phase(state, id, phase):
     ("spoil", "says"),
     [
         (lambda s: of(s).members.pop("web"), "names the group 'shop'"),
-        (lambda s: of(s).members.update(nobody=None), "members that are not there"),
-        (lambda s: of(s).actions.append(None), "something to do and does not do it"),
-        (lambda s: of(s).starts.update(web=None), "starts that are not under way"),
-        (lambda s: of(s).restart_requests.append("x"), "owes answers"),
+        (lambda s: of(s).members.update(nobody=None), "unknown members"),
+        (lambda s: of(s).actions.append(None), "pending work, but is idle"),
+        (lambda s: of(s).starts.update(web=None), "starts that are not in progress"),
+        (lambda s: of(s).restart_requests.append("x"), "unanswered restart requests"),
         (lambda s: setattr(of(s), "status", "failed"), "members that are not down"),
         (lambda s: of(s).sup.children.pop("web"), "supervises"),
         (lambda s: of(s).sup.children.update(web=replace(of(s).sup.children["web"], status="stopped")), "thinks"),
         (lambda s: s._nodes.labels.add("alpha", SandboxSpec("x", labels={"a": "b"})), "carries labels"),
-        (lambda s: s._nodes.labels.add("nowhere", SandboxSpec("x", labels={"a": "b"})), "not there"),
+        (lambda s: s._nodes.labels.add("nowhere", SandboxSpec("x", labels={"a": "b"})), "labels on unknown nodes"),
     ],
 )  # fmt: skip
 def test_each_broken_invariant_of_a_group_is_found(spoil, says):

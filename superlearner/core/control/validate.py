@@ -40,13 +40,13 @@ def _check_record(registry: Registry, nodes: Nodes, replicas: Replicas, entry: S
     if entry.phase in OWNED:
         node = nodes.records.get(str(record.node))
         if node is None or node.address != record.address:
-            yield f"is owned by {record.node!r} at {record.address!r}, which is not there"
+            yield f"is owned by {record.node!r} at {record.address!r}, which is not a known node"
     elif (record.node, record.address, record.pid) != (None, None, None):
-        yield f"has no owner in the phase {entry.phase!r}, and yet a place"
+        yield f"has no owner in the phase {entry.phase!r}, but has a location"
     if record.checkpoint != replicas.newest(entry):
         yield "shows a checkpoint that is not its newest"
     if entry.id in registry.tombstones:
-        yield "lives and has a tombstone"
+        yield "is registered, but has a tombstone"
 
 
 def _check_entry(entry: SandboxEntry) -> Iterator[str]:
@@ -60,13 +60,13 @@ def _check_entry(entry: SandboxEntry) -> Iterator[str]:
     if (entry.phase in ("quiescing", "moving") and entry.migration is None) or (
         entry.phase not in ("quiescing", "moving", "starting") and entry.migration is not None
     ):
-        yield f"has the move {entry.migration!r} in the phase {entry.phase!r}"
+        yield f"has the migration {entry.migration!r} in the phase {entry.phase!r}"
     if entry.phase == "destroying" and not entry.stopping:
         yield "is being destroyed, with nothing left to wait for"
     if entry.early and entry.phase not in ("starting", "moving"):
         yield f"keeps early reports in the phase {entry.phase!r}"
     if entry.waiters and entry.phase in ("running", "stopped", "failed"):
-        yield f"owes answers in the phase {entry.phase!r}"
+        yield f"has unanswered requests in the phase {entry.phase!r}"
     if entry.fresh and entry.phase not in ("starting", "held", "destroying"):
         yield f"has never served and is in the phase {entry.phase!r}"
 
@@ -91,7 +91,7 @@ def _check_indexes(registry: Registry, nodes: Nodes, replicas: Replicas) -> Iter
         if found != sorted(pairs):
             yield None, f"The index {name} holds {found}, not {sorted(pairs)}."
         if gone := {node for node, _key in found} - set(nodes.records):
-            yield None, f"The index {name} names nodes that are not there: {sorted(gone)}."
+            yield None, f"The index {name} names unknown nodes: {sorted(gone)}."
     ranking = Ranking(node.load for node in nodes.records.values())
     under_replicated = {
         e.id
@@ -115,7 +115,7 @@ def _check_indexes(registry: Registry, nodes: Nodes, replicas: Replicas) -> Iter
 
 def _check_loads(registry: Registry, nodes: Nodes) -> Iterator[Violation]:
     if gone := {node for node, _ in nodes.labels.entries()} - set(nodes.records):
-        yield None, f"There are labels on nodes that are not there: {sorted(gone)}."
+        yield None, f"There are labels on unknown nodes: {sorted(gone)}."
     for name, node in nodes.records.items():
         here = [*registry.by_node.at(name), *registry.by_target.at(name)]
         specs = [registry.sandboxes[sandbox].spec for sandbox in here]
@@ -158,15 +158,15 @@ _CHILD_STATUS = {
 def _check_group(registry: Registry, group: Group) -> Iterator[str]:
     phases = {id: registry.entries[id].phase for id in group.members if id in registry.entries}
     if missing := set(group.members) - set(phases):
-        yield f"has members that are not there: {missing}"
+        yield f"has unknown members: {missing}"
     if (group.actions or group.inbox) and not group.awaiting_stop and not group.starts:
-        yield "has something to do and does not do it"
+        yield "has pending work, but is idle"
     if wrong := [id for id in group.starts if phases.get(id) != "starting"]:
-        yield f"waits for starts that are not under way: {wrong}"
+        yield f"waits for starts that are not in progress: {wrong}"
     if group.actions or group.inbox or group.awaiting_stop or group.starts or group.destroying:
         return
     if group.restart_requests:
-        yield "owes answers"
+        yield "has unanswered restart requests"
     if group.status == "failed":
         if up := {id: phase for id, phase in phases.items() if phase not in ("failed", "stopped")}:
             yield f"has failed, with members that are not down: {up}"

@@ -148,7 +148,7 @@ def _refusal(
     if load.draining:
         return "it is being drained"
     if load.suspected:
-        return "it is suspected: it has not been heard of for a while"
+        return "it is suspected: it has sent no heartbeat for a while"
     if spec.workers is not None and load.node not in spec.workers:
         return f"it is not one of the workers {', '.join(spec.workers)}"
     for resource, amount in (spec.worker_resources or {}).items():
