@@ -99,7 +99,8 @@ def when(condition, victim):
 
 
 def kill_in(seen, shop):
-    return finders.killed(replace(seen, events=tuple(e for e in seen.events if e.sandbox == shop)))
+    events = tuple(event for event in seen.events if event.sandbox == shop)
+    return finders.killed(replace(seen, events=events))
 
 
 def wrong_restarts(seen):

@@ -37,7 +37,7 @@ BOOK = Recall(
 
 
 def asked_again(seen):
-    """Tell which seat was sold when an order came again whose answer had been lost."""
+    """Return which seat was sold when an order was retried after its reply had been lost."""
     lost = any(call.outcome == "unknown" for call in seen.calls[:-1])
     return finders.last_answer(seen, {"seat 1": "one", "seat 2": "two"}) if lost else None
 
@@ -110,7 +110,7 @@ def bad_evening(trial, steps):
         def call(*request, **options):
             answer = ask(*request, **options)
             del left[:1]
-            strike()  # before the program goes on: what it stores after an answer comes too late
+            strike()  # before the program continues, so that storing anything after a reply is too late
             return answer
 
         box.call = call
@@ -136,7 +136,7 @@ def complete(seen):
 
 
 def books(condition):
-    """Find evenings whose orders, tickets, and seats that the hall has sold, fulfil a condition."""
+    """Find a run in which the numbers of orders, of different tickets and of sold seats meet a condition."""
 
     def found(seen):
         tickets, sold = finders.answers(seen, "tickets", "seats sold")
@@ -155,7 +155,7 @@ def one_number(seen):
 
 
 def forgotten(seen):
-    """Find seats that were sold twice, or a program that had a sale stored after its answer, when it was gone."""
+    """Find seats that were sold twice, or a program that failed to store a sale because it did so after the reply."""
     if "CheckpointFailed" in str(seen.answers["tickets"]):
         return [*seen.of("fault_injected"), *seen.calls]
     return books(lambda orders, tickets, _sold: tickets < orders)(seen)

@@ -112,7 +112,7 @@ def until_wrong(seen):
 
 
 def tickets(condition):
-    """Find evenings whose tickets by their orders, and the orders that got none, fulfil a condition."""
+    """Find a run in which `condition(tickets by order, orders without a ticket)` holds."""
 
     def found(seen):
         got = {step: str(seen.answers.get(step)) for step in seen.steps if step in ORDERS}

@@ -28,7 +28,7 @@ GROUP = Recall(
 
 
 def moved(seen):
-    """Tell what has moved while a node was gone, with its halls on other nodes, and came back."""
+    """Return whether any hall has migrated, once a lost node's halls have failed over and it has rejoined."""
     choice = "had" if seen.of("sandbox_moved") else "nothing"
     joined = seen.of("node_joined")
     elsewhere = seen.of("sandbox_restarted")
@@ -36,7 +36,7 @@ def moved(seen):
 
 
 def places(seen):
-    """Tell whether the payments and their standby were started on one node."""
+    """Return whether the payments and their standby were started on one node."""
     started = [event for event in seen.of("sandbox_started") if event.sandbox in ("payments", "standby")]
     if len(started) < 2:
         return None

@@ -131,9 +131,10 @@ def travels(trial, steps):
 
 
 def tickets(condition):
-    """Find an evening on which the seats that were sold, and those on the paper, fulfil a condition."""
+    """Find a run in which `condition(seats sold, lines on the paper)` holds."""
 
     def found(seen):
+        # The padding sorts "seat 9" before "seat 10".
         sold = sorted((call.value for call in seen.calls), key=lambda seat: str(seat).rjust(9))
         holds = condition(sold, seen.answers["paper"])
         return [*seen.of("sandbox_moved"), *seen.calls[-2:]] if holds else None

@@ -34,7 +34,7 @@ EPOCH = Recall(
 
 
 def silence(seen):
-    """Tell what came of a node that was silent for a while."""
+    """Return whether a node that was silent for a while was replaced, or recovered."""
     lost = seen.of("node_lost")
     back = seen.of("node_recovered")
     opened = seen.of("sandbox_restarted")
@@ -44,7 +44,7 @@ def silence(seen):
 
 
 def who_sells(seen):
-    """Tell who sold after a node had woken up again."""
+    """Return which hall sold after the frozen node had resumed."""
     events = [
         event for event in seen.events if event.kind in ("node_lost", "sandbox_restarted", "node_fenced")
     ]

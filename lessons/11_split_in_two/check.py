@@ -42,8 +42,8 @@ def without_majority(choice, nodes):
     def found(seen):
         closed = [event for event in seen.of("sandbox_lost") if f"of {nodes} nodes" in str(event.reason)]
         *near, far = seen.calls[-2:]
-        seen_so = closed and far.reason == NoQuorum.code and all(call.outcome == "ok" for call in near)
-        return (choice, [*seen.of("node_lost")[:2], *closed, *near, far]) if seen_so else None
+        happened = closed and far.reason == NoQuorum.code and all(call.outcome == "ok" for call in near)
+        return (choice, [*seen.of("node_lost")[:2], *closed, *near, far]) if happened else None
 
     return found
 
@@ -108,7 +108,7 @@ def a_cut(trial, steps):
 
 
 def evening(condition):
-    """Find evenings whose answers, and the longest wait in seconds during the cut, fulfil a condition."""
+    """Find a run in which `condition(replies, longest wait in seconds during the partition)` holds."""
 
     def found(seen):
         asked = [call for call in seen.calls if call.subject.endswith("kiosk")]
@@ -133,7 +133,7 @@ def longest_wait(calls):
 
 
 def served(said, waited):
-    """Return whether everybody got an answer in time, and no two the same seat."""
+    """Return whether every customer got a reply in time, and no two got the same seat."""
     pages = said["page"], said["page again"]
     seats = [said[label] for label in ("first ticket", "at the hall", "last ticket")]
     sold = all(str(seat).startswith("seat ") for seat in seats) and len(set(said.values())) == 5

@@ -148,10 +148,10 @@ def all_served(seen):
 
 
 def night(condition, sandbox=None, *, forgot=None):
-    """Find nights whose orders, tickets, and numbers of sold seats and payments fulfil a condition.
+    """Find a run in which `condition(number of orders, tickets, seats sold, payments)` holds.
 
-    Told are the faults, what they did to a sandbox, and the sales that count. With `forgot` the sandbox must have been
-    started again, or must not.
+    The evidence is the faults, the restarts of `sandbox`, and the relevant sales. If `forgot` is True or False, that
+    sandbox must or must not have restarted.
     """
 
     def found(seen):
@@ -192,7 +192,7 @@ def reset_by_a_crash(seen):
 
 
 def without_a_seat(seen):
-    """Find customers who got an answer that is no ticket; told are the faults before the first of them."""
+    """Find the first customer whose reply is not a ticket; the evidence includes the faults before it."""
     for call in seen.calls:
         if call.subject == "kiosk/kiosk" and call.outcome == "ok" and not str(call.value).startswith("seat "):
             return [*(event for event in seen.of("fault_injected") if event.at < call.invoked), call]

@@ -60,6 +60,7 @@ TRANSIENT = Recall(
 
 
 def keeper_killed(seen):
+    """Return whether the restarted keeper found its hall's name taken, or started a new hall."""
     killed = [event for event in seen.of("process_exited", "keeper") if event.reason == "killed"]
     if not killed:
         return None

@@ -68,6 +68,7 @@ TIMEOUT = Recall(
 
 
 def final_goodput(seen):
+    """Return the choice that the last measured goodput is near: 0, 12 or 20 payments per second."""
     asked = [call for call in seen.calls if call.argument == "goodput" and call.outcome == "ok"]
     if not asked:
         return None

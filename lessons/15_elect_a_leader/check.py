@@ -28,6 +28,7 @@ __all__ = ["QUESTIONS", "WALKTHROUGHS"]
 
 
 def crash(run):
+    """Crash and restart a node; measure the heartbeat rate, and the time until all its peers suspect it."""
     run.sleep(3)
     rate = run.messages_sent / 3
     crashed = run.time
@@ -58,6 +59,7 @@ def split(run):
 
 
 def glitches(run):
+    """Cut all links briefly, each time at another phase of the heartbeats."""
     phases = random.Random(run.seed)
     for _ in range(12):
         run.partition([name] for name in NODES)
@@ -177,15 +179,15 @@ def election_features(run):
     rivals = run.violation.members
     if len(rivals) == 2:
         term = max((record.status[name].term for name in record.changed), default=0)
-        first, second = (
+        heard_by_first, heard_by_second = (
             {peer for peer, latest in record.heard[name].items() if latest >= term} for name in rivals
         )
-        if not first & second:  # no third member can have voted for both
+        if not heard_by_first & heard_by_second:  # no third member can have voted for both
             features.add("own vote")
             if any(step.kind == "restart" and step.member in rivals for step in run.steps):
                 features.add("own vote and restart")
     if rivals and any(
-        term < record.status[name].term for name in record.changed for term in record.heard[name].values()
+        heard < record.status[name].term for name in record.changed for heard in record.heard[name].values()
     ):
         features.add("old message")
     return features
@@ -249,6 +251,7 @@ OVERLAP = Recall(
 
 
 def leaders(seen):
+    """Return which of the three nodes named themselves when they were last asked who leads."""
     asked = [call for call in seen.calls if call.argument == "who leads?" and call.outcome == "ok"][-3:]
     leading = [call.value for call in asked if call.subject == f"{call.value}/node"]
     choice = {("alpha",): "alpha", ("alpha", "beta"): "two", ("beta",): "beta"}.get(tuple(leading))

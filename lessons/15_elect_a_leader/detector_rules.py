@@ -63,12 +63,13 @@ def valid_reply(run: World) -> None:
 
 
 def _update_links(run: World, running: dict[str, Any]) -> None:
+    """Record which links a fault has changed, and for how long each change excuses a suspicion."""
     links = run.memo.setdefault("links", {pair: _Link() for pair in permutations(NODES, 2)})
     restarted = run.steps[-1].member if run.steps and run.steps[-1].kind == "restart" else None
     for (name, peer), link in links.items():
         reachable = peer in running and run.connected(name, peer)
         if reachable != link.reachable or restarted in (name, peer):
-            if link.reachable:
+            if link.reachable:  # an outage that closely follows another is more than a glitch
                 link.serious = run.time < link.excused_until
             was_long_outage = not link.reachable and _is_long(run, link)
             if restarted == peer or was_long_outage:

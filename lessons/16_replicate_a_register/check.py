@@ -38,6 +38,7 @@ def ask(run, down=(), request="request 1"):
 
 
 def leftovers(run):
+    """Count the retries that continue after a request has returned, while two replicas stay down."""
     ask(run, NODES[:2])
     sent = run.messages_sent
     run.sleep(10)
@@ -45,6 +46,7 @@ def leftovers(run):
 
 
 def outage(run, reachable, seconds):
+    """Let the client reach only some replicas for a while. Only a short outage counts towards the costs."""
     if reachable:
         for name in NODES[MAJORITY:]:
             run.kill(name)
@@ -140,6 +142,7 @@ def writes_at_once(run, split):
 
 
 def old_requests(run, quiet=0):
+    """Deliver the requests of a write again, `quiet` seconds after a later write has finished."""
     run.request("ann", "write", 40)
     old = []
     for _ in range(10):
@@ -154,6 +157,7 @@ def old_requests(run, quiet=0):
 
 
 def same_price(run):
+    """One write stalls after reaching only alpha. Another client writes the same price, and a third reads."""
     run.request("ann", "write", 30)
     run.sleep(2.5 * LATENCY)
     run.partition([["ann", "alpha"]])

@@ -209,6 +209,7 @@ def never_goes_back(run: World) -> None:
 def _operation(rng: random.Random, number: int) -> tuple[Any, ...]:
     if rng.random() < 0.6:
         return ("read",)
+    # Repeated prices and a price of 0 catch solutions that compare values, or test their truth.
     return "write", rng.choice((40, 40, 0, *(rng.randrange(10, 100) for _ in range(3))))
 
 

@@ -21,6 +21,9 @@ from superlearner.teaching import (
 
 __all__ = ["QUESTIONS", "WALKTHROUGHS"]
 
+#: A higher integer timestamp is a Unix time, not a count of events.
+UNIX_TIME_THRESHOLD = 10**9
+
 
 def taking_turns(request):
     """Return the run that measures the size of the messages."""
@@ -63,11 +66,11 @@ BACKLOGS = tuple(
 
 
 def features(run):
-    """Tell the causes of one violation apart."""
+    """Return the features that distinguish the causes of a violation."""
     event = run.memo.get("event")
     stamp = event.stamp if event else None
     found = {
-        "wall clock": isinstance(stamp, float) or (isinstance(stamp, int) and stamp > 10**9),
+        "wall clock": isinstance(stamp, float) or (isinstance(stamp, int) and stamp > UNIX_TIME_THRESHOLD),
         "receive": event and event.send,
         "after a receive": event and event.previous and event.previous.send,
         **{name: run.memo.get(name) for name in ("equal", "same author", "arrived earlier")},

@@ -12,7 +12,7 @@ from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall, Wa
 
 
 def never_repaired(seen):
-    """Find a log that stayed behind although its leader stayed."""
+    """Find a log that never caught up, although the leader did not change."""
     return broke("logs_converge")(seen) if no_steady_leader(seen) is None else None
 
 

@@ -303,7 +303,7 @@ def _agreed(run: World) -> tuple[str, dict[str, Status]]:
     """Return the leader that all running nodes follow, and their statuses."""
     record = record_of(run)
     statuses = {name: status for name, status in record.status.items() if run.instance_of(name)}
-    (_, leader), *others = {status[:2] for status in statuses.values()}
+    (_, leader), *others = {(status.term, status.leader) for status in statuses.values()}
     if others or leader not in statuses:
         raise AssertionError(
             f"After {run.network.deadline:g} s without faults, {names(statuses)} do not follow one leader."
@@ -318,7 +318,7 @@ def leader_is_elected(run: World) -> None:
 
 def leader_stays(run: World) -> None:
     """Require that a leader whom all follow is not replaced while nothing fails."""
-    (term, leader), *others = {status[:2] for status in record_of(run).status.values()}
+    (term, leader), *others = {(status.term, status.leader) for status in record_of(run).status.values()}
     if "established" in run.memo:
         term, leader = run.memo["established"]
         for name, _, now, _ in record_of(run).changes:
@@ -474,7 +474,7 @@ def leaders_have_committed_entries(run: World) -> None:
     """Require that a new leader has every entry that was committed in an earlier term."""
     record = record_of(run)
     for name, before, now, _ in record.changes:
-        if now.leader != name or (before and before[:2] == now[:2]):
+        if now.leader != name or (before and before.leader == name and before.term == now.term):
             continue
         for index, first in enumerate(record.committed, 1):
             if first.term < now.term and not now.has(index, first.value):
@@ -634,12 +634,17 @@ def safety(stage: int) -> list[Callable[[World], None]]:
 
 def network(server: type, stage: int) -> Network:
     """Return three nodes, with the requirements up to a stage."""
+    liveness = [leader_is_elected, logs_converge]
+    if stage >= 2:
+        liveness.append(commands_commit)
+    if stage >= 3:
+        liveness.append(whole_log_commits)
     return Network(
         server,
         3,
         disk=True,
         always=safety(stage),
-        eventually=[leader_is_elected, logs_converge, commands_commit, whole_log_commits][: stage + 1],
+        eventually=liveness,
         deadline=DEADLINE,
         workload=lambda _random, number: order(number),
         faults=[fault for fault in FAULTS if fault != "restart" or stage >= 3],

@@ -47,7 +47,7 @@ def story(title, script, options=None, *, measures=False, **arguments):
 
 
 def features(run):
-    """Tell the causes of one violation apart."""
+    """Return the features that distinguish the causes of a violation."""
     record = rules.record_of(run)
     name = run.steps[-1].member if run.steps else ""
     found = set(record.features)

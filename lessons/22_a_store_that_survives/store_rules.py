@@ -35,6 +35,8 @@ INTERVAL = 2
 #: The most bytes on a disk at rest: for the snapshot, and for each entry of the interval.
 SNAPSHOT_BYTES = 800
 ENTRY_BYTES = 100
+#: The most steps of one check of linearizability. An undecided history passes.
+CHECK_BUDGET = 20_000
 
 
 class Kiosk:
@@ -146,7 +148,7 @@ def like_a_single_copy(run: World) -> None:
     others = [one for one in run.history if key_of(one) == key_of(last) and one is not last]
 
     def fits(value: Any) -> bool:
-        return linearizable([*others, replace(last, value=value)], Keys(), 20_000).holds is not False
+        return linearizable([*others, replace(last, value=value)], Keys(), CHECK_BUDGET).holds is not False
 
     if fits(last.value):
         return

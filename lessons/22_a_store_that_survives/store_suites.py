@@ -94,7 +94,7 @@ def suite(stage):
 
 
 def features(run):
-    """Tell the causes of one violation apart."""
+    """Return the features that distinguish the causes of a violation."""
     message = run.violation.message
     found = {words for words in ("commit index", "its restart", "two leaders") if words in message}
     if run.violation.property != "like_a_single_copy":

@@ -47,7 +47,7 @@ def calm(run):
 
 
 def deliver(run, count):
-    """Deliver so many messages to servers; those from other servers go first."""
+    """Deliver this many messages to servers; those from other servers go first."""
     for _ in range(count):
         waiting = [one for one in run.in_flight if one.target in SERVERS]
         if waiting:
@@ -57,6 +57,7 @@ def deliver(run, count):
 
 
 def echo(run):
+    """Deliver the oldest messages to servers again."""
     for message in [*run.memo["record"].messages.values()][:ECHOES]:
         run.duplicate(message)
         run.deliver(run.in_flight[-1])
@@ -284,12 +285,12 @@ CRASHES = (
 
 
 def features(run):
-    """Tell the causes of one violation apart."""
+    """Return the features that distinguish the causes of a violation."""
     frames = run.trace.frames
     record = run.memo["record"]
     found = {
         "sends first": any(
-            one.sent and any(e.kind == "power_failure" for e in one.effects) for one in frames
+            frame.sent and any(effect.kind == "power_failure" for effect in frame.effects) for frame in frames
         ),
         "restarted": any(step.kind in ("kill", "restart") or step.failing_write for step in run.steps),
         "repeated message": record.repeated,

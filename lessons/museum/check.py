@@ -4,7 +4,7 @@ from superlearner.teaching import Prediction, finders
 
 
 def asked_for(seen, request):
-    """Return the calls with this request, oldest first; none if one of them failed on its way."""
+    """Return the calls with this request, oldest first; none if one of them failed in transit."""
     calls = [call for call in seen.calls if call.argument == request]
     return [] if any(map(finders.failed_in_transit, calls)) else calls
 
@@ -15,7 +15,7 @@ def answers_to(seen, request):
 
 
 def served(seen, request, kind):
-    """Tell whether the last caller with this request got the page; the events of this kind are part of the evidence."""
+    """Return whether the last caller with this request got the page; events of this kind join the evidence."""
     asked = asked_for(seen, request)
     if not asked:
         return None
