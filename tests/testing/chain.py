@@ -1,4 +1,4 @@
-"""A register by chain replication, with three mistakes that can be switched on. The search was not tuned on it.
+"""A register by chain replication, with three mistakes that can be switched on.
 
 As in the original protocol, servers are fail-stop, and the master detects that without error: messages are never late
 or lost, and timers are punctual.

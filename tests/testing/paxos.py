@@ -1,4 +1,4 @@
-"""Single-decree Paxos, with three mistakes that can be switched on. The search was not tuned on it."""
+"""Single-decree Paxos, with three mistakes that can be switched on."""
 
 import random
 
