@@ -126,6 +126,7 @@ def test_the_learner_plays_the_network_and_the_run_outlives_its_kernel(tmp_path)
         for key, text in (("Enter", "In flight: 2"), ("d", "Step 2 of 2"), ("d", "Solved in 3 steps.")):
             page.keyboard.press(key)
             shows(text)
+        expect(debugger.locator(".code-tabs")).to_contain_text("The code on bank")
         cells.nth(4).get_by_role("link", name="Twilio's report").wait_for()
 
         run(2)

@@ -17,8 +17,11 @@ from superlearner.otp import GenServer, cast
 from superlearner.teaching.authoring.exercise_script import run_source
 from superlearner.teaching.authoring.selftest import cases
 from superlearner.teaching.lesson import find_lesson
+from superlearner.teaching.walkthroughs import walkthroughs_of
 from superlearner.testing import Cell, Network, Row, VirtualCluster
+from superlearner.testing.network.violations import Contradiction
 from superlearner.views.protocol import display
+from superlearner.views.protocol.picture import captioned
 
 pytestmark = lab.marks()
 expect = pytest.importorskip("playwright.sync_api").expect
@@ -139,6 +142,23 @@ def test_a_failed_check_fits_one_screen(name, id, show):
     expect(debugger.locator(".variables td").last).to_be_visible()
 
 
+@pytest.mark.full
+@pytest.mark.parametrize("name", ["15", "16", "19", "20", "21", "22", "23", "24", "classics"])
+def test_each_caption_of_each_walkthrough_fits_one_screen(name, page):
+    lesson = find_lesson(name, lab.ROOT / "lessons")
+    debugger = page.locator(".sl-debugger")
+    for id, walkthrough in walkthroughs_of(lesson).items():
+        trace = walkthrough.play(lesson).trace
+        page.goto("about:blank")
+        page.set_content(f"<body style='margin:0'>{display.saved(trace, walkthrough=walkthrough.title)}")
+        for number in range(1, len(captioned(trace)) + 1):
+            expect(debugger.locator(".position")).to_contain_text(f"Step {number} of")
+            assert debugger.bounding_box()["height"] <= PANE["height"], (id, number)
+            hidden = debugger.locator(".picture").evaluate("part => part.scrollWidth - part.clientWidth")
+            assert hidden <= 1, (id, number)
+            debugger.press("ArrowRight")
+
+
 def test_a_walkthrough_goes_from_caption_to_caption_and_can_be_taken_over(show):
     debugger = show(DebuggerWidget(captioned_run(), walkthrough="Copies"))
     expect(debugger).to_contain_text("Step 1 of 2")
@@ -182,6 +202,24 @@ def test_a_message_is_delivered_in_the_diagram_and_shows_the_code_that_it_runs(s
     expect(debugger.locator(".card.failed")).to_contain_text("Did you mean 'beta'?")
 
 
+def test_the_cards_show_which_messages_were_sent_before_a_write(show):
+    class Hasty(GenServer):
+        def init(self, me, peers, disk):
+            return disk
+
+        def handle_cast(self, message, disk):
+            cast("beta", "yes")
+            disk.save("voted")
+            cast("gamma", "yes")
+            return disk
+
+    run = Network(Hasty, disk=True).run()
+    run.request("alpha", "vote")
+    expect(show(DebuggerWidget(run)).locator(".card.sent, .card.is-write")).to_have_text(
+        ["alpha sends yes to beta", "saves 'voted'", "alpha sends yes to gamma"]
+    )
+
+
 def test_an_ordered_link_offers_only_its_oldest_message(show):
     run = Network(Copier, ordered=True).run()
     run.request("alpha", "a")
@@ -200,15 +238,17 @@ def test_a_picture_that_raises_gives_way_to_the_variables(show):
 
 def test_a_liveness_failure_opens_where_progress_stopped(show):
     def gamma_has_a_word(run):
-        assert run.states["gamma"]["words"], "gamma has no word"
+        if not run.states["gamma"]["words"]:
+            raise Contradiction("gamma has no word", look=[("gamma", 1)])
 
-    run = Network(Copier, eventually=[gamma_has_a_word]).run()
+    run = Network(Copier, eventually=[gamma_has_a_word], picture=words).run()
     run.request("alpha", "a")
     run.stabilize()
     assert run.trace.violation.stalled < len(run.steps)
     debugger = show(DebuggerWidget(run.trace))
     expect(debugger).to_contain_text(f"Step {run.trace.violation.stalled} of {len(run.steps)}")
     expect(debugger.locator(".verdict")).to_contain_text(run.trace.violation.stall)
+    expect(debugger.locator(".alarm .marked .tile")).to_have_text("none")
 
 
 def test_a_stall_points_at_a_message_without_effect_and_at_a_new_variable(show):

@@ -179,7 +179,9 @@ export class Scene {
       const shown = waiting.slice(-fitting);
       const more = waiting.length - shown.length;
       labelled.push(...shown);
-      const count = more ? html("small", { title: `${more} more in the list below` }, `+${more}`) : "";
+      const count = more
+        ? html("small", { class: "more", title: `${more} more in the list below` }, `+${more}`)
+        : "";
       return html("div", { class: "inbox" }, ...shown.map((message) => this.chip(message)), count);
     });
     this.inboxes.replaceChildren(html("div", { class: "inbox-heading" }, "in flight"), ...inboxes);
