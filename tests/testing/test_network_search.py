@@ -195,6 +195,22 @@ def test_an_interrupt_ends_a_search_with_the_result_so_far():
     assert caught.value._render_traceback_() == caught.value.__notes__[0].splitlines()
 
 
+def test_an_interrupt_during_a_finalizer_still_ends_a_search():
+    class Interrupted:
+        def __del__(self):
+            signal.raise_signal(signal.SIGINT)
+
+    reported = []
+
+    def progress(report):
+        reported.append(report.runs)
+        Interrupted()
+
+    with pytest.raises(KeyboardInterrupt):
+        explore(raft.network(), runs=50, progress=progress)
+    assert len(reported) == 1
+
+
 def search(bug, seed):
     return explore(raft.network(bug, 5 if bug in NEED_FIVE else 3), runs=500, seed=seed)
 

@@ -28,6 +28,7 @@ from superlearner.testing.exploration.report import Counterexample, Coverage, Ex
 from superlearner.testing.exploration.run import CannotSimulate, Run, Scenario, play
 from superlearner.testing.network.spec import Network
 from superlearner.testing.virtual.cluster import labelled
+from superlearner.testing.virtual.interrupts import keeping_interrupts
 from superlearner.testing.virtual.runaway_handlers import NeverEnds
 
 _DEFAULT_SECONDS = 10.0
@@ -172,7 +173,8 @@ def explore(
         start = partial(search.explore, selected) if plan is None else partial(search.replay, plan)
 
     try:
-        return start()
+        with keeping_interrupts():
+            return start()
     except CannotSimulate as limit:
         return search.report("unsupported", str(limit))
     except KeyboardInterrupt as interrupt:

@@ -14,7 +14,7 @@ from types import FrameType
 from typing import Any
 
 from superlearner.testing.virtual.patches import Attribute, Hook, SignalHandler
-from superlearner.testing.virtual.runaway_handlers import busy_for
+from superlearner.testing.virtual.runaway_handlers import UNRAISABLE_HOOK, busy_for
 
 #: Seconds after which a handler is suspected of never returning.
 _LONG = 1.0
@@ -23,6 +23,8 @@ _RUNS_CELLS = "run_code"
 _SIGINT = SignalHandler(signal.SIGINT)
 #: The sleep tasks of cells in a browser.
 _asleep: list[asyncio.Task[None]] = []
+#: The interrupts that finalizers have swallowed; see `keeping_interrupts`.
+_swallowed: list[BaseException] = []
 
 
 @contextmanager
@@ -43,6 +45,7 @@ def between_steps() -> Iterator[Callable[[], None]]:
     if threading.current_thread() is not threading.main_thread() or not callable(_SIGINT.get()):
         yield lambda: None
         return
+    _raise_swallowed()
     held: list[Callable[[], object]] = []
     interrupted = False
 
@@ -64,6 +67,35 @@ def between_steps() -> Iterator[Callable[[], None]]:
     with Hook(_SIGINT, on_interrupt):
         yield let_through
     let_through()
+
+
+@contextmanager
+def keeping_interrupts() -> Iterator[None]:
+    """Raise an interrupt that a finalizer has swallowed before the block's next simulation, or at its end.
+
+    Python ignores exceptions in finalizers, and between its runs a search spends much of its time in them.
+    """
+    if threading.current_thread() is not threading.main_thread():
+        yield
+        return
+
+    def on_unraisable(report: Callable[[Any], object], ignored: Any) -> None:
+        if ignored.exc_type is KeyboardInterrupt:
+            _swallowed[:] = [KeyboardInterrupt()]
+        else:
+            report(ignored)
+
+    try:
+        with Hook(UNRAISABLE_HOOK, on_unraisable):
+            yield
+        _raise_swallowed()
+    finally:
+        _swallowed.clear()
+
+
+def _raise_swallowed() -> None:
+    if _swallowed:
+        raise _swallowed.pop()
 
 
 def interrupt_cells() -> None:

@@ -28,7 +28,7 @@ _monitoring: Any = getattr(sys, "monitoring", None)
 _TOOL = 4
 #: Seconds between two checks.
 _INTERVAL = 0.2
-_UNRAISABLE_HOOK = Attribute(sys, "unraisablehook")
+UNRAISABLE_HOOK = Attribute(sys, "unraisablehook")
 
 
 class _Handlers(threading.local):
@@ -112,7 +112,7 @@ def _check_on_signals(
         if not isinstance(ignored.exc_value, NeverEnds):
             report(ignored)
 
-    stack.enter_context(Hook(_UNRAISABLE_HOOK, on_unraisable))
+    stack.enter_context(Hook(UNRAISABLE_HOOK, on_unraisable))
     stack.enter_context(Hook(SignalHandler(number), on_signal))
     stack.callback(signal.setitimer, timer, delay, interval)
     signal.setitimer(timer, _INTERVAL, _INTERVAL)
