@@ -19,6 +19,7 @@ from superlearner.teaching.protocols.runner import DirectedRun, Suite, broke, ex
 from superlearner.teaching.schedules import run_solution
 from superlearner.teaching.thorough import thoroughly
 from superlearner.testing import Network
+from superlearner.testing.exploration.network_shrinker import storm_length
 from superlearner.testing.network.run import NetworkRun
 
 
@@ -131,9 +132,13 @@ def test_a_storm_is_neither_shrunk_nor_recorded_to_its_end(scenarios, which):
         assert not run.in_flight, "They still talk."
 
     def network(given):
-        return Network(given, 2, eventually=[falls_silent], deadline=32, faults=[])
+        return Network(given, 2, eventually=[falls_silent], deadline=8, latency=0.0025, faults=[])
 
-    greet = exercise(Suite(network, scenarios), id="greet", title="Greet", praise="", mistakes=())
+    mistakes = (
+        Mistake("quiet", broke("falls_silent"), "It is about a calm run.", "", {}),
+        Mistake("flood", broke("flood"), "It is about a flood.", "", {}),
+    )
+    greet = exercise(Suite(network, scenarios), id="greet", title="Greet", praise="", mistakes=mistakes)
     verdict = explained(greet, run_solution(greet, Echoes))
     [trace] = verdict.traces
     shown = len(trace.run.steps)
@@ -141,6 +146,18 @@ def test_a_storm_is_neither_shrunk_nor_recorded_to_its_end(scenarios, which):
     assert trace.heading == f"The first {shown:,} of the {deadlines[0]:,} steps of a failing run {which}"
     assert shown < deadlines[0] / 3
     assert len(deadlines) <= 2
+    assert verdict.mistake == "flood"
+
+
+def test_calm_messages_until_a_distant_deadline_are_no_storm():
+    def falls_silent(run):
+        assert not run.in_flight
+
+    run = Network(Echoes, 2, eventually=[falls_silent], deadline=32, faults=[]).run()
+    run.stabilize()
+    assert run.violation.property == "falls_silent"
+    assert len(run.steps) > 3000
+    assert storm_length(run) == 0
 
 
 @pytest.mark.full

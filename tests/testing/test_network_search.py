@@ -231,6 +231,7 @@ def test_five_seeds_find_all_mistakes_of_raft_and_shrink_them():
         lengths = [len(report.counterexample.run.steps) for report in reports if report.counterexample]
         print(bug, "runs:", [report.runs for report in reports], "steps:", lengths)  # noqa: T201
         assert len(lengths) == len(reports), bug
+        assert statistics.median(lengths) <= 60, bug
         all_lengths += lengths
     assert statistics.median(all_lengths) <= 25
 

@@ -49,6 +49,8 @@ MAX_RATE = 500
 MIN_RUNS = 50
 #: The steps of a storm that a verdict shows. Recording all of them could take minutes.
 _SHOWN_OF_A_STORM = 500
+#: The feature of a run that ends in a storm. Its other features are unknown, so it gets the hint for a flood.
+_STORM = "storm of messages"
 #: The requirements that are not a function of a lesson.
 _BUILT_IN = {
     "flood": "no member floods the network with messages or timers.",
@@ -308,7 +310,7 @@ def _keep(suite: Suite, trial: Trial, title: str, run: NetworkRun) -> None:
             f"With the values from your code, that test raised {violation.message}"
         )
     else:
-        features = () if storm else suite.features(run)  # it may read the whole trace
+        features = (_STORM,) if storm else suite.features(run)  # it may read the whole trace
         answers["failed"] = violation.property, {title, *_faults_in(shown.trace), *features}
 
 
@@ -368,6 +370,8 @@ def broke(*properties: str, during: str = "") -> Finder:
         if "failed" not in seen.answers:
             return None
         broken, features = seen.answers["failed"]
+        if _STORM in features:
+            broken = "flood"
         right_property = not properties or broken in properties
         right_run = not during or during in features
         return () if right_property and right_run else None

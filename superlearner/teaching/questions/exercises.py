@@ -288,7 +288,7 @@ def _about_search(exercise: Exercise, verdict: Verdict) -> str | None:
         return "This check has no search, so thorough=True adds nothing to it." if is_thorough else None
     if is_thorough:
         return (
-            f"The search had {THOROUGH_FACTOR} times its usual budget. "
+            f"The search then went on to {THOROUGH_FACTOR} times its usual budget. "
             "That is stronger evidence, but still not proof."
         )
     arguments = ", ".join(part for part in (f'"{exercise.id}"', exercise.defines, "thorough=True") if part)

@@ -25,6 +25,8 @@ _MAX_CAUSES = 16
 _LONGEST_CHOSEN = 1500
 #: More automatic steps than this on the way to a flood, or to the deadline for liveness, are a storm.
 _LONGEST_WAIT = 3000
+#: Steps per member and second. Fewer are only heartbeats, however distant the deadline is.
+_STORM_RATE = 150
 #: In latencies: a longer time between two steps is a quiet period.
 _QUIET = 150
 
@@ -38,7 +40,10 @@ def storm_length(run: World | NetworkRun) -> int:
     if run.violation is None or run.violation.property not in ("flood", *liveness):
         return 0
     length = sum(1 for _ in takewhile(attrgetter("automatic"), reversed(run.steps)))
-    return length if length > _LONGEST_WAIT else 0
+    if length <= _LONGEST_WAIT:
+        return 0
+    seconds = run.time - run.steps[-length].at
+    return length if length > _STORM_RATE * seconds * len(run.network.classes) else 0
 
 
 class _TooLong(Exception):
