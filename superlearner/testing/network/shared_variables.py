@@ -32,7 +32,8 @@ def module_of(value: Any) -> str:
     if isinstance(value, ModuleType):
         return value.__name__
     definition = value if isinstance(value, type | FunctionType) else type(value)
-    return str(definition.__module__)
+    # A class that `type` has made in a namespace without ``__name__`` has no module.
+    return str(getattr(definition, "__module__", ""))
 
 
 class SharedVariables:
