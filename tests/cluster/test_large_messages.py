@@ -207,7 +207,10 @@ def test_shared_memory_is_private_sealed_and_released(cluster, fresh):
     kept = [future.result(), store.zeros(8 * MIB).result()]
     store.echo(None).result()
     pids = [cluster.sandbox(fresh).info().pid, *(node.pid for node in cluster.nodes())]
-    assert [shared_memory(pid) for pid in pids] == [[]] * len(pids)
+    deadline = time.monotonic() + 20
+    while any(map(shared_memory, pids)):  # a thread closes a large one
+        assert time.monotonic() < deadline, "Shared memory was not released."
+        time.sleep(0.01)
     assert len(shared_memory("self")) <= len(before) + 1  # a thread closes a large one
     assert not any(array.any() for array in kept)
 
