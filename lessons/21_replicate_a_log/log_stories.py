@@ -116,17 +116,22 @@ class Director:
         self.submit(name, commands)
         return self.replicate(name, *followers)
 
-    def overtake_replies(self, leader: str, follower: str) -> list[Message]:
-        """Play one round trip, during which the leader gets a command that reaches nobody; return the replies."""
+    def round_trip(self, leader: str, *followers: str, before_replies: Callable[[], object]) -> list[Message]:
+        """Play one round trip from the leader, with an action while the replies are in flight; return the replies."""
         run = self.run
-        self.connect(leader, follower)
-        self.wake(leader, follower)
+        self.connect(leader, *followers)
+        self.wake(leader, *followers)
         for message in run.in_flight:
             run.deliver(message)
         replies = run.in_flight
-        self.submit(leader)
+        before_replies()
         for message in replies:
             run.deliver(message)
+        return replies
+
+    def overtake_replies(self, leader: str, follower: str) -> list[Message]:
+        """Play one round trip, during which the leader gets a command that reaches nobody; return the replies."""
+        replies = self.round_trip(leader, follower, before_replies=lambda: self.submit(leader))
         self.connect()
         return replies
 
@@ -435,19 +440,11 @@ def forgetful_voter(play: Director, *, voter: str) -> None:
 
 def restarted_leader(play: Director) -> None:
     """A leader restarts while one follower's acceptance and the other's refusal are on their way."""
-    run = play.run
     play.lead(A, B, C)
     play.submit(A, 2)
     play.replicate(A, B)
     play.elect(B, C)
-    play.connect(A, B, C)
-    play.wake(B, A, C)
-    for message in run.in_flight:
-        run.deliver(message)
-    replies = run.in_flight
-    run.restart(B)
-    for message in replies:
-        run.deliver(message)
+    play.round_trip(B, A, C, before_replies=lambda: play.run.restart(B))
 
 
 def far_behind(play: Director, *, stale: int) -> dict[str, float]:

@@ -310,7 +310,8 @@ def _keep(suite: Suite, trial: Trial, title: str, run: NetworkRun) -> None:
             f"With the values from your code, that test raised {violation.message}"
         )
     else:
-        features = (_STORM,) if storm else suite.features(run)  # it may read the whole trace
+        # `suite.features` may read the whole trace, which for a storm could take minutes.
+        features = (_STORM,) if storm else suite.features(run)
         answers["failed"] = violation.property, {title, *_faults_in(shown.trace), *features}
 
 

@@ -184,9 +184,8 @@ class World:
         instance = self.instance_of(member)
         if instance is None or instance.server.status != "running":
             raise NoProcess(member)
-        if (
-            self._handler_starts is None
-        ):  # the caller is not a property, so an exception does not fail the run
+        # If the caller is not a property, an exception does not fail the run.
+        if self._handler_starts is None:
             with self.active():
                 return instance.ask(request)
 

@@ -71,9 +71,9 @@ def between_steps() -> Iterator[Callable[[], None]]:
 
 @contextmanager
 def keeping_interrupts() -> Iterator[None]:
-    """Raise an interrupt that a finalizer has swallowed before the block's next simulation, or at its end.
+    """Keep an interrupt that arrives during a finalizer, where Python would ignore it.
 
-    Python ignores exceptions in finalizers, and between its runs a search spends much of its time in them.
+    It is raised when the block's next simulation starts, or else at the end of the block.
     """
     if threading.current_thread() is not threading.main_thread():
         yield
