@@ -59,7 +59,6 @@ def new_lesson(folder: Path, *cells: str, header: str = "") -> Lesson:
 
 
 def page_of(lesson: Lesson, recorded: Recorded | None = None) -> str:
-    pytest.importorskip("docutils")
     return Page(lesson, recorded or Recorded(), COURSE).markdown()
 
 
