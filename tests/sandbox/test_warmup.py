@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import threading
+from unittest import mock
 
 import psutil
 
+from superlearner.sandbox.host import main as host
 from superlearner.sandbox.spawn.warmup import warm_up
 
 
@@ -15,3 +17,10 @@ def test_warmup_leaks_nothing():
     before = (me.num_fds(), threading.active_count(), me.children())
     warm_up()
     assert (me.num_fds(), threading.active_count(), me.children()) == before
+
+
+def test_the_warmup_of_a_spare_host_rehearses_a_restore():
+    warm_up()  # as the fork server does
+    with mock.patch.object(host, "check_restore", wraps=host.check_restore) as check_restore:
+        warm_up(1)
+    check_restore.assert_called_once()

@@ -20,6 +20,8 @@ from superlearner.sandbox.protocol.frames import FrameStream
 #: CPython 3.11 specialises a function after eight runs; see PEP 659.
 _RUNS = 10
 _NAME = "rehearsal"
+#: The checkpoint of the latest run. Spare hosts inherit it, so their single run is a restore, as in a failover.
+_checkpoint: bytes | None = None
 
 
 class _Echo(GenServer):
@@ -31,11 +33,11 @@ class _Echo(GenServer):
 
 
 def warm_up(times: int = _RUNS) -> None:
-    """Start an application, call it, take a checkpoint and stop it; then repeat that from the checkpoint."""
+    """Start an application, call it, take a checkpoint and stop it; later runs start from that checkpoint."""
+    global _checkpoint  # noqa: PLW0603 - forked processes inherit it
     application = dumps(supervisor([child(_Echo, id=_NAME, name=_NAME)]))
-    checkpoint = None
     for _ in range(times):
-        checkpoint = asyncio.run(_run_host(application, checkpoint))
+        _checkpoint = asyncio.run(_run_host(application, _checkpoint))
 
 
 async def _run_host(application: bytes, checkpoint: bytes | None) -> bytes:
