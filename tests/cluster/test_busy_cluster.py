@@ -67,7 +67,6 @@ def local():
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_a_blocked_worker_or_scheduler_restarts_nothing(tmp_path):
     with (
         dask_by_hand(tmp_path, ["only"], env={"DASK_SUPERLEARNER__LEASE": str(LEASE)}) as address,
@@ -91,7 +90,7 @@ def test_a_blocked_worker_or_scheduler_restarts_nothing(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.full
-def test_calls_wait_in_order_while_a_blocked_scheduler_suspends_their_actor(local, fresh):
+def test_calls_wait_in_order_during_suspension(local, fresh):
     cluster, client = local
     counter = cluster.actor(Counter, name=fresh, durable=True)
     calls, before = [counter.increment()], cluster.sandbox(fresh).info()
@@ -111,7 +110,7 @@ def test_calls_wait_in_order_while_a_blocked_scheduler_suspends_their_actor(loca
 @pytest.mark.slow
 @pytest.mark.full_after(1)
 @pytest.mark.parametrize("fault", ["pause_node", "cut while blocked"])
-def test_the_threads_and_children_of_an_actor_never_overlap_with_its_successor(local, fresh, tmp_path, fault):
+def test_threads_and_children_never_overlap_with_a_successor(local, fresh, tmp_path, fault):
     cluster, client = local
     path = tmp_path / "appended"
     actor = cluster.actor(Appender, name=fresh)
@@ -137,6 +136,25 @@ def test_the_threads_and_children_of_an_actor_never_overlap_with_its_successor(l
     cluster.destroy_sandbox(fresh)
     assert [int(pid) for pid, _ in groupby(path.read_text().split())] == [old.pid, new.pid]
     assert not psutil.pid_exists(old.pid)
+
+
+@pytest.mark.slow
+def test_healing_reaches_a_lost_node_that_has_not_confirmed_the_cut():
+    with (
+        dask.config.set({"superlearner.lease": LEASE}),
+        sl.Cluster(nodes=3) as cluster,
+        Client(cluster.address, security=cluster.security, set_as_default=False) as client,
+    ):
+        time.sleep(LEASE)  # until its connections are open, since a new one would bring it the current rules
+        held = client.submit(hold_gil(4), workers=["alpha"])
+        time.sleep(0.2 * LEASE)
+        with awaiting(cluster, "node_lost", node="alpha") as lost:
+            cluster.chaos.cut("scheduler", "alpha")
+            lost()
+        with awaiting(cluster, "node_joined", node="alpha") as rejoined:
+            assert not held.done()
+            cluster.chaos.heal()
+            rejoined()
 
 
 #: A preload after which the scheduler cannot observe the exit of a worker, as if it ran on another host.

@@ -30,7 +30,7 @@ class LinkRulePublisher:
         self._changed = asyncio.Event()
         #: Addresses of nodes whose process has exited.
         self._ended: set[str] = set()
-        #: Addresses of nodes that have received rules.
+        #: Addresses of nodes that have been sent rules, confirmed or not: a blocked node applies them later.
         self._informed: set[str] = set()
 
     # -- Publishing ----------------------------------------------------------------------------------
@@ -65,12 +65,11 @@ class LinkRulePublisher:
         named: dict[str, str] = {}
 
         async def send(node: str, address: str) -> None:
+            self._informed.add(address)
             try:
                 named[node] = await self._nodes.ask(address, "follow", version, plain)
             except OSError:  # lost; a new process there gets the rules from the scheduler
                 self._informed.discard(address)
-            else:
-                self._informed.add(address)
 
         sending = {
             self.spawn(send(node, facts["address"])): node
