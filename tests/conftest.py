@@ -48,7 +48,7 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
 settings.register_profile(
     "quick", max_examples=50, deadline=None, suppress_health_check=[HealthCheck.too_slow]
 )
-# `.ci/run` tests `core` with more examples: `--hypothesis-profile=thorough`.
+# `.ci/run core` tests `core` with more examples: `--hypothesis-profile=thorough`.
 settings.register_profile("thorough", settings.get_profile("quick"), max_examples=200)
 settings.register_profile("long", settings.get_profile("quick"), max_examples=20_000)
 settings.load_profile("quick")
@@ -108,7 +108,7 @@ def pytest_collection_finish() -> None:
 def stalled() -> dict[str, float]:
     """Return the seconds that tasks on this machine have stalled since boot, by resource."""
     found = {}
-    for pressure in Path("/proc/pressure").glob("*"):  # Linux, Linux's pressure stall information
+    for pressure in Path("/proc/pressure").glob("*"):  # Linux's pressure stall information
         found[pressure.name] = int(pressure.read_text().partition("total=")[2].split()[0]) / 1e6
     with suppress(OSError):
         steal = Path("/proc/stat").read_text().split()[8]

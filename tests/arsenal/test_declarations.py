@@ -196,7 +196,7 @@ def test_broken_plugin_does_not_affect_others(monkeypatch, caplog):
     assert "a:it were not registered" in caplog.text
 
 
-def test_the_document_describes_the_fields_of_dataclasses_and_requires_all_of_them():
+def test_openapi_requires_all_dataclass_fields():
     schemas = document(registries.shared())["components"]["schemas"]
     row = schemas["SandboxRow"]
     assert (

@@ -86,7 +86,7 @@ def test_sent_calls_complete_after_the_proxy_is_dropped(cluster, tmp_path, durab
 
 
 @pytest.mark.full
-def test_calls_through_a_copy_complete_and_a_later_one_says_why_the_actor_is_gone(cluster, tmp_path):
+def test_copied_proxy_reports_why_its_actor_is_gone(cluster, tmp_path):
     writer = cluster.actor(Writer)
     copied = copy.copy(writer)
     first = copied.add()

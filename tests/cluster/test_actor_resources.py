@@ -70,7 +70,7 @@ def duckdb_connection(path):
         *(sqlite3.connect, duckdb_connection, memory_map, logging.FileHandler),
     ],
 )
-def test_a_state_that_cannot_be_restored_is_refused_and_the_last_one_is_kept(cluster, fresh, tmp_path, make):
+def test_unrestorable_state_keeps_the_last_checkpoint(cluster, fresh, tmp_path, make):
     holder = cluster.actor(Holder, name=fresh, durable=True)
     assert holder.keep(list).result() == 1
     for _ in range(4):  # more than the checkpoints that a node keeps
@@ -177,7 +177,6 @@ class Table:
         return len(self.rows) - 1000
 
 
-@pytest.mark.full
 def test_a_polars_frame_is_checkpointed_and_stalls_at_most_once(cluster, fresh):
     table, sandbox = cluster.actor(Table, name=fresh), cluster.sandbox(fresh)
     for count in range(1, 5):

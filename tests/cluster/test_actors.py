@@ -257,7 +257,7 @@ def test_a_dask_task_uses_an_actor(cluster):
     assert counter.n == 5
 
 
-def test_dask_futures_are_replaced_by_their_results_and_calls_stay_in_order(cluster, pipe):
+def test_future_arguments_are_resolved_in_call_order(cluster, pipe):
     circle = []
     circle.append(circle)
     with Client(cluster.address, security=cluster.security, set_as_default=False) as client:
@@ -457,7 +457,7 @@ def test_a_call_that_always_kills_a_durable_actor_fails_alone(cluster, fresh, me
     assert sorted(call.result() for call in queued) == [2, 3]  # a retry can be overtaken by a later call
 
 
-def test_a_quick_method_that_kills_a_durable_actor_does_not_fail_the_calls_before_it(cluster, fresh):
+def test_fatal_method_does_not_fail_earlier_durable_calls(cluster, fresh):
     counter = cluster.actor(Counter, name=fresh, durable=True)
     assert [counter.divide(1).result() for _ in range(20)] == [*range(1, 21)]
     *before, killing, after = (counter.divide(by) for by in (1, 1, 1, 0, 1))

@@ -86,9 +86,7 @@ def test_env_is_set_before_the_class_is_loaded_and_after_a_migration(cluster, fr
     assert cluster.actor(Reader, None).mode().result() is None
 
 
-def test_the_stop_hook_blocks_in_the_actors_thread_after_concurrent_calls_are_cancelled(
-    cluster, fresh, tmp_path
-):
+def test_stop_hook_runs_after_concurrent_calls_are_cancelled(cluster, fresh, tmp_path):
     class Writer:
         def __init__(self, path):
             self.path, self.lines = path, []

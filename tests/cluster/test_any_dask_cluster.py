@@ -34,7 +34,6 @@ def retire(cluster, client, name):
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_actor_and_quorum_survive_planned_worker_exits(tmp_path):
     with (
         dask_by_hand(tmp_path, ["a", "b", "c"]) as address,

@@ -46,7 +46,7 @@ class Scheduler:
         await channel.serve(handle)
 
 
-def test_a_node_waits_for_the_scheduler_on_its_first_connection_and_after_a_restart():
+def test_node_waits_for_a_busy_scheduler_when_connecting():
     async def work():
         scheduler = Scheduler(busy=2)
         await scheduler.server.listen("tcp://127.0.0.1:0")

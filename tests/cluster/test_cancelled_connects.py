@@ -83,7 +83,7 @@ def test_a_cancelled_attempt_closes_its_socket(scheme, security, sockets):
 
 
 @pytest.mark.parametrize("how", ["abort", "close"])
-def test_a_channel_that_breaks_as_soon_as_it_is_open_fails_its_requests_and_closes(how, security, sockets):
+def test_channel_broken_on_opening_fails_its_requests(how, security, sockets):
     async def work():
         server, args = await silent_server("tcp", security)
         async with server:
@@ -146,7 +146,7 @@ def test_an_error_does_not_replace_a_deferred_cancellation():
     assert cancel_as_it_completes(work, discard=pytest.fail)
 
 
-def test_an_inner_timeout_that_expires_as_the_result_arrives_cancels_nothing_later():
+def test_late_inner_timeout_cancels_nothing_later():
     async def work():
         loop = asyncio.get_running_loop()
         future = loop.create_future()

@@ -102,7 +102,7 @@ def test_flapping_link_passes_some_calls(cluster, counters):
     assert took(lambda: value(counters["alpha"])) < 0.15
 
 
-def test_a_lost_message_breaks_the_connection_and_the_next_call_opens_another(cluster, counters):
+def test_call_reconnects_after_a_lost_message(cluster, counters):
     before = value(counters["alpha"])
     with (
         cluster.chaos.drop("client", "alpha", 1.0, one_way=True),

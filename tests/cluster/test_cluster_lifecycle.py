@@ -165,7 +165,7 @@ print(guardian.Guardian({"ready": os.pipe()[1], "path": sys.argv[1]}, daemon).ru
 """
 
 
-def test_a_daemon_that_is_not_ready_is_killed_immediately_and_leaves_no_files():
+def test_unready_daemon_is_killed_and_leaves_no_files():
     with tempfile.TemporaryDirectory() as folder:
         command = [sys.executable, "-c", HANGS_WHILE_STARTING, f"{folder}/cluster.json"]
         assert subprocess.check_output(command, env=os.environ | {"TMPDIR": folder}, text=True) == "-9\n"
@@ -328,7 +328,7 @@ def test_dask_cluster_without_superlearner_is_unchanged(tmp_path, scheduler_has,
 
 @pytest.mark.slow
 @pytest.mark.full
-def test_workers_without_a_compatible_superlearner_run_tasks_and_raise_alerts(tmp_path, caplog):
+def test_incompatible_workers_run_tasks_and_raise_alerts(tmp_path, caplog):
     workers = {"good": "compatible", "bare": "missing", "old": "old"}
     with dask_that_has(tmp_path, "it", workers) as address, Client(address) as client:
         client.wait_for_workers(3)

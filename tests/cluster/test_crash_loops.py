@@ -47,7 +47,6 @@ def doomed():
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_crash_loop_tries_each_node_and_fails_until_restarted(cluster, fresh):
     with awaiting(cluster, "sandbox_failed", sandbox=fresh) as failed:
         sandbox = cluster.create_sandbox(fresh, doomed(), max_restarts=1, max_seconds=60.0)

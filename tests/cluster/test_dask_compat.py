@@ -145,13 +145,13 @@ def test_connect_refuses_an_incompatible_cluster_and_installs_nothing(name, who,
     run(work())
 
 
-def test_the_control_plane_refuses_an_incompatible_scheduler_before_it_touches_it(remove):
+def test_incompatible_scheduler_is_refused_untouched(remove):
     remove("distributed:Scheduler#stream_comms")
     with pytest.raises(Unsupported, match="stream_comms"):
         run(ControlPlane().start(object()))
 
 
-def test_an_incompatible_worker_that_joins_later_reports_why_it_is_not_a_node(remove):
+def test_late_incompatible_worker_reports_why(remove):
     sent = []
     worker = SimpleNamespace(name="late", batched_send=sent.append, batched_stream=None)
     remove("distributed:Worker#stream_handlers")
@@ -261,7 +261,7 @@ def at_startup(tmp_path, monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.full
-def test_a_local_cluster_names_the_missing_internal_and_the_tested_versions(at_startup):
+def test_missing_internal_is_named_with_the_tested_versions(at_startup):
     at_startup("import distributed; del distributed.Nanny._on_worker_exit")
     with pytest.raises(
         DaemonFailed, match=f"^The installed Dask .* distributed:Nanny._on_worker_exit,.*{TESTED}"

@@ -28,7 +28,7 @@ class Cached:
 """
 
 
-def test_methods_under_descriptors_change_the_actor_and_properties_stay_values():
+def test_descriptor_methods_run_in_the_actor():
     class Bound:
         def __init__(self, function, instance):
             self.function = function

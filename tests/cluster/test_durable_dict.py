@@ -114,7 +114,7 @@ class TableServer(GenServer):
         return Reply(state if not request else None, state)
 
 
-def test_a_state_that_cannot_be_saved_keeps_its_last_segments_while_others_are_saved(cluster, fresh):
+def test_unsaved_state_keeps_its_last_segments(cluster, fresh):
     tables = supervisor([child(TableServer, id=name, name=name) for name in "ab"])
     sandbox = cluster.create_sandbox(fresh, tables, checkpoint=sl.Checkpoint(every=None))
     sandbox.call("a", {"large": "x" * 50_000})

@@ -22,7 +22,6 @@ class Counter:
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_durable_state_survives_scheduler_death(tmp_path):
     state = tmp_path / "state"
     with dask_by_hand(tmp_path, ["a", "b"]) as address:

@@ -98,7 +98,7 @@ def test_without_a_fault_messages_pass_as_on_any_transport(pair):
     scenario(pair, work)
 
 
-def test_a_cut_holds_both_directions_and_healing_releases_everything_in_order(pair):
+def test_cut_holds_both_directions_until_healed(pair):
     async def work(here, there):
         pair.rules({FORTH: CUT, BACK: CUT})
         reads = [asyncio.create_task(end.read()) for end in (here, there)]

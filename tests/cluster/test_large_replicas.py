@@ -149,7 +149,7 @@ def test_nodes_of_one_machine_share_the_file_and_it_outlives_the_first(tmp_path)
     run(work())
 
 
-def test_a_control_plane_on_another_machine_copies_the_state_of_the_only_node(tmp_path):
+def test_remote_control_plane_copies_the_only_nodes_state(tmp_path):
     async def work():
         async with Node(tmp_path) as alpha, Node(tmp_path) as beta:
             version = CheckpointVersion.of("shop", 1, 1, state_of(alpha.states))
@@ -166,7 +166,7 @@ def test_a_control_plane_on_another_machine_copies_the_state_of_the_only_node(tm
     run(work())
 
 
-def test_a_replica_and_the_control_plane_copy_only_the_segments_that_they_lack(tmp_path, far_apart):
+def test_only_missing_segments_are_copied(tmp_path, far_apart):
     async def work():
         async with Node(tmp_path) as alpha, Node(tmp_path) as beta:
             base, held = state_of(alpha.states), None
@@ -242,9 +242,7 @@ def test_the_file_of_a_dropped_state_is_deleted_immediately_after_an_error(
     run(work())
 
 
-def test_the_file_of_a_dropped_state_is_deleted_immediately_after_a_failed_write(
-    tmp_path, no_collections, monkeypatch
-):
+def test_dropped_state_is_deleted_after_a_failed_write(tmp_path, no_collections, monkeypatch):
     def full(*_, **__):
         raise OSError(errno.ENOSPC, "No space left on device")
 

@@ -216,7 +216,7 @@ class TestErrors:
 
 
 class TestFailures:
-    def test_a_killed_process_is_restarted_by_its_supervisor_with_a_fresh_state(self, manager, fresh):
+    def test_killed_process_restarts_with_a_fresh_state(self, manager, fresh):
         sandbox = manager.create_sandbox(fresh, shop())
         sandbox.call("counter", "increment")
         before = sandbox.process("counter").pid

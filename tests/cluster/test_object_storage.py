@@ -102,10 +102,9 @@ def url():
     return f"s3://{BUCKET}/{uuid.uuid4().hex}"
 
 
-@pytest.mark.full
-def test_a_new_cluster_has_every_acknowledged_call_after_all_processes_and_disks_are_lost(
-    dask, url, s3_endpoint
-):
+@pytest.mark.full_after(1)
+@pytest.mark.parametrize("megabytes", [2, 100])
+def test_acknowledged_calls_survive_the_loss_of_all_disks(dask, url, s3_endpoint, megabytes):
     first, killed = dask(), threading.Event()
     acknowledged = {"small": [], "large": [], "dict": []}
     with sl.connect(first.address, state_dir=url, storage_options=options(s3_endpoint)) as cluster:
@@ -113,7 +112,7 @@ def test_a_new_cluster_has_every_acknowledged_call_after_all_processes_and_disks
             name: cluster.actor(cls(), ballast, name=name, durable=True)
             for name, cls, ballast in (
                 ("small", ledger, 10),
-                ("large", ledger, 100 * 10**6),
+                ("large", ledger, megabytes * 10**6),
                 ("dict", dict_ledger, 10**6),
             )
         }
@@ -160,7 +159,7 @@ def test_a_new_cluster_has_every_acknowledged_call_after_all_processes_and_disks
 
 
 @pytest.mark.full
-def test_an_outage_gives_not_durable_and_an_alert_and_credentials_stay_private(dask, url, s3_endpoint):
+def test_outage_gives_not_durable_and_hides_credentials(dask, url, s3_endpoint):
     running = dask(env={"DASK_SUPERLEARNER__STORE_LEASE": "60"})
     for where, given in [(url, {"secret": "wrong"}), ("s3://no-such-bucket/state", {})]:
         with pytest.raises(sl.InvalidSpec, match=r"No sandbox was started.*returned 40[34]"):
@@ -249,7 +248,7 @@ def test_stored_checkpoints_are_listed_when_no_node_has_them(dask, url, s3_endpo
 
 
 @pytest.mark.full
-def test_a_long_outage_suspends_sandboxes_and_they_resume_with_their_memory(dask, url, s3_endpoint):
+def test_long_outage_suspends_and_resumes_sandboxes(dask, url, s3_endpoint):
     with (
         Proxy(s3_endpoint) as proxy,
         sl.connect(dask().address, state_dir=url, storage_options=options(proxy.endpoint)) as cluster,
@@ -311,7 +310,7 @@ def test_the_preload_refuses_a_store_that_ignores_conditions(dask, url, s3_endpo
 
 
 @pytest.mark.full
-def test_a_worker_that_starts_during_an_outage_runs_tasks_and_joins_afterwards(dask, url, s3_endpoint):
+def test_worker_started_during_an_outage_joins_afterwards(dask, url, s3_endpoint):
     running = dask(env={"DASK_SUPERLEARNER__STORE_LEASE": "60"})
     with (
         Proxy(s3_endpoint) as proxy,

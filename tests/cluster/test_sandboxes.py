@@ -37,7 +37,7 @@ def test_a_cluster_of_three_nodes_is_healthy_and_names_its_nodes(cluster):
     assert cluster.address.startswith("tls://127.0.0.1:")
 
 
-def test_nodes_are_forked_without_sockets_random_state_and_signals_of_others(cluster):
+def test_forked_nodes_share_no_sockets_seeds_or_signals(cluster):
     def state() -> tuple[float, float, set[str], bool]:
         links, shared = [], {str(one) for one in template.descriptors()}
         for one in Path("/proc/self/fd").iterdir():

@@ -145,7 +145,6 @@ def kill_everybody(cluster):
     psutil.wait_procs(everybody, timeout=10)
 
 
-@pytest.mark.full
 def test_groups_survive_death_of_all_processes():
     with sl.connect(nodes=2) as cluster:
         grouped(cluster, "shop", "web", "db", strategy="one_for_all", max_restarts=1)

@@ -58,7 +58,7 @@ def wait_until_failed(manager, id):
         failed()
 
 
-def test_calls_are_answered_in_order(manager, fresh):
+def test_replies_arrive_in_order(manager, fresh):
     made = create(manager, fresh)
     assert (made.status, made.epoch, made.restarts) == ("running", 1, 0)
     assert [increment(manager, fresh) for _ in range(3)] == [1, 2, 3]

@@ -48,7 +48,7 @@ def test_a_path_may_contain_a_colon(path):
 
 @pytest.mark.slow
 @pytest.mark.full
-def test_a_scheduler_configured_with_a_url_does_not_run_without_a_state_directory(tmp_path):
+def test_scheduler_never_runs_without_its_configured_bucket(tmp_path):
     options, env = (
         ["--preload", "superlearner.cluster.preload"],
         {"DASK_SUPERLEARNER__STATE_DIR": "gs://b/state"},

@@ -81,7 +81,7 @@ def eventually(condition, seconds=180):
         time.sleep(1)
 
 
-def test_a_durable_actor_keeps_its_count_through_adaptive_scaling_scancel_and_a_time_limit(remote):
+def test_durable_actor_survives_scaling_scancel_and_time_limit(remote):
     def jobs(states="PENDING,RUNNING"):
         return sorted(remote(f"run('squeue --noheader --format=%i --states={states}')"), key=int)
 

@@ -127,7 +127,7 @@ def deployment(tmp_path):
             yield deployment
 
 
-def test_no_durable_call_is_lost_or_doubled_and_only_real_faults_restart_actors(deployment):
+def test_soak_loses_no_call_and_restarts_only_on_faults(deployment):
     client = deployment.client
     steps = [
         deployment.replace_host,

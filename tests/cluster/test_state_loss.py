@@ -193,7 +193,7 @@ def test_durable_actor_fails_until_reset_when_all_replicas_are_gone(tmp_path):
             end([replacement])
 
 
-def test_durable_actor_survives_tasks_that_exhaust_the_memory_of_all_workers(tmp_path):
+def test_durable_actor_survives_workers_out_of_memory(tmp_path):
     def hungry(_number):
         data = b"x" * 300 * 2**20
         time.sleep(60)

@@ -208,7 +208,7 @@ def test_segments_stay_as_long_as_a_kept_checkpoint_needs_them(place):
     assert tidied(last) == set()
 
 
-def test_a_checkpoint_without_one_of_its_segments_is_damaged_until_that_is_written_again(place):
+def test_missing_segment_damages_a_checkpoint_until_rewritten(place):
     files = place.start(place.registry(), 1)
     files.put(place.segmented(1, 1, b"base", b"layer"), 2)
     place.remove(place.segments()[1, 4])
@@ -497,7 +497,7 @@ def test_an_upload_retries_a_silent_part_after_the_short_timeout(store, proxy, m
 
 @pytest.mark.full
 @slow
-def test_an_upload_whose_parts_are_too_slow_is_repeated_with_the_long_timeout(store, proxy, monkeypatch):
+def test_slow_upload_is_retried_with_the_long_timeout(store, proxy, monkeypatch):
     monkeypatch.setattr("superlearner.cluster.storage.bucket._MULTIPART", (0.2, 3600))
     files, version = store.start(store.registry(), 1), store.version(1, 1, 9 * 2**20)
     proxy.fault = lambda _method, path: time.sleep(0.5) if "partNumber" in path else None
@@ -583,7 +583,7 @@ def test_a_scheduler_that_was_cut_off_is_waited_out_and_can_commit_nothing(store
 
 @pytest.mark.full
 @slow
-def test_the_probe_refuses_a_store_that_ignores_conditions_and_leaves_nothing(store, proxy):
+def test_probe_refuses_a_store_that_ignores_conditions(store, proxy):
     proxy.fault = lambda *_: "ignore conditions"
     assert "does not enforce conditional writes" in store.location.why_unusable(race=True)
     assert store.location.keys("probes") == []

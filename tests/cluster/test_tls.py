@@ -63,7 +63,7 @@ def test_a_healthy_connection_does_not_take_over_the_error_of_a_broken_one():
             healthy.recv(1)
 
 
-def test_a_process_makes_its_tls_contexts_once_and_other_processes_get_the_keys():
+def test_tls_contexts_are_made_once_per_process():
     security = security_from(new_keys())
     received = pickle.loads(pickle.dumps(security))
     for one in (security, received):

@@ -139,7 +139,7 @@ def test_wire_format_interoperates_with_dask():
     run(work())
 
 
-def test_one_of_dasks_own_connections_can_switch_to_the_fast_path_with_messages_unread():
+def test_dask_comm_switches_to_the_fast_path_with_unread_messages():
     async def work():
         accepted: asyncio.Queue = asyncio.Queue()
         async with listen("tcp://127.0.0.1:0", accepted.put) as listener:

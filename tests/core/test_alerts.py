@@ -273,7 +273,7 @@ def test_a_risk_lasts_until_its_cause_is_gone(until_restart, kind, key, ended):
         ({"advice": "Do this."}, "Sandbox shop lost state: why. Do this."),
     ],
 )
-def test_lost_state_is_a_condition_until_it_expires_or_the_sandbox_is_destroyed(detail, summary):
+def test_lost_state_lasts_until_expiry_or_destruction(detail, summary):
     lost, event = (
         LostStates(window=60.0),
         Event("state_lost", at=10.0, sandbox="shop", reason="why", detail=detail),

@@ -205,7 +205,7 @@ def test_a_missing_head_refuses_commits_and_a_fence_marks_it_as_lost():
     assert drive(rules.fence("shop", 2), Tagged(None, None), "a").value == Head(2, lost=True)
 
 
-def test_a_successor_takes_over_from_an_owner_that_releases_the_store_while_it_waits():
+def test_waiting_successor_takes_over_a_released_store():
     first, second, released = (
         Tagged(Root("old", t, n, "kept"), str(n)) for n, t in enumerate([TERM, TERM, 0])
     )

@@ -47,7 +47,7 @@ def test_each_pair_is_tried_once(later, seed):
     )
 
 
-def test_failing_plan_is_reduced_to_the_simplest_fault_at_the_earliest_boundary():
+def test_failing_plan_shrinks_to_the_simplest_earliest_fault():
     def fails(plan):
         return any(fault in (KILL, CUT) and moment != FIRST for fault, moment in plan)
 

@@ -251,7 +251,7 @@ def failed(**options):
     return sim
 
 
-def test_past_its_intensity_a_group_stops_all_and_stays_down_until_it_is_restarted():
+def test_group_past_its_intensity_stays_down_until_restarted():
     sim = failed()
     assert set(statuses(sim).values()) == {"failed"}
     assert info(sim).status == "failed"

@@ -12,7 +12,7 @@ from superlearner.errors import CheckpointFailed, StaleEpoch, StartFailed, Super
 # -- Starts
 
 
-def test_the_first_host_starts_from_the_newest_checkpoint_that_any_node_holds():
+def test_first_host_starts_from_the_newest_checkpoint_anywhere():
     node = Node(sources=(("delta", "tcp://d"),))
     node.store.put(version(1, 4))
     node.everywhere = [version(1, 5)]
@@ -143,7 +143,7 @@ def test_host_restart_respects_restart_type(restart, reason):
 
 
 @pytest.mark.parametrize(("group", "reason"), [(None, "shutdown: the root gave up"), ("shops", "shutdown")])
-def test_the_reason_names_the_supervisor_that_gave_up_unless_a_group_decides_by_it(group, reason):
+def test_reason_names_the_supervisor_unless_a_group_decides(group, reason):
     node = running(max_restarts=0, group=group)
     node.state.gave_up = "the root gave up"
     node.run(node.state.host_exited("shutdown"))

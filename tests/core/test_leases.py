@@ -260,7 +260,7 @@ def test_a_control_plane_that_always_lags_still_replaces_a_silent_node():
     assert set(cluster.state.nodes) == {"beta", "gamma"}
 
 
-def test_a_renewer_keeps_the_lease_of_a_blocked_worker_until_dask_removes_it():
+def test_renewer_keeps_a_blocked_workers_lease_until_removal():
     cluster = Cluster("alpha", "beta", "gamma")
     request = (HeartbeatReceived, "alpha", "tcp://alpha", 1, 7, True)
     for _ in range(6):
@@ -367,7 +367,7 @@ def test_a_removed_worker_counts_until_its_lease_has_expired():
     assert cluster.state.reach == (1, 1)
 
 
-def test_a_worker_that_is_removed_after_its_lease_has_expired_stops_counting():
+def test_worker_removed_after_lease_expiry_stops_counting():
     cluster = Cluster("alpha", "beta")
     cluster.wait(LEASE + 0.2, "beta")
     assert cluster.state.reach == (1, 2)
@@ -376,7 +376,7 @@ def test_a_worker_that_is_removed_after_its_lease_has_expired_stops_counting():
 
 
 @pytest.mark.parametrize(("address", "stays"), [("tcp://alpha", True), ("tcp://earlier", False)])
-def test_a_fixed_member_and_the_successor_of_a_removed_worker_keep_counting(address, stays):
+def test_fixed_members_and_successors_keep_counting(address, stays):
     cluster = Cluster("alpha", "beta")
     cluster.tell(WorkerRemoved, "alpha", address, stays)
     cluster.wait(LEASE + 0.2, "beta")

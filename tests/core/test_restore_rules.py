@@ -46,7 +46,7 @@ def test_migration_does_not_fall_back():
     assert [attempt.strict for attempt in node.of(decisions.StartHost)] == [True]
 
 
-def test_migration_uses_a_later_checkpoint_only_if_the_final_one_was_evicted():
+def test_migration_uses_a_later_checkpoint_only_after_eviction():
     node = Node(tentative=True, expects=(1, 2), exact=(1, 2))
     node.store.put(version(1, 2))
     node.store.put(version(1, 3))
@@ -104,7 +104,7 @@ def test_damaged_segment_is_named_with_the_effect_and_what_to_do(broken, why):
     assert "Repeat the lost changes" in event.detail["advice"]
 
 
-def test_durable_sandbox_resumes_from_the_synced_checkpoint_after_a_power_cut():
+def test_power_cut_resumes_from_the_synced_checkpoint():
     node = holding(torn(1, 9), version(1, 4), floor=ANY_VERSION, checkpoint=DURABLE)
     assert start(node) == [1, 4]
     event = node.of(decisions.RecordEvent)[-1]

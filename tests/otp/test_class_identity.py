@@ -178,7 +178,7 @@ def test_a_message_keeps_the_changes_of_the_receiver(sides):
     assert program("got.look()") == (2, 7, 4)
 
 
-def test_the_globals_of_a_sandbox_reach_the_class_but_not_the_rest_of_its_module(sides):
+def test_sandbox_globals_reach_the_class_but_not_its_module(sides):
     program, sandbox = sides
     sandbox("shop.sell()")
     sandbox.send("shop", program)
@@ -209,7 +209,7 @@ def test_a_reused_pickle_does_not_keep_an_object_with_a_finalizer():
     assert program("alive()") is None
 
 
-def test_an_attrs_class_keeps_its_id_and_its_keys_although_its_hash_is_salted():
+def test_attrs_class_keeps_its_id_despite_a_salted_hash():
     def program(salt):
         with mock.patch("attr._make.hash", return_value=salt, create=True):
             return Side("import attrs\n@attrs.frozen\nclass C:\n    a: int")
@@ -241,7 +241,7 @@ def test_each_program_keeps_its_own_settings(sides):
     assert first("RATE") == 1
 
 
-def test_the_settings_of_a_second_program_reach_only_the_classes_that_it_sends():
+def test_second_programs_settings_reach_only_its_classes():
     source, sandbox = SHOP + "class Till:\n    def look(self): return RATE\n", Side()
     Side(source).send("Shop(), Till()", sandbox, "both")
     Side(source + "RATE = 2").send("Till()", sandbox)

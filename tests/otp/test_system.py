@@ -440,7 +440,7 @@ class TestReload:
             assert await rt.call("it", "x") == ("v2", None)
 
     @asynchronous
-    async def test_a_suspended_server_stays_suspended_and_an_async_code_change_is_awaited(self):
+    async def test_async_code_change_keeps_a_server_suspended(self):
         class Later(V2):
             async def code_change(self, old_version, state):
                 await asyncio.sleep(0)

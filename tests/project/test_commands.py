@@ -344,7 +344,7 @@ def test_a_missing_package_is_named_with_the_command_that_installs_it(broken):
     assert "jupytext is not installed: run `" in done.stderr
 
 
-def test_ctrl_c_ends_a_command_with_exit_code_130(broken):
+def test_ctrl_c_exits_with_130(broken):
     assert broken(KeyboardInterrupt()).exit_code == 130
 
 

@@ -102,7 +102,7 @@ def test_no_internal_of_dask_is_used_outside_the_compatibility_package():
     assert not found, f"Wrap these in {COMPAT}, and list them in its features.py: {found}"
 
 
-def test_each_internal_that_the_compatibility_package_uses_is_checked_at_start():
+def test_each_dask_internal_is_checked_at_start():
     checked = INTERNALS | {part for name in INTERNALS for part in re.split(r"[:.#]", name)}
     # Also the modules and classes whose members are listed.
     checked |= {name.partition(":")[0].replace(".", ":") for name in INTERNALS}

@@ -75,7 +75,7 @@ def test_a_lesson_is_written_checked_and_shared():
 @pytest.mark.slow
 @pytest.mark.full
 @pytest.mark.usefixtures("without_linux")
-def test_lab_falls_back_to_simulation_and_its_server_stops_when_the_command_is_killed():
+def test_lab_falls_back_to_simulation_and_stops_with_its_command():
     pytest.importorskip("jupyterlab")
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port = probe.getsockname()[1]

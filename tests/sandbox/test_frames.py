@@ -149,7 +149,7 @@ async def exchange(sender, inbox, values, parcels):
     return shared
 
 
-def test_parcels_above_the_frame_limit_arrive_in_order_with_and_without_descriptors(run):
+def test_parcels_above_the_frame_limit_arrive_in_order(run):
     async def check():
         sender, receiver, inbox, _ = await pair(limit=100_000)
         values = [os.urandom(size) for size in [5_000_000, *[200_000] * 2 * WINDOW]]

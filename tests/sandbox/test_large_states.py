@@ -275,7 +275,7 @@ async def test_requested_checkpoint_supersedes_forked_one(node):
 
 @pytest.mark.full
 @with_files
-async def test_a_stalled_child_is_noticed_without_its_timeout_and_remembered_after_a_restart(node):
+async def test_stalled_child_is_noticed_early_and_remembered(node):
     box = await node.start(checkpoint=Checkpoint(every=0.02))
     for restarted in (False, True):
         if restarted:

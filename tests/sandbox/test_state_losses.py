@@ -252,7 +252,7 @@ class Unrestorable(Hall):
         raise OSError("locked")
 
 
-def test_a_dynamic_child_that_does_not_load_fails_a_migration_and_is_reported_after_a_crash(cluster):
+def test_unloadable_dynamic_child_is_reported(cluster):
     shop = cluster.create_sandbox("shop", supervisor([], kind="dynamic"))
     shop.start_child("root", child(Unrestorable, name="hall"))
     shop.call("hall", "sell")
@@ -277,7 +277,7 @@ class Trainer:
 
 
 @pytest.mark.parametrize("acknowledged", [True, False])
-def test_changes_held_up_by_a_long_method_raise_an_alert_until_they_are_saved(cluster, acknowledged):
+def test_changes_held_up_by_a_long_method_raise_an_alert(cluster, acknowledged):
     trainer = cluster.actor(Trainer, name="trainer")
     cluster.sleep(3)
     if acknowledged:
@@ -290,7 +290,7 @@ def test_changes_held_up_by_a_long_method_raise_an_alert_until_they_are_saved(cl
     assert not alerts(cluster)
 
 
-def test_a_durable_actor_survives_a_process_crash_whatever_its_supervisor_does(cluster):
+def test_durable_actor_survives_a_crash_under_any_supervisor(cluster):
     trainer = cluster.actor(Trainer, name="trainer", durable=True)
     trainer.train().result()
     cluster.sandbox("trainer").change_supervisor("root", max_restarts=5)
@@ -443,7 +443,7 @@ def test_the_advice_for_a_failed_write_depends_on_its_cause(code, advice):
     assert advice in error.advice
 
 
-def test_the_advice_for_a_failed_write_to_object_storage_names_no_directory():
+def test_advice_for_object_storage_names_no_directory():
     error = NotDurable("shop", "it could not be written to s3://state/shop: the store did not answer in time")
     assert "object store" in error.advice
     assert "directory" not in error.advice

@@ -64,7 +64,7 @@ def solution(lesson: Lesson) -> str:
     return f"from superlearner.otp import GenServer, Reply\n{lesson.solution('hall')}"
 
 
-def test_the_archive_has_the_scripts_the_lesson_and_a_wheel_without_other_lessons():
+def test_archive_has_scripts_lesson_and_a_minimal_wheel():
     done = autograder("13", "--points", "restart=2.5", "--seed", "7", "--minutes", "20", "--json")
     name = "13_write_a_supervisor"
     assert json.loads(done.stdout) | {"written": []} == {"written": [], "points": 4.5, "timeout": 380}
@@ -106,7 +106,7 @@ def test_the_run_script_grades_a_misnamed_and_a_missing_upload(lesson: Lesson, t
 @pytest.mark.slow
 @pytest.mark.full
 @pytest.mark.timeout(900)
-def test_the_setup_script_installs_a_wheel_that_grades_and_writes_autograders(lesson: Lesson, tmp_path: Path):
+def test_setup_script_installs_a_working_grader(lesson: Lesson, tmp_path: Path):
     """This downloads uv and the dependencies from the package index."""
     root = tmp_path / "autograder"
     assert autograder("25", "--output", "a.zip").exit_code == 0

@@ -112,7 +112,7 @@ def resave(path: Path, change=lambda _cells: None) -> bytes:
     return path.read_bytes()
 
 
-def test_untouched_copies_of_earlier_releases_are_replaced_even_if_they_were_opened(old_copy):
+def test_opened_but_untouched_old_copies_are_replaced(old_copy):
     resave(old_copy)
     assert holds_copies(old_copy.parent)
     copies = copy_notebooks(old_copy.parent)

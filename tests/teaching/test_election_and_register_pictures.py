@@ -56,7 +56,7 @@ def test_a_voter_with_its_own_state_is_drawn_from_its_status():
     assert ("alpha", "leader") in run.violation.look
 
 
-def test_a_client_shows_the_reply_that_it_has_and_marks_those_that_it_lacks():
+def test_client_shows_received_and_missing_replies():
     run = register.network(HastyClient).run()
     run.request("ann", "read")
     assert last_picture(run)["ann"].cells["alpha"].dashed

@@ -95,7 +95,7 @@ def test_a_rerun_repeats_the_fault_that_the_search_found(notebook):
     assert cell.q.rerun().verdict.output.endswith(" s  ['order 5', 'order 6']")
 
 
-def test_a_rerun_of_a_protocol_plays_the_same_steps_with_the_members_output(notebook):
+def test_protocol_rerun_repeats_the_steps_with_output(notebook):
     cell = notebook("16", "majority")
     first = cell.check({"if len(replies) > len(replicas) / 2:": "if print(len(replies)) is None:"})
     assert re.fullmatch(r"\+0\.\d+ s  ann: 1", first.verdict.output)
@@ -177,7 +177,7 @@ def test_the_bank_of_lesson_14_has_nothing_but_its_method():
 
 @pytest.mark.slow
 @pytest.mark.full
-def test_a_wrong_restart_window_is_shrunk_and_shown_with_the_time_of_each_crash(notebook):
+def test_wrong_restart_window_is_shown_with_crash_times(notebook):
     cell = notebook("13", "intensity")
     shown = cell.check({" if now - at <= max_seconds": ""})
     assert re.findall(r"([\d.]+) s  .  seats crashes", shown.text) == ["0.50", "2.50", "4.50"]
@@ -191,7 +191,7 @@ def test_a_wrong_restart_window_is_shrunk_and_shown_with_the_time_of_each_crash(
 
 @pytest.mark.slow
 @pytest.mark.full
-def test_a_retry_storm_is_shown_with_its_numbers_its_chart_and_all_its_output(notebook):
+def test_retry_storm_is_shown_with_numbers_chart_and_output(notebook):
     cell = notebook("14", "budget")
     shown = cell.check(
         {

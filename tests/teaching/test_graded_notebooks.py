@@ -145,7 +145,7 @@ def test_a_starter_whose_method_was_replaced_is_run(grade, lesson):
     assert grade(IMPORTS, starter, method, "SmallHall.handle_call = sell", CHECK).outcome == "passed"
 
 
-def test_an_unrelated_cell_that_fails_is_reported_and_one_that_prints_is_not(grade, capsys):
+def test_unrelated_cell_is_reported_only_if_it_fails(grade, capsys):
     one = grade("print('noise')\n1 / 0", f"{HALL}\nprint('mine')", f"{IMPORTS}oops(", CHECK)
     assert one.outcome == "passed"
     assert capsys.readouterr().out.splitlines() == [
@@ -219,7 +219,7 @@ def test_a_solved_notebook_loads_without_errors(number: str):
         assert (given, loader.errors) == (names[exercise.defines], {})
 
 
-def test_the_worked_solution_is_recognised_apart_from_comments_layout_and_its_name(grade, lesson):
+def test_worked_solution_is_recognised_after_cosmetic_changes(grade, lesson):
     worked = IMPORTS + lesson.solution("hall")
     disguised = worked.replace("SmallHall(GenServer):", 'Mine(GenServer):  # mine\n    """All mine."""\n')
     disguised = disguised.replace('("sold out", sold)', "(\n'sold out',sold,\n)")

@@ -80,7 +80,7 @@ def test_a_chart_question_gives_feedback_and_records_the_first_answer():
         q.ask("counter")
 
 
-def test_a_wrong_answer_about_a_chart_is_marked_as_chosen_and_reported_as_wrong():
+def test_wrong_answer_about_a_chart_is_marked():
     q = Questions(LESSONS[0], Progress())
     question = q.lesson.questions()["radius"]
     _, *buttons, _ = q.ask("radius").widget.children

@@ -66,7 +66,7 @@ def lesson(tmp_path, monkeypatch):
     sys.modules.pop("replica_messages", None)
 
 
-def test_a_figure_is_drawn_and_packed_from_a_solution_that_imports_a_module(lesson):
+def test_figure_works_with_a_solution_that_imports_a_module(lesson):
     assert "has not been drawn yet: run `superlearner lessons build`" in lessons("check", 25).output
     for command in (("build", 25), ("check", lesson), ("pack", 25, "--without-solutions")):
         result = lessons(*command)
@@ -96,7 +96,7 @@ def test_a_learners_file_does_not_replace_a_module_of_the_checks(lesson, tmp_pat
     assert "replica_rules" not in sys.modules
 
 
-def test_a_worked_solution_that_cannot_be_defined_is_reported_with_its_cell(lesson):
+def test_broken_worked_solution_is_reported_with_its_cell(lesson):
     change(lesson / "lesson.md", {"class Replica(GenServer):": "class Replica(Missing):"})
     line = (lesson / "lesson.md").read_text().splitlines().index(":tags: [exercise-replica]") + 1
     assert f"lesson.md:{line}: the worked Replica cannot be defined: NameError" in lessons("build").output

@@ -49,7 +49,7 @@ def test_an_exercise_knows_at_least_three_wrong_answers(lesson):
 
 
 @pytest.mark.parametrize("lesson", find_lessons(LESSONS), ids=lambda lesson: lesson.name)
-def test_each_option_that_a_solution_adds_is_named_in_the_lesson_or_its_hints(lesson):
+def test_solution_options_are_named_in_the_lesson_or_hints(lesson):
     text = "\n".join(lesson.cut(cell, solution=False) for cell in lesson.cells())
     for exercise in lesson.questions().values():
         if isinstance(exercise, Exercise) and exercise.script:

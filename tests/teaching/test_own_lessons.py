@@ -207,7 +207,7 @@ def test_a_packed_lesson_reaches_a_student_in_any_directory(lesson, tmp_path, mo
     assert tmp_path / "new" / f"{NAME}.ipynb" in copy_notebooks(tmp_path / "new").new
 
 
-def test_a_corrected_lesson_replaces_untouched_files_and_keeps_the_students_work(lesson, tmp_path):
+def test_corrected_lesson_keeps_the_students_work(lesson, tmp_path):
     notebook = tmp_path / "student" / "superlearner" / f"{NAME}.ipynb"
     offer = notebook.with_stem(f"{NAME}_updated")
 

@@ -169,6 +169,6 @@ def test_a_wrong_solution_fails_under_other_seeds(path, seed, monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.full
-def test_the_log_that_lesson_22_provides_passes_the_last_check_of_lesson_21():
+def test_log_given_in_lesson_22_passes_lesson_21():
     (given,) = (cell for cell in find_lesson("22", LESSONS).cells() if "hide-input" in cell.tags)
     assert verdict_on(find_lesson("21", LESSONS), "backtrack", given.source).outcome == "passed"

@@ -161,7 +161,7 @@ def test_calm_messages_until_a_distant_deadline_are_no_storm():
 
 
 @pytest.mark.full
-def test_a_thorough_pass_reports_a_failure_on_the_cluster_and_outlasts_the_cluster():
+def test_thorough_pass_reports_failures_and_outlasts_the_cluster():
     caller = os.getpid()  # stands for the hash seed, which differs in the cluster's processes
     with sl.Cluster(nodes=1) as cluster, thoroughly(cluster):
         verdict = verdict_on(Greeter, always=[lambda _run: os.getpid() == caller])

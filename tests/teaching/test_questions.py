@@ -356,7 +356,7 @@ def test_borrowed_solution_never_passes(q):
     assert q.check("double", lambda n: 2 * n, six=6).outcome == "passed"
 
 
-def test_a_stage_may_extend_the_borrowed_solution_of_an_earlier_stage_but_not_its_own(monkeypatch):
+def test_stage_may_extend_only_an_earlier_borrowed_solution(monkeypatch):
     monkeypatch.setattr(NOTEBOOK, "words", set())
     monkeypatch.setattr(NOTEBOOK, "lessons", {})
     with VirtualCluster() as cluster:

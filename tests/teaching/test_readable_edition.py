@@ -178,7 +178,7 @@ def test_a_teachers_lesson_is_recorded_and_works_on_a_phone_without_python(tmp_p
 @pytest.mark.slow
 @pytest.mark.browser
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
-def test_the_landing_page_plays_by_itself_and_a_page_has_figures_and_walkthroughs(tmp_path):
+def test_landing_page_autoplays_and_pages_have_figures(tmp_path):
     pytest.importorskip("furo")
     if chromium() is None:
         pytest.skip("needs Chromium")

@@ -39,7 +39,7 @@ def test_only_the_observed_choice_passes(lesson, about):
     assert outcomes == dict.fromkeys(prediction.choices, "wrong") | {lesson.usual_choice(about): "passed"}
 
 
-def test_an_experiment_that_needs_real_processes_is_not_judged_on_a_simulated_cluster():
+def test_real_process_experiment_is_not_judged_in_simulation():
     museum = next(lesson for lesson in RECORDED if lesson.name == "museum")
     seen = RECORDED[museum]["kept"]
     no_crash = replace(seen, events=tuple(event for event in seen.events if event.kind != "process_exited"))

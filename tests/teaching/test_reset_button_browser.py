@@ -22,7 +22,7 @@ from superlearner.teaching.ui.reset_button import ResetButton
 ResetButton(lesson("01_a_process_that_dies").lesson)"""
 
 
-def test_a_double_click_makes_one_copy_beside_the_notebook_and_its_link_opens_it(tmp_path):
+def test_double_click_makes_one_linked_copy(tmp_path):
     folder = tmp_path / "my lessons"
     folder.mkdir()
     cell = {

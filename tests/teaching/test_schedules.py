@@ -135,7 +135,7 @@ def test_a_solution_with_real_randomness_is_still_explored(cluster):
     assert (judge(exercise, seen).outcome, seen.explored) == ("passed", 2)
 
 
-def test_a_search_that_never_enters_the_explored_block_is_an_error_of_the_lesson(cluster):
+def test_search_that_explores_nothing_is_a_lesson_error(cluster):
     with pytest.raises(InvalidLesson, match="explores no faults"):
         run_solution(searching(Explore(("order 1",))), shop(), cluster)
 

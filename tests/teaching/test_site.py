@@ -308,7 +308,7 @@ def test_a_small_site_has_its_pages_and_git_keeps_every_file(own, tmp_path):
 
 @pytest.mark.full
 @in_a_browser
-def test_an_own_lesson_has_its_files_and_its_progress_moves_to_another_browser(served, own, tmp_path):
+def test_own_lesson_has_its_files_and_portable_progress(served, own, tmp_path):
     with browser_page() as page:
         open_lesson(page, served, own)
         page.wait_for_function("document.querySelector('img[alt=states]')?.naturalWidth === 7")
@@ -337,7 +337,7 @@ def test_an_own_lesson_has_its_files_and_its_progress_moves_to_another_browser(s
 
 @in_a_browser
 @pytest.mark.full
-def test_without_a_service_worker_the_site_warns_that_progress_is_not_saved(served, own):
+def test_site_warns_of_unsaved_progress_without_a_service_worker(served, own):
     with browser_page() as first:
         page = first.context.browser.new_context(service_workers="block").new_page()
         page.goto(served)
@@ -350,9 +350,7 @@ def test_without_a_service_worker_the_site_warns_that_progress_is_not_saved(serv
 
 @in_a_browser
 @pytest.mark.full
-def test_a_correction_replaces_an_untouched_copy_and_is_offered_next_to_an_edited_one(
-    built, served, tmp_path
-):
+def test_correction_replaces_only_untouched_copies(built, served, tmp_path):
     lesson = Lesson(shutil.copytree(LESSONS[2].folder, tmp_path / LESSONS[2].name))
     original, name = lesson.text(), f"{lesson.name}.ipynb"
 

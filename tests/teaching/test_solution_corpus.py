@@ -122,7 +122,7 @@ def test_a_correct_protocol_passes_without_a_warning_under_each_seed(path, seed,
     assert "Warning:" not in verdict.message
 
 
-def test_the_command_prints_the_verdict_and_fails_if_the_file_name_promises_another(tmp_path, capsys):
+def test_command_fails_if_the_verdict_contradicts_the_file_name(tmp_path, capsys):
     path = tmp_path / "wrong_counter.py"
     path.write_text(COURSE["01_a_process_that_dies"].solution("counter"))
     assert main(["01", "counter", str(path)]) == 1

@@ -228,9 +228,7 @@ def test_a_broken_exercise_does_not_affect_the_others(graded):
     assert "rest_for_one could not be loaded" in third["message"]
 
 
-def test_a_failed_stage_is_replaced_by_the_worked_solution_where_the_notebook_does_so(
-    tmp_path, monkeypatch, capsys
-):
+def test_failed_stage_borrows_the_solution_as_the_notebook_does(tmp_path, monkeypatch, capsys):
     lesson, file = find_lesson("16"), tmp_path / "work.py"
     file.write_text("def ask_majority(:\nclass Client:\n    ask = ask_majority\n    def read(self): ...")
     monkeypatch.setitem(sys.modules, "__main__", sys.modules["__main__"])

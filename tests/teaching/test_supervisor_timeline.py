@@ -28,7 +28,7 @@ def test_a_timeline_lists_and_draws_a_shutdown():
     assert {"till", "cleans up", "shutdown"} <= set(ET.fromstring(run.svg()).itertext())
 
 
-def test_a_supervisor_that_fails_is_shown_with_its_output_and_its_reason_as_text(capsys):
+def test_failed_supervisor_is_shown_with_output_and_reason(capsys):
     async def broken(parent, children):
         print("starting")  # noqa: T201
         raise Exit("<b>oops")

@@ -305,7 +305,7 @@ def test_the_output_of_a_migrated_sandbox_has_only_what_its_code_printed():
     assert [line.partition(" s  ")[2] for line in seen.output.splitlines()] == ["hello", "hello"]
 
 
-def test_a_silence_after_a_failed_action_of_the_check_is_not_blamed_on_the_learner():
+def test_silence_after_a_failed_action_is_not_the_learners_fault():
     def script(trial):
         trial.start(Hall).suspend("Hall")
         trial.later(0.5, lambda cluster: cluster.chaos.kill_sandbox("missing"))

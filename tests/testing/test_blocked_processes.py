@@ -62,7 +62,7 @@ def test_a_blocked_node_that_is_cut_off_fails_over_within_a_lease(cluster, box):
     assert cluster.events(kind="sandbox_restarted")[0].at - cut_at < 3.3
 
 
-def test_a_node_that_stays_cut_off_kills_its_suspended_sandboxes_after_the_grace_period(cluster, box):
+def test_cut_off_node_kills_its_sandboxes_after_the_grace_period(cluster, box):
     with cluster.chaos.cut("alpha", "scheduler"):
         cluster.sleep(MAX_SUSPENSION + 10)
     cluster.sleep(2)

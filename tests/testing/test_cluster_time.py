@@ -77,7 +77,7 @@ class Blocks(sl.GenServer):
 GATES = {}
 
 
-def test_overlapping_simulations_keep_output_pid_and_settings_to_their_threads(capsys):
+def test_overlapping_simulations_are_isolated_by_thread(capsys):
     def simulate(lease):
         with setting.overridden({"lease": lease}), VirtualCluster(1) as cluster:
             box = cluster.create_sandbox("box", Blocks)

@@ -130,7 +130,7 @@ def test_sockets_are_refused(with_asyncio):
 
 
 @pytest.mark.parametrize("use", [lambda: socket.getaddrinfo("127.0.0.1", 0), lambda: socket.socket().close()])
-def test_a_handler_that_is_asked_can_neither_look_up_a_host_nor_open_a_socket(use):
+def test_queried_handler_cannot_use_the_network(use):
     class Dialler(Silent):
         def handle_call(self, request, sender, state):
             return Reply(use(), state)

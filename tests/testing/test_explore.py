@@ -347,7 +347,7 @@ def test_the_block_does_nothing_outside_of_explore(manager):
         counting(durable=False)(cluster)
 
 
-def test_a_sandbox_killed_while_it_calls_an_actor_does_not_keep_its_run_alive():
+def test_sandbox_killed_mid_call_does_not_keep_its_run_alive():
     class Front:
         async def forward(self, counter):
             return await counter.increment()
@@ -448,7 +448,7 @@ def test_the_replay_names_each_actor_and_shows_the_arguments():
 
 @pytest.mark.slow
 @pytest.mark.full
-def test_results_are_the_same_in_any_interpreter_without_threads_sockets_or_dask():
+def test_results_are_reproducible_without_threads_sockets_or_dask():
     code = f"""
 import asyncio, socket, sys, threading
 sys.modules.update(dask=None, distributed=None)

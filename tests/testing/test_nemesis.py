@@ -178,7 +178,7 @@ def test_premature_acknowledgement_is_detected_as_lost_write(monkeypatch):
 
 
 @pytest.mark.parametrize("at_await", [False, True])
-def test_half_of_a_concurrent_call_is_found_only_if_checkpoints_may_interrupt_it(at_await: bool, monkeypatch):
+def test_half_done_call_is_found_only_if_checkpoints_interrupt(at_await: bool, monkeypatch):
     class Ledger(ledger.Ledger):
         __checkpoint_at_await__ = at_await
 

@@ -156,7 +156,7 @@ def test_the_clocks_of_a_member_agree_and_those_of_members_differ():
     assert alpha_unix - beta_unix == alpha[0] - beta[0] != 0
 
 
-def test_a_timeout_moves_only_that_members_clock_and_skips_timers_without_effect():
+def test_timeout_moves_one_clock_and_skips_idle_timers():
     def set_timers(_state):
         asyncio.get_running_loop().call_later(1, int)
         send_after(self_(), "ring", 5)

@@ -273,7 +273,7 @@ def test_a_long_log_is_shown_with_its_end():
     assert run.trace.frames[1].variables["alpha"]["log"].endswith("(1, 'command 49')]")
 
 
-def test_a_failing_step_has_what_a_property_asked_and_the_methods_that_never_ran():
+def test_failing_step_lists_queries_and_methods_that_never_ran():
     class Counter(GenServer):
         def init(self):
             return 0

@@ -121,7 +121,7 @@ def test_a_restarted_sandbox_makes_new_uuids(cluster):
     assert cluster.sandbox("runs").call("Runs", lambda: uuid.uuid4().hex, idempotent=True) != first
 
 
-def test_the_program_around_the_simulation_keeps_its_functions_and_its_random_state(cluster):
+def test_simulation_preserves_outer_functions_and_random_state(cluster):
     def functions():
         return time.time, time.sleep, random.random, random.Random.seed, os.getpid, uuid.os, random.getstate()
 

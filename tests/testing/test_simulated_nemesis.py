@@ -206,7 +206,7 @@ def test_a_durable_dict_that_overlooks_a_shared_value_is_caught(monkeypatch):
 @pytest.mark.slow
 @pytest.mark.full
 @pytest.mark.usefixtures("fixed_workloads")
-def test_the_command_shrinks_a_failure_and_its_printed_command_reproduces_it(monkeypatch):
+def test_command_prints_how_to_reproduce_a_shrunk_failure(monkeypatch):
     bug, part, method, seed, seconds, _ = PLANTED[-1]
     monkeypatch.setattr(part, method, bug)
     done = nemesis("--simulated", "--seed", str(seed), "--seconds", str(seconds))

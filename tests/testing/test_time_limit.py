@@ -68,7 +68,7 @@ def test_a_stop_that_a_finalizer_swallows_is_repeated_and_not_printed(monkeypatc
     assert not printed
 
 
-def test_in_a_browser_a_pause_does_not_stop_a_handler_but_an_endless_loop_does(monkeypatch):
+def test_browser_time_limit_stops_endless_loops_but_not_pauses(monkeypatch):
     loop = compile("def handle(): pass", "<a cell>", "exec").co_consts[0]
 
     def iterate(*, began: float, now: float) -> None:

@@ -113,7 +113,7 @@ def test_a_sandbox_needs_another_node_to_migrate_to():
     assert reasons(Selection(sandbox=SHOP), ALPHA)["move"] == "No other node is up."
 
 
-def test_a_failed_sandbox_can_be_restarted_and_destroyed_but_not_killed_or_migrated():
+def test_failed_sandbox_can_only_be_restarted_or_destroyed():
     said = reasons(Selection(sandbox=replace(SHOP, status="failed")), ALPHA, BETA)
     assert (said["restart"], said["destroy"]) == ("", "")
     assert said["kill_sandbox"] == said["move"] == "shop is failed."

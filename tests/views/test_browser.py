@@ -209,7 +209,7 @@ def test_a_learner_can_see_a_cluster_break_it_and_watch_it_recover(page, cluster
     assert errors == []
 
 
-def test_buttons_work_while_a_cell_runs_also_on_a_cluster_reached_by_a_client(cluster, tmp_path):
+def test_buttons_work_while_a_cell_runs(cluster, tmp_path):
     end = tmp_path / "end"
     os.mkfifo(end)
     lab.write_notebook(

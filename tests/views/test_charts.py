@@ -106,7 +106,7 @@ def test_a_long_line_is_bounded_and_keeps_its_peak_and_its_gap():
     assert not timeline.lines["cpu"]
 
 
-def test_many_sandboxes_are_limited_to_the_busiest_and_old_runs_show_the_slowest_call():
+def test_charts_show_the_busiest_sandboxes_and_slowest_calls():
     timeline = MetricHistory()
     sandboxes = {f"s{n}": {"calls": n, "latency": 0.5} for n in range(10)}
     timeline.add_samples({"alpha": [{"at": 1, "sandboxes": sandboxes}]})

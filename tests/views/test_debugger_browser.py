@@ -160,7 +160,7 @@ q.check("votes", run_source(source, "<cell>")["Voter"])"""
 
 
 @pytest.mark.full
-def test_a_failed_check_is_in_view_after_shift_enter_and_survives_a_change_of_theme(tmp_path):
+def test_failed_check_is_in_view_and_survives_a_theme_change(tmp_path):
     from playwright.sync_api import expect
 
     lab.write_notebook(tmp_path / "check.ipynb", FAILED_CHECK, *["pass"] * 20)

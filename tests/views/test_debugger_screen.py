@@ -188,7 +188,7 @@ def test_a_saved_walkthrough_steps_on_a_phone(page):
     assert debugger.evaluate("root => root.scrollWidth <= root.clientWidth")
 
 
-def test_a_message_is_delivered_in_the_diagram_and_shows_the_code_that_it_runs(show):
+def test_delivering_in_the_diagram_shows_the_code(show):
     run = Network(Copier, picture=words).run()
     run.request("alpha", "typo")
     run.request("alpha", "a")

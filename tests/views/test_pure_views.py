@@ -109,13 +109,13 @@ def test_a_process_keeps_its_key_when_its_pid_changes():
     assert before.pid != after.pid
 
 
-def test_children_of_a_dynamic_supervisor_with_one_id_have_keys_of_their_own():
+def test_dynamic_children_with_one_id_have_distinct_keys():
     twins = tuple(ProcessInfo("job", f"<a.b.{n}>", None, "worker", "waiting") for n in (2, 3))
     root = ProcessInfo("root", "<a.b.1>", None, "supervisor", "waiting", children=twins)
     assert [node.key for node in tree(root, real=True).nodes] == ["root", "root/job", "root/job#1"]
 
 
-def test_each_process_is_drawn_at_its_position_with_children_indented_below_their_parent():
+def test_children_are_indented_below_their_parent():
     view = tree(ROOT, real=True)
     drawn = ET.fromstring(tree_svg(view))
     boxes = drawn.findall("{*}g/{*}rect")

@@ -147,7 +147,7 @@ def test_a_cast_to_a_dead_pid_is_lost_but_one_to_its_name_is_not(cluster):
     assert casts == ["Kiosk → Hall 'buy' lost", "Kiosk → Hall 'buy'"]
 
 
-def test_a_partition_shows_the_scheduler_and_the_old_owner_stopping_before_the_failover(cluster):
+def test_partition_shows_the_old_owner_stopping_before_failover(cluster):
     with Recording(cluster) as recording:
         hall = start(cluster, node="alpha")
         hall.call("Hall", "buy")

@@ -37,7 +37,7 @@ writers = [thread for thread in threading.enumerate() if thread.name == "superle
 print(len(widgets), "comms,", len(writers), "writers")"""
 
 
-def test_an_experiment_is_shown_live_then_replayed_and_leaves_nothing_behind(tmp_path, request):
+def test_experiment_is_shown_live_then_replayed(tmp_path, request):
     from playwright.sync_api import expect
 
     connection = start_daemon(["alpha", "beta", "gamma"], detached=True)

@@ -64,7 +64,7 @@ def kernel():
         asyncio.set_event_loop(None)
 
 
-def test_an_unwatched_dashboard_goes_quiet_and_catches_up_after_a_heartbeat():
+def test_unwatched_dashboard_pauses_and_catches_up():
     with kernel() as client:
         printed = []
         reply = client.execute_interactive(
@@ -107,7 +107,7 @@ def test_notebook_7_sends_heartbeats_and_opens_the_dashboard_in_a_new_tab(tmp_pa
         assert opened.value.title() == "The cluster"
 
 
-def test_an_html_export_has_questions_verdicts_and_images_instead_of_widgets(tmp_path):
+def test_html_export_has_static_content_instead_of_widgets(tmp_path):
     lab.write_notebook(tmp_path / "lesson.ipynb", *LESSON)
     convert = [sys.executable, "-m", "nbconvert", "--execute", "--to=html", "--no-input", "lesson.ipynb"]
     subprocess.run(convert, cwd=tmp_path, check=True, capture_output=True)

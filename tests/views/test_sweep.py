@@ -57,7 +57,7 @@ def curves(panel, plot=0):
     return {s.label: dict(zip(s.x, s.y, strict=True)) for s in drawn}
 
 
-def test_a_slider_configures_the_cluster_and_adds_a_point_to_the_bokeh_figure():
+def test_slider_configures_the_cluster_and_adds_a_point():
     with sweep(outage, lease=(1, 5)) as panel:
         figure = panel.figure
         panel.controls["lease"].value = 1
@@ -286,7 +286,7 @@ def test_an_error_shows_the_users_line_and_does_not_stop_the_curve():
         panel.measure()
 
 
-def test_run_all_counts_and_lists_its_failures_and_leaves_gaps_until_they_succeed():
+def test_run_all_lists_failures_and_leaves_gaps():
     broken = {1: KeyError, 3: KeyError, 4: ValueError}
 
     def run(x=0, sign=1):
@@ -343,7 +343,7 @@ def test_invalid_arguments_open_no_panel(run, controls, message):
 
 @pytest.mark.slow
 @pytest.mark.full
-def test_a_real_repeat_is_plotted_on_top_and_leaves_the_users_cluster_alone():
+def test_real_repeat_is_overlaid_and_spares_the_users_cluster():
     with sl.Cluster(1) as own, sweep(outage, lease=[8]) as panel:
         shop = own.create_sandbox("shop", Counter)
         shop.call("Counter", 1)
