@@ -93,7 +93,8 @@ def mismatches(seen):
         state = f"the state is still {seen.answers['state after counting']!r}"
         yield Mismatch("The count is in the state.", "a new state after two increments", state)
     calls = until_wrong(seen)
-    count = sum(call.argument == "increment" for call in calls[len(REQUESTS) :] or calls)
+    after_kill = calls[len(REQUESTS) :]  # empty if a reply was wrong before the kill
+    count = sum(call.argument == "increment" for call in after_kill or calls)
     rule = "Each reply is the number of increments since the counter started."
     yield finders.wrong_reply(
         rule, calls[-1], f"{count} in reply to request {len(calls)}, {calls[-1].argument!r}"

@@ -84,7 +84,7 @@ RULE = Prediction(
 
 JOBS = ("cards", "vouchers")
 SERVICES = [name for job in JOBS for name in (job, f"{job}-standby")]
-PARTNER = {name: other for pair in (SERVICES[:2], SERVICES[2:]) for name, other in (pair, pair[::-1])}
+PARTNER = {job: f"{job}-standby" for job in JOBS} | {f"{job}-standby": job for job in JOBS}
 PAID = "each service is paid once"
 
 

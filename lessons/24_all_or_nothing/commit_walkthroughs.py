@@ -6,7 +6,8 @@ from math import isclose
 from commit_pictures import TOLD, draw_with_disks
 from commit_rules import SERVICES, commit_network, recovery_network, valid_outcome, valid_status
 
-SHOP, HALL, BANK = "shop", *SERVICES
+SHOP = "shop"
+HALL, BANK = SERVICES
 FIRST = (1, "A1", "V1")
 SECOND = (2, "A1", "V2")
 THIRD = (3, "A2", "V2")

@@ -146,24 +146,26 @@ class BoundaryWatcher:
 
     def _request(self, comm: VirtualComm, frame: Any) -> None:
         """Mark a request; `superlearner.cluster.wire.channel` describes the frames."""
-        if frame[0] not in _REQUEST_VERBS:
+        verb = frame[0]
+        if verb not in _REQUEST_VERBS:
             return
         if comm.op == CHANNEL_OP:
             source = "the client"
-            target = frame[2]
+            _verb, _id, target, *_ = frame
         else:
-            source, target = frame[5:7]
+            _verb, _id, _stream, _generation, _seq, source, target, *_ = frame
         body = frame[-2]
         self.mark(f"a message from {source} to {target} is in flight", body)
 
     def _reply(self, comm: VirtualComm, frame: Any) -> None:
-        request_number = frame[0]
+        request_number, *fields = frame
         if request_number != 0:
-            status, body = frame[1:]
-        elif frame[1][0] == "answer":  # a push that carries a reply
-            status, body = frame[1][3:]
+            status, body = fields
         else:
-            return
+            kind, *pushed = fields[0]
+            if kind != "answer":  # the only push that carries a reply
+                return
+            _stream, _seq, status, body = pushed
 
         here = comm.end.process.name
         receiver = "the client" if comm.op == CHANNEL_OP else f"node {comm.end.other.process.name}"

@@ -180,7 +180,8 @@ class Shrinker:
         while end > 0:
             script = self._script
             start = max(0, end - size)
-            kept = [step for step in script[start:end] if step.kind == "stabilize" and step is script[-1]]
+            has_final_stabilize = end == len(script) and script[-1].kind == "stabilize"
+            kept = [script[-1]] if has_final_stabilize else []
             if len(kept) < end - start:
                 self._try([*script[:start], *kept, *script[end:]])
             end = min(start, len(self._script))

@@ -8,7 +8,7 @@ message by the sender, the receiver, the tag and the time at which it is due.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain
 from typing import NamedTuple
 
@@ -26,6 +26,8 @@ _EARLIEST = 3
 _LATEST = 2
 #: The most moves that are tried together with an added loss.
 _MAX_KEPT = 3
+#: Each tail of a run that is tried has one move more than the previous one, plus this share of its length.
+_TAIL_GROWTH = 0.25
 
 
 class Move(NamedTuple):
@@ -101,11 +103,16 @@ def cut_time(best: Callable[[], World], attempt: Attempt) -> None:
     before = None
     while best() is not before:
         before = best()
-        while any(map(attempt, chain(_cuts_with_loss(best()), _tails(best())))):
+        while _try_in_turn(attempt, chain(_cuts_with_loss(best()), _tails(best()))):
             pass
-        any(map(attempt, _cuts(best(), 0, 0)))  # the time before the first move
+        _try_in_turn(attempt, _cuts(best(), 0, 0))  # the time before the first move
         _cut_windows(best, attempt)
         _cut_single_moves(best, attempt)
+
+
+def _try_in_turn(attempt: Attempt, cuts: Iterable[list[Move]]) -> bool:
+    """Play the cuts until one succeeds; return whether one did."""
+    return any(attempt(cut) for cut in cuts)
 
 
 def _tails(world: World) -> Iterator[list[Move]]:
@@ -114,7 +121,7 @@ def _tails(world: World) -> Iterator[list[Move]]:
     kept = 0
     while kept < last:
         yield from _cuts(world, 0, last - kept)
-        kept += 1 + kept // 4
+        kept += 1 + int(kept * _TAIL_GROWTH)
 
 
 def _cut_windows(best: Callable[[], World], attempt: Attempt) -> None:
@@ -130,7 +137,7 @@ def _cut_windows(best: Callable[[], World], attempt: Attempt) -> None:
             end = bisect_left(times, (window + 1) * width)
             if (len(world.steps), start, end) not in tried:
                 tried.add((len(world.steps), start, end))
-                any(map(attempt, _cuts(world, start, end)))
+                _try_in_turn(attempt, _cuts(world, start, end))
         windows *= 2
 
 
@@ -139,7 +146,7 @@ def _cut_single_moves(best: Callable[[], World], attempt: Attempt) -> None:
     for index in reversed(range(len(best().script))):
         for end in (index + 1, index):
             if end < len(best().script):
-                any(map(attempt, _cuts(best(), index, end)))
+                _try_in_turn(attempt, _cuts(best(), index, end))
 
 
 def _cuts(world: World, start: int, end: int) -> Iterator[list[Move]]:

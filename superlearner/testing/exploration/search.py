@@ -31,6 +31,7 @@ from superlearner.testing.virtual.cluster import labelled
 from superlearner.testing.virtual.interrupts import keeping_interrupts
 from superlearner.testing.virtual.runaway_handlers import NeverEnds
 
+_DEFAULT_NODES = 3
 _DEFAULT_SECONDS = 10.0
 #: The most runs that shrinking may take; fewer if each lasts until the timeout.
 _SHRINK_RUNS = 40
@@ -44,7 +45,7 @@ _MAKE_DETERMINISTIC = (
 def explore(
     scenario: Callable[[Any], Any] | Network,
     *,
-    nodes: NodesWanted = 3,
+    nodes: NodesWanted = _DEFAULT_NODES,
     seconds: float | None = None,
     runs: int | None = None,
     seed: int = 0,
@@ -146,7 +147,7 @@ def explore(
 
     search: _Search | NetworkSearch
     if isinstance(scenario, Network):
-        if nodes not in (3, scenario.nodes):
+        if nodes not in (_DEFAULT_NODES, scenario.nodes):
             raise InvalidSpec(
                 "A Network has its own members; nothing was run. Pass nodes= to Network instead."
             )

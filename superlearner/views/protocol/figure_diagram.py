@@ -26,6 +26,17 @@ _ARROWHEAD = 8
 #: How far from its receiver's lane a lost message ends.
 _SHORTFALL = 13
 _FRAME_WIDTH = 26
+#: How far the frame of a failing step reaches above the first lane, and below the diagram.
+_FRAME_ABOVE = 26
+_FRAME_BELOW = 2
+#: The space between the members' names and their lanes.
+_NAME_GAP = 20
+#: From a lane to the baseline of its member's name, and of a step's label above or below it.
+_NAME_BASELINE = 4
+_LABEL_ABOVE = 9
+_LABEL_BELOW = 18
+_LEGEND_BASELINE = 16
+_LEGEND_LINE_HEIGHT = 18
 _WORDS = {"timer": "timer", "kill": "killed", "restart": "restarts"}
 
 _Point = tuple[float, float]
@@ -40,7 +51,7 @@ def draw_diagram(canvas: Canvas, trace: ProtocolTrace, step: int, since: int, *,
     names = [name for name in run.lanes if name not in idle]
     top = canvas.height + _LANE_HEIGHT
     lanes = {name: top + number * _LANE_HEIGHT for number, name in enumerate(names)}
-    left = text_width(*names) + 20
+    left = text_width(*names) + _NAME_GAP
     right = left + (step - first + 2) * _STEP_WIDTH
 
     def point(index: int, name: str) -> _Point:
@@ -48,12 +59,13 @@ def draw_diagram(canvas: Canvas, trace: ProtocolTrace, step: int, since: int, *,
 
     legend = []
     for name, y in lanes.items():
-        canvas.text(0, y + 4, name, anchor="start", bold=True)
+        canvas.text(0, y + _NAME_BASELINE, name, anchor="start", bold=True)
         legend += _draw_lane(canvas, _conditions(run.trace, name, first), left, y)
     canvas.reach(right, max(lanes.values()) + _LANE_HEIGHT / 2)
     if fails:
         x, _ = point(step, names[0])
-        box = {"x": x - _FRAME_WIDTH / 2, "y": top - 26, "height": canvas.height - top + 28}
+        frame_top = top - _FRAME_ABOVE
+        box = {"x": x - _FRAME_WIDTH / 2, "y": frame_top, "height": canvas.height + _FRAME_BELOW - frame_top}
         canvas.shape("rect", "", **box, width=_FRAME_WIDTH, rx=4, fill="none", stroke=RED, stroke_width=2)
 
     frames = dict(enumerate(trace.frames[first : step + 1], first))
@@ -83,10 +95,11 @@ def draw_diagram(canvas: Canvas, trace: ProtocolTrace, step: int, since: int, *,
             x, y = point(index, frame.member)
             colour = BLUE if index == step else INK
             canvas.shape("circle", cx=x, cy=y, r=_DOT_RADIUS, fill=colour)
-            _draw_label(canvas, x, y + 18 if frame.member == names[-1] else y - 9, _word(run, frame), colour)
+            baseline = y + _LABEL_BELOW if frame.member == names[-1] else y - _LABEL_ABOVE
+            _draw_label(canvas, x, baseline, _word(run, frame), colour)
     for line in dict.fromkeys(legend):
-        canvas.text(0, canvas.height + 16, line, SOFT, anchor="start")
-        canvas.reach(text_width(line), canvas.height + 18)
+        canvas.text(0, canvas.height + _LEGEND_BASELINE, line, SOFT, anchor="start")
+        canvas.reach(text_width(line), canvas.height + _LEGEND_LINE_HEIGHT)
 
 
 def _conditions(trace: ProtocolTrace, name: str, first: int) -> list[tuple[bool, int]]:
