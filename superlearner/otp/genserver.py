@@ -63,13 +63,53 @@ class GenServer:
             The caller. After `NoReply`, keep it to `reply` later.
         state
             The current state.
+
+        Examples
+        --------
+        The first value of `Reply` goes to the caller, and the second is the next state:
+
+        >>> from superlearner.otp import Reply, Runtime
+        >>> class Tickets(GenServer):
+        ...     def init(self):
+        ...         return 1
+        ...
+        ...     def handle_call(self, request, sender, number):
+        ...         return Reply(f"ticket {number}", number + 1)
+        >>> with Runtime(Tickets) as rt:
+        ...     [rt.call("Tickets", "next") for _ in range(2)]
+        ['ticket 1', 'ticket 2']
         """
         raise NotImplementedError(
             f"{type(self).__name__} has no handle_call, but was called with {request!r}"
         )
 
     def handle_cast(self, message: Any, state: Any) -> Any:
-        """Return the new state, ``NoReply(state)`` or ``Stop(reason, state=...)``."""
+        """Return the new state, ``NoReply(state)`` or ``Stop(reason, state=...)``.
+
+        Parameters
+        ----------
+        message
+            What the sender has passed to `cast`. It does not wait for a reply.
+        state
+            The current state.
+
+        Examples
+        --------
+        >>> from superlearner.otp import Reply, Runtime
+        >>> class Basket(GenServer):
+        ...     def init(self):
+        ...         return []
+        ...
+        ...     def handle_cast(self, item, items):
+        ...         return [*items, item]
+        ...
+        ...     def handle_call(self, request, sender, items):
+        ...         return Reply(items, items)
+        >>> with Runtime(Basket) as rt:
+        ...     rt.cast("Basket", "book")
+        ...     rt.call("Basket", "items")
+        ['book']
+        """
         raise NotImplementedError(
             f"{type(self).__name__} has no handle_cast, but received the cast {message!r}"
         )
@@ -78,6 +118,30 @@ class GenServer:
         """Handle any other message: from `send`, or a `Down`, `ExitSignal` or `Timeout`; return as from `handle_cast`.
 
         By default, the message is dropped.
+
+        Parameters
+        ----------
+        message
+            The message, as it was sent.
+        state
+            The current state.
+
+        Examples
+        --------
+        >>> from superlearner.otp import Reply, Runtime
+        >>> class Heartbeats(GenServer):
+        ...     def init(self):
+        ...         return 0
+        ...
+        ...     def handle_info(self, message, count):
+        ...         return count + 1 if message == "heartbeat" else count
+        ...
+        ...     def handle_call(self, request, sender, count):
+        ...         return Reply(count, count)
+        >>> with Runtime(Heartbeats) as rt:
+        ...     rt.send("Heartbeats", "heartbeat")
+        ...     rt.call("Heartbeats", "count")
+        1
         """
         return NoReply(state)
 

@@ -1,7 +1,7 @@
 """The test kit: a simulated cluster in virtual time, with schedules of faults that can be replayed and shrunk.
 
-`VirtualCluster` runs your code on a simulated cluster with the same methods as a real one, and `explore` injects a
-fault at every step of that code. `Network` simulates a protocol alone, and `explore` searches its schedules.
+`VirtualCluster` runs your actors and sandboxes on a simulated cluster, and `explore` injects a
+fault at every step of their code. `Network` simulates a protocol alone, and `explore` searches its schedules.
 `simulate` tests a fast model of the control plane, `SimulatedCluster`, under random fault schedules.
 `superlearner.testing.nemesis.runner` injects real faults into a real local cluster.
 

@@ -348,8 +348,23 @@ class Manager(HasMode[Mode]):
     def alerts(self, state: AlertState | None = None) -> list[Alert]:
         """Return the alerts that are pending or firing, then the most recently resolved ones.
 
-        Alerts cover unreachable nodes, exhausted resources, failed sandboxes, and repeated failures. To receive
-        them as they fire, subscribe to the events: ``cluster.subscribe(handler, kind="alert_firing")``.
+        Alerts cover lost and unsaved state, unreachable nodes, exhausted resources, failed sandboxes, and repeated
+        failures. To receive them as they fire, subscribe to the events:
+        ``cluster.subscribe(handler, kind="alert_firing")``.
+
+        Parameters
+        ----------
+        state
+            Return only the alerts that are ``"pending"``, ``"firing"`` or ``"resolved"``.
+
+        Examples
+        --------
+        >>> from superlearner.testing import VirtualCluster
+        >>> with VirtualCluster() as cluster:
+        ...     _ = cluster.chaos.pause_node("alpha")
+        ...     cluster.sleep(10)
+        ...     [(alert.rule, alert.about) for alert in cluster.alerts("firing")]
+        [('node_failure', 'alpha')]
         """
         if state is not None:
             choice(state, "state", get_args(AlertState))
@@ -584,7 +599,7 @@ class Manager(HasMode[Mode]):
         An actor is a sandbox with one process that runs an object of the class. By default its methods run one
         at a time; plain ones in a thread, so that they may block. An exception reaches the caller, and the actor keeps
         running. If its OS process or its node dies, it recovers from its last checkpoint without running ``__init__``
-        again.
+        again. One that is not durable starts fresh if it dies before its first checkpoint.
 
         Parameters
         ----------
@@ -606,9 +621,10 @@ class Manager(HasMode[Mode]):
         get_if_exists
             Whether to return the actor called `name` if there is one, ignoring the other arguments.
         **options
-            The options of `create_sandbox`, such as ``resources=`` and ``node=``. ``__init__`` may take
-            ``start_timeout`` seconds, 300 by default. As in Dask, ``workers=`` also takes addresses and host names,
-            ``allow_other_workers=True`` makes it a preference, and ``resources={"GPU": 1}`` reserves worker resources.
+            The options of `create_sandbox`, such as ``checkpoint=``, ``resources=`` and ``node=``. ``__init__`` may
+            take ``start_timeout`` seconds, 300 by default. As in Dask, ``workers=`` also takes addresses and host
+            names, ``allow_other_workers=True`` makes it a preference, and ``resources={"GPU": 1}`` reserves worker
+            resources.
 
         Returns
         -------

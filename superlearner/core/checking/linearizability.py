@@ -44,6 +44,9 @@ class Register:
 
     ``read()`` gives the value; ``write(value)``; ``cas(expected, new)`` gives whether it was set.
 
+    The checker calls `step` for each operation:
+
+    >>> from superlearner.core.checking.operations import Operation
     >>> Register().step(3, Operation("ann", "cas", (3, 4), value=True))
     (True, 4)
     """

@@ -64,9 +64,11 @@ class Alert:
 
     #: Such as ``"node_failure-3"``; a subject that fails again gets another.
     id: str
+    #: What kind of problem it reports, such as ``"lost_state"``.
     rule: Rule
     severity: Severity
     state: AlertState
+    #: What is wrong, as a sentence.
     summary: str
     #: Since when its condition has held: Unix time in seconds, as all times here.
     since: float

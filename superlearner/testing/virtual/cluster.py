@@ -276,12 +276,14 @@ class VirtualSession(Session):
 
 
 class VirtualCluster(Manager[Mode]):
-    """A simulated cluster in this interpreter, with the same methods as `superlearner.Cluster`.
+    """A simulated cluster in this interpreter, with the methods of `superlearner.Cluster` for actors and sandboxes.
 
     It runs the real cluster code and yours, and simulates OS processes, the network and time. Virtual time passes only
     while a method waits, and jumps over idle periods. It starts immediately, needs no threads or sockets, and is
     deterministic. In its sandboxes the `time` module follows virtual time, and `random` and `uuid.uuid4` are seeded. A
     handler that blocks on anything else, or exits its OS process, does that to this interpreter.
+
+    It runs no Dask tasks, has no state directory, and cannot lose its scheduler.
 
     Parameters
     ----------
