@@ -18,6 +18,7 @@ import pytest
 from cluster_kit import awaiting, dask_by_hand, end, start_worker
 from distributed import Client
 from pace import scaled
+from power_cut import wait_until
 
 import superlearner as sl
 
@@ -141,20 +142,49 @@ def test_threads_and_children_never_overlap_with_a_successor(local, fresh, tmp_p
 @pytest.mark.slow
 def test_healing_reaches_a_lost_node_that_has_not_confirmed_the_cut():
     with (
-        dask.config.set({"superlearner.lease": LEASE}),
+        dask.config.set({"superlearner.lease": LEASE, "superlearner.connect-timeout": 5 * LEASE}),
         sl.Cluster(nodes=3) as cluster,
         Client(cluster.address, security=cluster.security, set_as_default=False) as client,
     ):
         time.sleep(LEASE)  # until its connections are open, since a new one would bring it the current rules
+        resumes_at = time.monotonic() + 4 * LEASE
         held = client.submit(hold_gil(4), workers=["alpha"])
         time.sleep(0.2 * LEASE)
         with awaiting(cluster, "node_lost", node="alpha") as lost:
             cluster.chaos.cut("scheduler", "alpha")
             lost()
         with awaiting(cluster, "node_joined", node="alpha") as rejoined:
-            assert not held.done()
+            assert time.monotonic() < resumes_at
             cluster.chaos.heal()
             rejoined()
+        held.cancel()
+
+
+@pytest.mark.slow
+@pytest.mark.full
+def test_healing_reaches_a_node_that_is_blocked_for_longer_than_a_connect():
+    def rules():
+        from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT
+
+        return LOCAL_ENDPOINT.plain()
+
+    with (
+        dask.config.set({"superlearner.lease": 60.0, "superlearner.connect-timeout": 2 * LEASE}),
+        sl.Cluster(nodes=3) as cluster,
+        Client(cluster.address, security=cluster.security, set_as_default=False) as client,
+    ):
+        cluster.chaos.cut("alpha", "beta")
+        # Its successor gets the rules in a handshake, so healing needs a new connection.
+        with awaiting(cluster, "node_joined", node="alpha") as rejoined:
+            cluster.chaos.kill_node("alpha")
+            address = rejoined().detail["address"]
+        time.sleep(LEASE)
+        assert client.run(rules, workers=[address])[address]
+        held = client.submit(hold_gil(3), workers=[address])
+        time.sleep(0.2 * LEASE)
+        cluster.chaos.heal()
+        held.result()
+        wait_until(lambda: not client.run(rules, workers=[address])[address])
 
 
 #: A preload after which the scheduler cannot observe the exit of a worker, as if it ran on another host.

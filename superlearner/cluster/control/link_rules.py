@@ -66,10 +66,15 @@ class LinkRulePublisher:
 
         async def send(node: str, address: str) -> None:
             self._informed.add(address)
-            try:
-                named[node] = await self._nodes.ask(address, "follow", version, plain)
-            except OSError:  # lost; a new process there gets the rules from the scheduler
-                self._informed.discard(address)
+            while True:
+                try:
+                    named[node] = await self._nodes.ask(address, "follow", version, plain)
+                except TimeoutError:  # it may only be blocked
+                    if self._plane.endpoint.version == version and self._may_be_alive(node, address):
+                        continue
+                except OSError:  # lost; a new process there gets the rules from the scheduler
+                    self._informed.discard(address)
+                return
 
         sending = {
             self.spawn(send(node, facts["address"])): node
@@ -82,6 +87,11 @@ class LinkRulePublisher:
         if waited:
             await asyncio.wait(waited, timeout=ACK_TIMEOUT)
         return named
+
+    def _may_be_alive(self, node: str, address: str) -> bool:
+        """Return whether the process at `address` is still that node, and is not known to have exited."""
+        facts = self._plane.node_facts.get(node)
+        return facts is not None and facts["address"] == address and address not in self._ended
 
     # -- Hidden node exits ---------------------------------------------------------------------------
 
