@@ -89,7 +89,7 @@ class GenServer:
         Parameters
         ----------
         message
-            What the sender has passed to `cast`. It does not wait for a reply.
+            What the sender passed to `cast`; the sender does not wait for a reply.
         state
             The current state.
 

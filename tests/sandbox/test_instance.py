@@ -687,7 +687,7 @@ async def test_output_is_captured_and_bounded(node):
 
 
 @on_a_node
-async def test_hosts_inherit_the_environment_without_secrets(node):
+async def test_hosts_inherit_no_jupyter_tokens_or_cluster_keys(node):
     secrets = (
         *("JUPYTER_TOKEN", "JUPYTERHUB_API_TOKEN", "JPY_API_TOKEN", "DASK_GATEWAY_API_TOKEN"),
         *("DASK_DISTRIBUTED__COMM__TLS__WORKER__KEY", "DASK_INTERNAL_INHERIT_CONFIG"),

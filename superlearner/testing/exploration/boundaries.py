@@ -162,10 +162,10 @@ class BoundaryWatcher:
         if request_number != 0:
             status, body = fields
         else:
-            kind, *pushed = fields[0]
-            if kind != "answer":  # the only push that carries a reply
+            push = fields[0]
+            if isinstance(push, str) or push[0] != "answer":  # no other push carries a reply
                 return
-            _stream, _seq, status, body = pushed
+            _kind, _stream, _seq, status, body = push
 
         here = comm.end.process.name
         receiver = "the client" if comm.op == CHANNEL_OP else f"node {comm.end.other.process.name}"
