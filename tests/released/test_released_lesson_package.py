@@ -19,7 +19,7 @@ from superlearner.testing import VirtualCluster
 @pytest.mark.parametrize("package", sorted(HERE.glob("*/lesson.zip")), ids=lambda path: path.parent.name)
 def test_package_installs_and_judges_its_examples(package: Path, tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
-    monkeypatch.delenv("XDG_DATA_HOME", raising=False)
+    monkeypatch.setenv("SUPERLEARNER_PROGRESS", str(tmp_path / "progress.json"))  # lessons go next to it
     monkeypatch.chdir(tmp_path)
     done = CliRunner().invoke(main, ["lessons", "add", str(package)])
     assert done.exit_code == 0, done.output
