@@ -9,7 +9,7 @@ import subprocess
 import sys
 import threading
 import time
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from itertools import groupby
 
 import dask.config
@@ -57,14 +57,20 @@ def hold_gil(leases):
     return lambda: ctypes.PyDLL(None).usleep(microseconds)
 
 
-@pytest.fixture(scope="module")
-def local():
+@contextmanager
+def cluster_and_client(settings):
     with (
-        dask.config.set({"superlearner.lease": LEASE}),
+        dask.config.set({f"superlearner.{name}": value for name, value in settings.items()}),
         sl.Cluster(nodes=3) as cluster,
         Client(cluster.address, security=cluster.security, set_as_default=False) as client,
     ):
         yield cluster, client
+
+
+@pytest.fixture(scope="module")
+def local():
+    with cluster_and_client({"lease": LEASE}) as started:
+        yield started
 
 
 @pytest.mark.slow
@@ -141,11 +147,7 @@ def test_threads_and_children_never_overlap_with_a_successor(local, fresh, tmp_p
 
 @pytest.mark.slow
 def test_healing_reaches_a_lost_node_that_has_not_confirmed_the_cut():
-    with (
-        dask.config.set({"superlearner.lease": LEASE, "superlearner.connect-timeout": 5 * LEASE}),
-        sl.Cluster(nodes=3) as cluster,
-        Client(cluster.address, security=cluster.security, set_as_default=False) as client,
-    ):
+    with cluster_and_client({"lease": LEASE, "connect-timeout": 5 * LEASE}) as (cluster, client):
         time.sleep(LEASE)  # until its connections are open, since a new one would bring it the current rules
         resumes_at = time.monotonic() + 4 * LEASE
         held = client.submit(hold_gil(4), workers=["alpha"])
@@ -162,17 +164,13 @@ def test_healing_reaches_a_lost_node_that_has_not_confirmed_the_cut():
 
 @pytest.mark.slow
 @pytest.mark.full
-def test_healing_reaches_a_node_that_is_blocked_for_longer_than_a_connect():
+def test_healing_reaches_a_node_blocked_past_the_connect_timeout():
     def rules():
         from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT
 
         return LOCAL_ENDPOINT.plain()
 
-    with (
-        dask.config.set({"superlearner.lease": 60.0, "superlearner.connect-timeout": 2 * LEASE}),
-        sl.Cluster(nodes=3) as cluster,
-        Client(cluster.address, security=cluster.security, set_as_default=False) as client,
-    ):
+    with cluster_and_client({"lease": 60.0, "connect-timeout": 2 * LEASE}) as (cluster, client):
         cluster.chaos.cut("alpha", "beta")
         # Its successor gets the rules in a handshake, so healing needs a new connection.
         with awaiting(cluster, "node_joined", node="alpha") as rejoined:
