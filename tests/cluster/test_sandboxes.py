@@ -210,13 +210,26 @@ def test_reload_keeps_state_and_survives_node_loss(cluster, fresh):
 
 
 def test_converted_state_is_not_given_to_previous_version(cluster, fresh):
-    sandbox = cluster.create_sandbox(fresh, shop())
+    class First(Counter):
+        """A class that no other test has sent, so that its pickle is not cached."""
+
+    sandbox = cluster.create_sandbox(fresh, shop(First))
     sandbox.call("counter", "increment")
     sandbox.reload(shop(Doubler))
-    for back in (sandbox.roll_back, lambda: sandbox.reload(shop())):
+    for back in (sandbox.roll_back, lambda: sandbox.reload(shop(First))):
         with pytest.raises(ReloadFailed, match=r"Doubler\.code_change has converted its state"):
             back()
     assert sandbox.call("counter", "increment") == 4
+
+
+def test_reloading_unchanged_code_adds_no_version(cluster, fresh):
+    class First(Counter):
+        """A class that no other test has sent, so that its pickle is not cached."""
+
+    sandbox = cluster.create_sandbox(fresh, shop(First))
+    for _ in range(3):
+        sandbox.reload(shop(First))
+    assert [version.number for version in sandbox.versions()] == [1]
 
 
 def test_the_registry_knows_a_checkpoint_as_soon_as_it_is_taken(cluster, fresh):

@@ -40,10 +40,12 @@ def with_code(
     *,
     modules_by_name: bool = False,
     buffers: bool = False,
+    cached: bool = True,
 ) -> object:
     """Return an object that plain pickle serialises as `value`, with its code.
 
-    `folders` are this process's import folders. With `buffers`, large arrays are not copied yet.
+    `folders` are this process's import folders. With `buffers`, large arrays are not copied yet. With `cached`, the
+    pickle of a class may be reused.
     """
     large: list[pickle.PickleBuffer] = []
 
@@ -54,7 +56,13 @@ def with_code(
         return False
 
     kind = _PicklerByName if modules_by_name else _Pickler
-    data, _ = dump_reusing(value, partial(kind, protocol=protocol), large, in_band if buffers else None)
+    callback = in_band if buffers else None
+    if cached:
+        data, _ = dump_reusing(value, partial(kind, protocol=protocol), large, callback)
+    else:
+        file = io.BytesIO()
+        kind(file, protocol=protocol, buffer_callback=callback).dump(value)
+        data = file.getvalue()
     return Deferred(_rebuild, sys.version_info[:2], tuple(folders), data, *large)
 
 

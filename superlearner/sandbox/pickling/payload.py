@@ -47,20 +47,21 @@ _ALWAYS_ALLOWED = 64 * 1024
 _PLAIN_TYPES = frozenset({bool, bytes, float, int, str, type(None)})
 
 
-def dumps(value: Any, what: str = "the request") -> bytes:
+def dumps(value: Any, what: str = "the request", *, cached: bool = True) -> bytes:
     """Serialise a value, or raise `NotSerializable`; `what` names it in the error message.
 
-    Classes and functions of a notebook, or of a module beside it, are pickled by value.
+    Classes and functions of a notebook, or of a module beside it, are pickled by value. With `cached`, the pickle of a
+    class may be reused, which is faster, but makes the bytes depend on what was serialised before.
     """
     try:
         data = pickle.dumps(value, _PROTOCOL)
     except Exception:
         # Plain pickle refuses lambdas and local classes; cloudpickle accepts them, or gives a better reason.
-        return pickle.dumps(_by_value(value, what), _PROTOCOL)
+        return pickle.dumps(_by_value(value, what, cached=cached), _PROTOCOL)
     if type(value) in _PLAIN_TYPES:
         return data
     # A false match, for example "__main__" in a string, only costs time.
-    return pickle.dumps(_by_value(value, what), _PROTOCOL) if has_local_code(data) else data
+    return pickle.dumps(_by_value(value, what, cached=cached), _PROTOCOL) if has_local_code(data) else data
 
 
 def dumps_snapshot(snapshot: Mapping[str, Any]) -> bytes:
@@ -327,17 +328,18 @@ def pickle_modules_by_reference() -> None:
     sys.meta_path.insert(0, PickledImports(picklers, is_in_environment))
 
 
-def _by_value(value: Any, what: str, *, buffers: bool = False) -> object:
+def _by_value(value: Any, what: str, *, buffers: bool = False, cached: bool = True) -> object:
     with _lock:
         modules = local_modules.names()
         folders = local_modules.folders()
+        with_code = functools.partial(by_value.with_code, buffers=buffers, cached=cached)
         try:
             with copying_modules(modules):
-                return by_value.with_code(value, _PROTOCOL, folders, buffers=buffers)
+                return with_code(value, _PROTOCOL, folders)
         except Exception as error:
             # A module that contains a lock cannot be copied. The same machine can import it from its folder.
             with contextlib.suppress(Exception):
-                return by_value.with_code(value, _PROTOCOL, folders, modules_by_name=True, buffers=buffers)
+                return with_code(value, _PROTOCOL, folders, modules_by_name=True)
 
             explain(error)
             reason = _one_line(error)
