@@ -67,18 +67,24 @@ class ApplicationVersions:
         """Return a version's application; by default, the version before the current one."""
         history = self._history(record)
         known = {first: application for first, (application, _) in enumerate(history.kept, history.first)}
+        available = ", ".join(map(str, known))
         if number is None:
             now = next((n for n, application in known.items() if application == record.spec.application), 0)
             number = now - 1
             if number not in known:
-                raise InvalidSpec(
-                    f"The sandbox {record.id!r} has no earlier version of its application; nothing was changed. "
+                advice = (
                     "Versions are forgotten when the scheduler restarts: reload the earlier code instead."
+                )
+                if len(known) > 1:
+                    advice = f"It runs version {now}. Pass the number of another; available: {available}."
+                raise InvalidSpec(
+                    f"The sandbox {record.id!r} has no earlier version of its application; "
+                    f"nothing was changed. {advice}"
                 )
         if number not in known:
             raise InvalidSpec(
                 f"The sandbox {record.id!r} has no version {number} of its application; nothing was changed. "
-                f"Available versions: {', '.join(map(str, known))}."
+                f"Available versions: {available}."
             )
         return known[number]
 

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import operator
 import os
+import pickle
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -78,6 +80,7 @@ from superlearner.errors import (
 )
 from superlearner.otp.application import Packed
 from superlearner.sandbox.pickling import payload
+from superlearner.sandbox.pickling.parcel import Deferred
 from superlearner.sandbox.protocol.statuses import ERROR, OK, REFUSED
 
 if TYPE_CHECKING:
@@ -368,14 +371,13 @@ class Requests:
     async def reload(self, sandbox: str, body: bytes, application: bytes, timeout: float) -> list[Any]:
         """Reload a sandbox's application; return the host's status and payload.
 
-        `body` is the request for the host. It is replaced if `application` is one of the known versions.
+        `body` is the client's request for the host, which has the application and the new classes of stored objects. It
+        is empty for a rollback. If `application` is a known version, the host also gets the versions in between.
         """
         _, address, epoch, *_ = await self._owner(sandbox)
         crossed = self._plane.versions.between(self._plane.state.sandboxes[sandbox], application)
         if crossed or not body:
-            # Packed: only the sandbox deserialises the code.
-            options = {"crossed": tuple(map(Packed, crossed))}
-            body = payload.dumps(((Packed(application),), options), "the application")
+            body = _request_with_crossed(body, application, crossed)
         answer: list[Any] = await self._on_instance(
             address, sandbox, epoch, "reload", body, application, timeout
         )
@@ -716,3 +718,15 @@ class Requests:
 REQUESTS = frozenset(
     name for name in vars(Requests) if not name.startswith("_") and name not in {"serve", "push_event"}
 )
+
+
+def _request_with_crossed(body: bytes, application: bytes, crossed: list[bytes]) -> bytes:
+    """Return a reload request that has the option ``crossed``; only the sandbox deserialises the code in it."""
+    arguments: object
+    if body:
+        request = Deferred(pickle.loads, body)  # the pair (arguments, options)
+        arguments = Deferred(operator.getitem, request, 0)
+    else:
+        arguments = (Packed(application),)
+    options = {"crossed": tuple(map(Packed, crossed))}
+    return payload.dumps((arguments, options), "the application")

@@ -39,6 +39,8 @@ def reduce_class(
     """Add the id to cloudpickle's reduction of a class; append what `apply_updates` needs to `updates`."""
     make, (*arguments, _random_id, _annotation), state, *_ = reduced
     namespace, _ = state
+    # Python caches this when an object is first pickled or copied, which must not change the pickle of its class.
+    namespace.pop("__slotnames__", None)
     record = identify(cls)
 
     values = {}
