@@ -147,7 +147,24 @@ def test_threads_and_children_never_overlap_with_a_successor(local, fresh, tmp_p
 
 @pytest.mark.slow
 def test_healing_reaches_a_lost_node_that_has_not_confirmed_the_cut():
+    def record_rules(dask_worker):
+        from superlearner.cluster.node.commands import Commands
+
+        dask_worker.sent_rules = []
+        follow = Commands.follow
+
+        async def recording(self, version, rules):
+            dask_worker.sent_rules.append(rules)
+            return await follow(self, version, rules)
+
+        Commands.follow = recording
+
+    def was_sent_empty_rules(dask_worker):
+        return [] in dask_worker.sent_rules
+
     with cluster_and_client({"lease": LEASE, "connect-timeout": 5 * LEASE}) as (cluster, client):
+        (address,) = [node.address for node in cluster.nodes() if node.name == "alpha"]
+        client.run(record_rules, workers=[address])
         time.sleep(LEASE)  # until its connections are open, since a new one would bring it the current rules
         resumes_at = time.monotonic() + 4 * LEASE
         held = client.submit(hold_gil(4), workers=["alpha"])
@@ -160,6 +177,8 @@ def test_healing_reaches_a_lost_node_that_has_not_confirmed_the_cut():
             cluster.chaos.heal()
             rejoined()
         held.cancel()
+        # Rejoining alone proves little, since any new connection also brings the current rules.
+        wait_until(lambda: client.run(was_sent_empty_rules, workers=[address])[address])
 
 
 @pytest.mark.slow
