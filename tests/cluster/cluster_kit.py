@@ -10,7 +10,7 @@ import sys
 import threading
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import psutil
@@ -157,6 +157,13 @@ def children_of(connection: ConnectionInfo) -> tuple[psutil.Process, psutil.Proc
     guardian = psutil.Process(connection.pid)
     first, second = guardian.children()
     return (first, second) if first.cmdline() == guardian.cmdline() else (second, first)
+
+
+def destroy_all(cluster: sl.Cluster) -> None:
+    """Destroy every sandbox; an unnamed actor may be released before its turn."""
+    for sandbox in cluster.sandboxes():
+        with suppress(sl.NoSandbox):
+            cluster.destroy_sandbox(sandbox.id)
 
 
 def wait_for_nodes(cluster: sl.Cluster, number: int) -> None:

@@ -7,6 +7,7 @@ from contextlib import ExitStack
 from unittest import mock
 
 import pytest
+from cluster_kit import destroy_all
 
 import superlearner as sl
 from superlearner.cluster.local.launch import start_daemon, stop_daemon
@@ -82,8 +83,7 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[sl.Cluster]:
     shared = request.getfixturevalue("shared_cluster")
     with sl.connect(shared.address, security=shared.security) as running:
         yield running
-        for sandbox in running.sandboxes():
-            running.destroy_sandbox(sandbox.id)
+        destroy_all(running)
 
 
 @pytest.fixture

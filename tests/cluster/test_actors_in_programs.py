@@ -11,7 +11,7 @@ import sys
 import threading
 
 import pytest
-from cluster_kit import awaiting, dask_by_hand, wait_for_nodes
+from cluster_kit import awaiting, dask_by_hand, destroy_all, wait_for_nodes
 from dask import bag
 from distributed import Client
 
@@ -31,8 +31,7 @@ def cluster(address):
     with sl.connect(address) as connected:
         wait_for_nodes(connected, 2)
         yield connected
-        for sandbox in connected.sandboxes():
-            connected.destroy_sandbox(sandbox.id)
+        destroy_all(connected)
 
 
 def run(folder, code, address, **environment):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from cluster_kit import destroy_all
 from manual_kit import PAGES, name_of, needs_cluster, run_examples
 
 pytestmark = pytest.mark.slow
@@ -13,6 +14,5 @@ pytestmark = pytest.mark.slow
 @pytest.mark.parametrize("page", [page for page in PAGES if needs_cluster(page)], ids=name_of)
 def test_examples_produce_documented_output(page: Path, cluster):
     failed, tried = run_examples(page, cluster=cluster)
-    for sandbox in cluster.sandboxes():
-        cluster.destroy_sandbox(sandbox.id)
+    destroy_all(cluster)
     assert (failed, tried > 0) == (0, True)

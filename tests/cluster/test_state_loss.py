@@ -10,7 +10,7 @@ from pathlib import Path
 
 import psutil
 import pytest
-from cluster_kit import awaiting, dask_by_hand, end, start_worker, wait_for_nodes
+from cluster_kit import awaiting, dask_by_hand, destroy_all, end, start_worker, wait_for_nodes
 from distributed import Client
 
 import superlearner as sl
@@ -70,8 +70,7 @@ def add(actor, times=1):
 @pytest.fixture
 def name(cluster, fresh):
     yield fresh
-    for sandbox in cluster.sandboxes():
-        cluster.destroy_sandbox(sandbox.id)
+    destroy_all(cluster)
 
 
 @pytest.mark.parametrize("cls", [Ledger, Wrapper])
