@@ -77,6 +77,7 @@ def test_scheduler_cut_does_not_affect_calls(cluster, counters):
 
 
 def test_partitioned_client_can_heal(cluster, counters):
+    value(counters["alpha"])  # the first call asks the scheduler where the sandbox is
     asked = []
     with cluster.chaos.cut("client", "scheduler") as cut:
         asking = threading.Thread(target=lambda: asked.append(cluster.status().total_nodes))
