@@ -4,33 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import gc
-import sys
-import types
 
 import pytest
 
 import superlearner as sl
 from superlearner.errors import ReloadFailed
-from superlearner.testing import VirtualCluster
-
-
-@pytest.fixture
-def cluster():
-    with VirtualCluster() as cluster:
-        yield cluster
-
-
-@pytest.fixture
-def cell(monkeypatch):
-    """Return a function that runs source code as a notebook cell does, and returns the notebook's module."""
-    notebook = types.ModuleType("__main__")
-    monkeypatch.setitem(sys.modules, "__main__", notebook)
-
-    def run(source):
-        exec(source, vars(notebook))
-        return notebook
-
-    return run
 
 
 @pytest.fixture

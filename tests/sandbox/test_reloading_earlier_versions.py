@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-import sys
-import types
-
 import pytest
 
 import superlearner as sl
 from superlearner.errors import ReloadFailed
 from superlearner.otp import child
-from superlearner.testing import VirtualCluster
 
 SERVERS = """
 import dataclasses
@@ -46,29 +42,20 @@ class Line:
 
 
 @pytest.fixture
-def cluster():
-    with VirtualCluster() as cluster:
-        yield cluster
-
-
-@pytest.fixture
-def notebook(monkeypatch):
-    module = types.ModuleType("__main__")
-    monkeypatch.setitem(sys.modules, "__main__", module)
-    exec(SERVERS, vars(module))
-    return module
+def notebook(cell):
+    return cell(SERVERS)
 
 
 def app(server):
     return child(server, id="cart", name="cart")
 
 
-def test_stored_objects_get_their_new_classes(cluster, notebook):
+def test_stored_objects_get_their_new_classes(cluster, notebook, cell):
     sandbox = cluster.create_sandbox("shop", app(notebook.Cart))
     sandbox.call("cart", notebook.Line(1))
     sandbox.reload(app(notebook.Hotfix))
 
-    exec(LINE_WITH_DISCOUNT, vars(notebook))
+    cell(LINE_WITH_DISCOUNT)
     sandbox.reload(app(notebook.Cart))
 
     assert [version.current for version in sandbox.versions()] == [True, False]
