@@ -39,7 +39,7 @@ def serialized_message(value: Any, what: str = "the request") -> Payload:
 def serialized_application(value: Any) -> bytes:
     """Serialise an application for the control plane; raise as `serialized_message` does."""
     local_modules.add_importers()
-    # The control plane recognises an earlier version by its bytes, which the cache of classes would change.
+    # The control plane recognises an earlier version by its bytes, which the pickle cache would change.
     data = payload.dumps(value, "the application", cached=False)
     # A message limit that one frame can carry also applies to applications.
     limit = message_limit()
