@@ -205,6 +205,16 @@ def overtaken_read(run):
     connect(run, "ann", NODES, "read")
 
 
+def write_during_write_back(run):
+    """While Cy passes on Ann's stalled write, Bob's reaches only alpha. She then reads without it, and with it."""
+    stall(run, "ann", "write", 40, reached=["alpha"])
+    stall(run, "cy", "read")
+    stall(run, "bob", "write", 25, reached=["alpha"])
+    connect(run, "cy", FIRST_THREE, seconds=3)
+    for replicas in (LAST_THREE, FIRST_THREE):
+        connect(run, "cy", replicas, "read")
+
+
 def old_requests(run, quiet=0):
     """Deliver the requests of a write again, `quiet` seconds after a later write has finished."""
     run.request("ann", "write", 40)
@@ -283,6 +293,7 @@ def suite(*, atomic):
         DirectedRun("a writer has missed several writes", missed_writes),
         *(DirectedRun("a write stalls halfway", partial(stalled_write, reached=NODES[:n])) for n in (1, 2)),
         DirectedRun("a read stalls halfway", stalled_read),
+        DirectedRun("a write begins during a stalled read", write_during_write_back),
         # Last, since a read that misses a finished write may show here as a tie, which has another hint.
         *(DirectedRun("two clients write at once", partial(writes_at_once, split=n)) for n in range(1, 5)),
         DirectedRun("a write overtakes a read", overtaken_read),
