@@ -229,8 +229,10 @@ def test_similar_names_share_neither_a_row_nor_a_page(runs: list[str]):
     assert sorted(column(6)) == sorted(page.name for page in Path("pages").iterdir())
 
 
-def test_a_table_of_version_0_4_is_updated():
-    shutil.copyfile(Path(__file__).parents[1] / "released/0.4.0/marks.csv", "marks.csv")
+@pytest.mark.parametrize("separator", [b"/", b"\\"], ids=["from Linux", "from Windows"])
+def test_a_table_of_version_0_4_is_updated(separator):
+    table = (Path(__file__).parents[1] / "released/0.4.0/marks.csv").read_bytes()
+    Path("marks.csv").write_bytes(table.replace(b"/", separator))
     header, ann, _, zoe = read_gradebook()
     write({"class/ann.py": WRONG, "class/bob.py": RIGHT, "class/cy.py": RIGHT})
     said = grade("01", "class", "--gradebook", "marks.csv").stderr

@@ -73,7 +73,7 @@ class OwnTable:
                     )
                 rows.write(rows.add(mark.student), mark)
             elif update.replaces(rows.student(row).label, rows.entry(row, mark.submission.origin), mark):
-                if not mark.student.id and rows.file(row) not in ("", mark.submission.origin):
+                if not mark.student.id and rows.names_other_file(row, mark):
                     update.changes.append(
                         f"{mark.student.name}: {mark.submission.origin} replaces {rows.file(row)}. "
                         "If these are two people, rename one file and mark both again."
@@ -126,7 +126,7 @@ class _Rows:
         rows = self.by_student.get(_key(student), [])
         # The name that a file gets depends on the paths that are given with it.
         for row in rows if rows and student.id else self.sheet.rows:
-            if self.file(row) == mark.submission.origin:
+            if _with_slashes(self.file(row)) == _with_slashes(mark.submission.origin):
                 return row
         return rows[0] if len(rows) == 1 and not (has_namesake or mark.is_anonymous) else None
 
@@ -141,6 +141,9 @@ class _Rows:
 
     def file(self, row: Row) -> str:
         return _text(row[self._file])
+
+    def names_other_file(self, row: Row, mark: Mark) -> bool:
+        return _with_slashes(self.file(row)) not in ("", _with_slashes(mark.submission.origin))
 
     def add(self, student: Student) -> Row:
         """Add a row. Only a table that is sorted by name gets it in the middle, where it moves the rows below."""
@@ -200,7 +203,7 @@ class _Rows:
     def _displaced(self, row: Row, mark: Mark) -> str:
         """Return a note that preserves a row's mark if only a file's name says that `mark` is the same person's."""
         total = row[self._scores[0]].strip()
-        is_same_file = self.file(row) in ("", mark.submission.origin) and not mark.is_anonymous
+        is_same_file = not self.names_other_file(row, mark) and not mark.is_anonymous
         is_same_person = mark.student.id or is_same_file
         if is_same_person or not total or mark.total is None or equals(total, mark.total):
             return ""
@@ -217,9 +220,15 @@ def _without_own_notes(cell: str, digest: str) -> str:
     return cell
 
 
+def _with_slashes(origin: str) -> str:
+    """Spell a path alike on every system, since a table may have been written on another one."""
+    return origin.replace("\\", "/")
+
+
 def _upload(origin: str) -> str:
     """Identify a file. Canvas gives it the same name in every download."""
-    return next(filter(canvas_name, reversed(re.split(r"[/\\]", origin))), origin)
+    path = _with_slashes(origin)
+    return next(filter(canvas_name, reversed(path.split("/"))), path)
 
 
 def _is_header(row: Row) -> bool:
