@@ -1,6 +1,6 @@
 """Learners keep their copies of the notebooks, so those of every release must run on the current version.
 
-A notebook whose code is still the same as today's is left out: CI runs today's notebooks, as built and solved.
+Each version of a notebook's code runs once. Today's is left out: CI runs today's notebooks, as built and solved.
 """
 
 from __future__ import annotations
@@ -29,8 +29,8 @@ FAULTY = {
 }
 
 
-def code(path: Path) -> list[str]:
-    return ["".join(cell["source"]) for cell in read(path)["cells"] if cell["cell_type"] == "code"]
+def code(path: Path) -> tuple[str, ...]:
+    return tuple("".join(cell["source"]) for cell in read(path)["cells"] if cell["cell_type"] == "code")
 
 
 def has_changed(path: Path) -> bool:
@@ -45,17 +45,23 @@ def case(path: Path, *values, sample: str):
 
 
 def outdated_notebooks():
+    seen = set()
     for release in RELEASES:
         for path in sorted(release.glob("notebooks/*.ipynb")):
-            if has_changed(path):
+            if has_changed(path) and code(path) not in seen:
+                seen.add(code(path))
                 yield case(path, sample="0.1.0+0cc3d61-06_memory_that_survives")
 
 
 def outdated_solutions():
+    seen = set()
     for file in sorted(HERE.glob("*/solutions.json")):
         for lesson, cells in read(file).items():
             path = file.parent / "notebooks" / f"{lesson}.ipynb"
-            if cells and (has_changed(path) or lesson not in COURSE or cells != solutions(lesson)):
+            if not cells or (version := (code(path), *cells.values())) in seen:
+                continue
+            seen.add(version)
+            if has_changed(path) or lesson not in COURSE or cells != solutions(lesson):
                 yield case(path, cells, sample="0.2.0-15_elect_a_leader")
 
 
