@@ -195,6 +195,7 @@ class Running:
 
     def close(self) -> None:
         self._do(self.served.close())
+        self._do(self._loop.shutdown_asyncgens())  # on Windows, this stops Tornado's selector thread
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join()
         self._loop.close()
