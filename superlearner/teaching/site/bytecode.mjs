@@ -5,6 +5,9 @@
 import { readFileSync } from "node:fs";
 import { pathToFileURL } from "node:url";
 
+// Pyodide asks Node.js for the user's id, which Windows lacks. Its own files belong to user 0, as in a browser.
+process.getuid = () => 0;
+
 const [folder, cells] = process.argv.slice(2);
 const index = JSON.parse(readFileSync(`${folder}/pyodide-lock.json`, "utf-8"));
 const { loadPyodide } = await import(pathToFileURL(`${folder}/pyodide.mjs`));
