@@ -171,6 +171,7 @@ def nothing_left_behind(lasting: bool) -> Iterator[None]:
     """Fail a module that leaks a process, a thread, a socket, a runtime file or a temporary folder."""
     with leaving_nothing(lasting=lasting):
         yield
+    gc.freeze()  # otherwise each module's collection would traverse what all earlier ones have imported and cached
 
 
 @pytest.fixture(scope="session", name="leaving_nothing")
@@ -277,6 +278,7 @@ def wait_for_sockets(before: set[str]) -> set[str]:
     deadline = time.monotonic() + scaled(GRACE)
     while (new := open_sockets() - before) and time.monotonic() < deadline:
         time.sleep(0.05)
+        gc.unfreeze()  # a fixture that several modules have shared is frozen
         gc.collect()
     return new
 

@@ -41,10 +41,8 @@ def plotted(panel) -> set:
     return {key for figure in figures for key in figure.select_one({"name": "points"}).data["key"]}
 
 
-@pytest.mark.parametrize(
-    "lesson",
-    [pytest.param(one, id=one.name, marks=() if one is LESSONS[0] else pytest.mark.slow) for one in LESSONS],
-)
+@pytest.mark.parametrize("lesson", LESSONS, ids=lambda lesson: lesson.name)
+@pytest.mark.slow
 @pytest.mark.full_after(1)
 def test_each_slider_changes_the_result_and_adds_it_to_a_bokeh_chart(lesson):
     with open_panel(lesson) as panel:

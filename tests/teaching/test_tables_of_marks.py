@@ -393,6 +393,7 @@ IDS = [str(200001 + number) for number in range(4)]
         max_size=4,
     ),
 )
+@pytest.mark.slow
 def test_each_student_has_exactly_their_own_mark(names: dict, layout: str, has_roster: bool, runs: list):
     """After each run, a spreadsheet reverses the rows, may edit a mark, and saves the table in another form."""
     prefix = "Participant " if layout == "moodle" else ""
