@@ -67,12 +67,13 @@ def play(monkeypatch, capsys):
     monkeypatch.setattr(NOTEBOOK, "_memories", {})  # each is a new notebook
 
     def run(sources: list[str]) -> list[tuple[str, str]]:
-        names, played = {}, []
+        names, played = {"__name__": "__main__"}, []
         for number, source in enumerate(sources):
             file = f"<cell {number}>"  # the checks look for the learner's lines
             linecache.cache[file] = (len(source), None, source.splitlines(keepends=True), file)
             cell = ast.parse(source)
-            result = cell.body.pop().value if isinstance(cell.body[-1], ast.Expr) else ast.Constant(None)
+            has_result = cell.body and isinstance(cell.body[-1], ast.Expr)
+            result = cell.body.pop().value if has_result else ast.Constant(None)
             exec(compile(cell, file, "exec"), names)
             shown = ast.fix_missing_locations(ast.Expression(result))
             value = eval(compile(shown, file, "eval"), names)
