@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from superlearner.otp import GenServer
-from superlearner.testing import VirtualCluster
+from superlearner.testing import Network, VirtualCluster
 from superlearner.testing.virtual import runaway_handlers
 from superlearner.testing.virtual.runaway_handlers import NeverEnds, time_limit
 
@@ -32,6 +32,23 @@ def call_endless() -> str:
 def test_an_endless_handler_is_stopped_and_named(in_thread: bool):
     with ThreadPoolExecutor(1) as pool:
         assert (pool.submit(call_endless).result() if in_thread else call_endless()) == "Endless.handle_call"
+
+
+@pytest.mark.parametrize("in_thread", [False, True])
+def test_a_stall_of_the_machine_is_not_an_endless_loop(in_thread: bool):
+    class Stalled(GenServer):
+        def init(self, me, peers):
+            runaway_handlers.handlers.began[-1] -= 60  # as after a minute without the CPU
+            until = runaway_handlers.process_time() + 0.5
+            while me == "alpha" and runaway_handlers.process_time() < until:
+                sum(range(10_000))
+            return 0
+
+    def start():
+        return Network(Stalled).run().violation
+
+    with ThreadPoolExecutor(1) as pool:
+        assert (pool.submit(start).result() if in_thread else start()) is None
 
 
 @pytest.mark.parametrize(("outer", "inner", "first"), [(0.1, 60, "outer"), (60, 0.1, "inner")])

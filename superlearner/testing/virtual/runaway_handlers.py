@@ -67,14 +67,17 @@ def busy_for() -> float:
 def time_limit(seconds: float = 5.0, error: Exception | None = None) -> Iterator[None]:
     """Raise `NeverEnds` in each simulated handler of the block that takes longer, and in the code that waits for it.
 
-    With an `error`, the limit is for the whole block, including its waits; only the main thread can enforce that.
+    Only CPU time counts, so that a stalled machine does not fail correct code. With an `error`, the limit is for the
+    whole block instead, including its waits; only the main thread can enforce that.
     """
     began = [wall_clock()] if error else handlers.began
     stopped = handlers.stopped
 
-    def is_overdue() -> bool:
-        innermost = began[-1:]  # a copy, because a watchdog reads it while another thread changes it
-        return bool(innermost) and wall_clock() - innermost[0] > seconds
+    def has_lasted() -> bool:
+        starts = began.copy()  # a watchdog reads it while another thread changes it
+        return bool(starts) and wall_clock() - starts[0] > seconds
+
+    is_overdue = has_lasted if error else _has_computed_for(seconds, began)
 
     def check(frame: FrameType | None) -> None:
         if not is_overdue():
@@ -99,7 +102,7 @@ def time_limit(seconds: float = 5.0, error: Exception | None = None) -> Iterator
             if hasattr(signal, "setitimer"):
                 _check_on_signals(check, stack, real_time=error is not None)
             else:
-                _check_when(is_overdue if error else _has_computed_for(seconds, began), check, stack)
+                _check_when(is_overdue, check, stack)
         elif not error:
             _check_in_watchdog(check, stack)
         yield
@@ -136,11 +139,12 @@ def _has_computed_for(seconds: float, began: list[float]) -> Callable[[], bool]:
         nonlocal first_seen
         now = process_time()
         turns = began.copy()
-        first_seen = {turn: first_seen.get(turn, now) for turn in turns}
+        seen = {turn: first_seen.get(turn, now) for turn in turns}
+        first_seen = seen  # a watchdog and a signal handler may both be here
         if not turns:
             return False
         # With several threads, CPU time can pass faster than real time.
-        return min(now - first_seen[turns[-1]], wall_clock() - turns[-1]) > seconds
+        return min(now - seen[turns[-1]], wall_clock() - turns[-1]) > seconds
 
     return has_computed
 
