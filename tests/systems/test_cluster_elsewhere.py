@@ -31,6 +31,17 @@ with sl.connect(nodes=1) as cluster:
     while not any(alert.rule == "unsaved_state" for alert in cluster.snapshot().alerts):
         time.sleep(0.2)
 """
+#: Runs a script, and stops the cluster that it leaves. Wine keeps Linux's pipes open until all its processes have exited.
+THEN_STOP = """
+import subprocess, sys
+
+stop = [sys.executable, "-m", "superlearner", "stop"]
+try:
+    subprocess.run([sys.executable, "-c", sys.argv[1]], capture_output=True, check=True)
+    sys.exit(subprocess.call([*stop, "--keep"]))
+finally:
+    subprocess.call([*stop, "--yes"])
+"""
 OWN_CLUSTER = """
 import superlearner as sl
 from distributed import Client, LocalCluster
@@ -110,11 +121,7 @@ def test_solved_lessons_pass_on_windows(wine):
 
 
 def test_stop_for_restart_is_refused_on_windows_if_state_cannot_be_saved(wine):
-    try:
-        wine.script(UNSAVED)
-        assert "state would be lost" in wine.command("stop", "--keep", code=1)
-    finally:
-        wine.command("stop", "--yes")
+    assert "state would be lost" in wine.script(THEN_STOP, UNSAVED, code=1)
 
 
 @on_both
