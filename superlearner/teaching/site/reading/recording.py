@@ -109,7 +109,9 @@ def _record(lesson: Lesson, codes: list[Code], stopping: threading.Event) -> Rec
         environment = prepare_scratch(lesson, work) | {"IPYTHONDIR": str(Path(scratch) / "ipython")}
         silent = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
         try:
-            asyncio.run(client.async_execute(cwd=str(work), env=environment, cleanup_kc=True, **silent))
+            # ZeroMQ warns about the event loop that is the default on Windows.
+            with asyncio.Runner(loop_factory=asyncio.SelectorEventLoop) as runner:
+                runner.run(client.async_execute(cwd=str(work), env=environment, cleanup_kc=True, **silent))
         except (CellTimeoutError, RuntimeError) as error:  # the latter: the kernel has died
             reason = f"it took more than {STEP_LIMIT:g} s" if isinstance(error, CellTimeoutError) else error
             place = f"{lesson.name}/lesson.md:{reached.cell.line}"
