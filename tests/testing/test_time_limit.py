@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import signal
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -20,11 +21,18 @@ class Endless(GenServer):
             pass
 
 
-def call_endless() -> str:
+class Polling(GenServer):
+    def handle_call(self, request, sender, state):
+        lock = threading.Lock()
+        while True:
+            lock.acquire(timeout=0.1)
+
+
+def call_endless(server: type[GenServer] = Endless) -> str:
     with VirtualCluster(nodes=1) as cluster:
-        sandbox = cluster.create_sandbox("endless", Endless)
+        sandbox = cluster.create_sandbox("endless", server)
         with pytest.raises(NeverEnds) as stopped, time_limit(0.3):
-            sandbox.call("Endless", None)
+            sandbox.call(server.__name__, None)
     return str(stopped.value)
 
 
@@ -32,6 +40,12 @@ def call_endless() -> str:
 def test_an_endless_handler_is_stopped_and_named(in_thread: bool):
     with ThreadPoolExecutor(1) as pool:
         assert (pool.submit(call_endless).result() if in_thread else call_endless()) == "Endless.handle_call"
+
+
+@pytest.mark.slow
+def test_a_loop_that_blocks_is_stopped_in_a_thread():
+    with ThreadPoolExecutor(1) as pool:
+        assert pool.submit(call_endless, Polling).result() == "Polling.handle_call"
 
 
 @pytest.mark.parametrize("in_thread", [False, True])

@@ -24,6 +24,8 @@ from superlearner.testing.virtual.patches import Attribute, Hook, SignalHandler,
 
 #: Seconds that a handler may take. Waiting does not count: time is simulated.
 LIMIT = 10.0
+#: A handler that blocks instead of computing is stopped after this many times its limit, in real time.
+_BLOCKED_FACTOR = 12
 #: The share of `LIMIT` that a handler in a browser always has left after a pause.
 _GRACE = 0.1
 #: Python's `sys.monitoring`, and an unreserved tool id.
@@ -67,8 +69,8 @@ def busy_for() -> float:
 def time_limit(seconds: float = 5.0, error: Exception | None = None) -> Iterator[None]:
     """Raise `NeverEnds` in each simulated handler of the block that takes longer, and in the code that waits for it.
 
-    Only CPU time counts, so that a stalled machine does not fail correct code. With an `error`, the limit is for the
-    whole block instead, including its waits; only the main thread can enforce that.
+    Outside a browser, `seconds` is CPU time, so that a stalled machine does not fail correct code. With an `error`,
+    the limit is for the whole block instead, including its waits; only the main thread can enforce that.
     """
     began = [wall_clock()] if error else handlers.began
     stopped = handlers.stopped
@@ -77,7 +79,7 @@ def time_limit(seconds: float = 5.0, error: Exception | None = None) -> Iterator
         starts = began.copy()  # a watchdog reads it while another thread changes it
         return bool(starts) and wall_clock() - starts[0] > seconds
 
-    is_overdue = has_lasted if error else _has_computed_for(seconds, began)
+    is_overdue = has_lasted if error else _has_run_for(seconds, began)
 
     def check(frame: FrameType | None) -> None:
         if not is_overdue():
@@ -131,22 +133,23 @@ def _check_on_signals(
     signal.setitimer(timer, _INTERVAL, _INTERVAL)
 
 
-def _has_computed_for(seconds: float, began: list[float]) -> Callable[[], bool]:
-    """Return a periodic test of the innermost turn's CPU time, which a busy machine or a slow disk does not add to."""
-    first_seen: dict[float, float] = {}
+def _has_run_for(seconds: float, began: list[float]) -> Callable[[], bool]:
+    """Return a periodic test of the innermost turn, which counts from when it first sees that turn."""
+    first_seen: dict[float, tuple[float, float]] = {}
 
-    def has_computed() -> bool:
+    def has_run() -> bool:
         nonlocal first_seen
-        now = process_time()
+        cpu, wall = process_time(), wall_clock()
         turns = began.copy()
-        seen = {turn: first_seen.get(turn, now) for turn in turns}
+        seen = {turn: first_seen.get(turn, (cpu, wall)) for turn in turns}
         first_seen = seen  # a watchdog and a signal handler may both be here
-        if not turns:
-            return False
         # With several threads, CPU time can pass faster than real time.
-        return min(now - seen[turns[-1]], wall_clock() - turns[-1]) > seconds
+        if not turns or wall - turns[-1] <= seconds:
+            return False
+        first_cpu, first_wall = seen[turns[-1]]
+        return cpu - first_cpu > seconds or wall - first_wall > seconds * _BLOCKED_FACTOR
 
-    return has_computed
+    return has_run
 
 
 def _check_when(
