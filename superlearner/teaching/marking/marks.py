@@ -121,3 +121,8 @@ class Mark:
             "notes": self.notes,
             "exercises": exercises,
         }
+
+
+def with_slashes(origin: str) -> str:
+    """Spell a submission's path alike on every system, since it may have been marked on another one."""
+    return origin.replace("\\", "/")

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from urllib.parse import quote
 
 from superlearner.teaching.export.gradebook import as_text
-from superlearner.teaching.marking.marks import Mark, Scheme
+from superlearner.teaching.marking.marks import Mark, Scheme, with_slashes
 from superlearner.teaching.marking.sheets import (
     InvalidTable,
     Row,
@@ -126,7 +126,7 @@ class _Rows:
         rows = self.by_student.get(_key(student), [])
         # The name that a file gets depends on the paths that are given with it.
         for row in rows if rows and student.id else self.sheet.rows:
-            if _with_slashes(self.file(row)) == _with_slashes(mark.submission.origin):
+            if with_slashes(self.file(row)) == with_slashes(mark.submission.origin):
                 return row
         return rows[0] if len(rows) == 1 and not (has_namesake or mark.is_anonymous) else None
 
@@ -143,7 +143,7 @@ class _Rows:
         return _text(row[self._file])
 
     def names_other_file(self, row: Row, mark: Mark) -> bool:
-        return _with_slashes(self.file(row)) not in ("", _with_slashes(mark.submission.origin))
+        return with_slashes(self.file(row)) not in ("", with_slashes(mark.submission.origin))
 
     def add(self, student: Student) -> Row:
         """Add a row. Only a table that is sorted by name gets it in the middle, where it moves the rows below."""
@@ -220,14 +220,9 @@ def _without_own_notes(cell: str, digest: str) -> str:
     return cell
 
 
-def _with_slashes(origin: str) -> str:
-    """Spell a path alike on every system, since a table may have been written on another one."""
-    return origin.replace("\\", "/")
-
-
 def _upload(origin: str) -> str:
     """Identify a file. Canvas gives it the same name in every download."""
-    path = _with_slashes(origin)
+    path = with_slashes(origin)
     return next(filter(canvas_name, reversed(path.split("/"))), path)
 
 

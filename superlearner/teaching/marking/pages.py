@@ -10,7 +10,7 @@ from pathlib import Path
 
 from superlearner._util import new_files
 from superlearner._util.os_compat.files import valid_name
-from superlearner.teaching.marking.marks import Mark
+from superlearner.teaching.marking.marks import Mark, with_slashes
 from superlearner.teaching.marking.updates import Entry, why_kept
 from superlearner.teaching.submissions import reports
 from superlearner.teaching.submissions.grader import Grade
@@ -36,7 +36,7 @@ class Pages:
     def write(self, mark: Mark, grades: Sequence[Grade]) -> str:
         """Write a student's page, and return its name."""
         student = mark.student
-        identity = mark.submission.origin if mark.is_anonymous else student.label
+        identity = with_slashes(mark.submission.origin) if mark.is_anonymous else student.label
         owner = hashlib.sha256(identity.encode(errors="replace")).hexdigest()[:16]
         name = self._name(mark, owner)
         self._taken.add(name.casefold())  # a file system may ignore case
