@@ -67,7 +67,11 @@ class Commands(click.Group):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Detect ``--json`` early: the command may fail before its own options are parsed."""
         ctx.meta[_AS_JSON] = "--json" in args
-        return super().parse_args(ctx, args)
+        try:
+            return super().parse_args(ctx, args)
+        except OSError as error:  # while printing the help
+            raise_if_pipe_closed(error)
+            raise
 
     def invoke(self, ctx: click.Context) -> Any:
         """Run the command; an error becomes one sentence on stderr and exit code 1, Ctrl-C exit code 130.
