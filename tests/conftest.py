@@ -177,7 +177,14 @@ def nothing_left_behind(lasting: bool) -> Iterator[None]:
 @pytest.fixture(scope="session", name="leaving_nothing")
 def give_leaving_nothing() -> Callable[[], AbstractContextManager[None]]:
     """Provide the leak check to fixtures that several modules share."""
-    return leaving_nothing
+
+    @contextmanager
+    def across_modules() -> Iterator[None]:
+        with leaving_nothing():
+            yield
+            gc.unfreeze()  # the fixture's objects were frozen after its first module
+
+    return across_modules
 
 
 @contextmanager
@@ -278,7 +285,6 @@ def wait_for_sockets(before: set[str]) -> set[str]:
     deadline = time.monotonic() + scaled(GRACE)
     while (new := open_sockets() - before) and time.monotonic() < deadline:
         time.sleep(0.05)
-        gc.unfreeze()  # a fixture that several modules have shared is frozen
         gc.collect()
     return new
 

@@ -31,7 +31,7 @@ with sl.connect(nodes=1) as cluster:
     while not any(alert.rule == "unsaved_state" for alert in cluster.snapshot().alerts):
         time.sleep(0.2)
 """
-#: Runs a script, and stops the cluster that it leaves. Wine keeps Linux's pipes open until all its processes have exited.
+#: Runs a script, and stops the cluster that it leaves. Wine keeps Linux's pipes open while any process runs.
 THEN_STOP = """
 import subprocess, sys
 
