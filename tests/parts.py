@@ -17,6 +17,7 @@ PARTS = {
     ],
     "simulator": ["tests/testing/", "tests/core/", "tests/otp/"],
     "released": ["tests/released/"],
+    "released-solutions": ["tests/released/test_released_notebooks.py::test_released_notebook_passes"],
     "teaching": ["tests/teaching/"],
     "browsers": ["tests/teaching/test_other_browsers.py"],
     "accessibility": ["tests/teaching/test_site_accessibility.py", "tests/views/test_viewers.py"],
