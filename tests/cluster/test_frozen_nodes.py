@@ -13,7 +13,7 @@ from cluster_kit import awaiting
 from pace import scaled
 
 import superlearner as sl
-from superlearner._util.os_compat.signals import send_signal
+from superlearner._util.os_compat.signals import is_stopped, send_signal
 from superlearner._util.signal_numbers import SIGCONT, SIGSTOP
 
 #: Long enough for a machine that is busy with other tests; the tests of `core` use shorter ones.
@@ -55,7 +55,7 @@ def test_a_frozen_node_is_replaced_and_fenced_when_it_wakes(cluster, fresh):
             assert time.monotonic() - began > LEASE / 4, "the failover waited for its lease to expire"
             assert sandbox.info().node in {"beta", "gamma"}
             assert sandbox.info().epoch == 2
-            assert host.status() == psutil.STATUS_STOPPED, "suspended, while its worker could do nothing"
+            assert is_stopped(host.pid), "suspended, while its worker could do nothing"
             assert statuses(cluster)["alpha"] == "down"
         rejoined()
     assert not host.is_running()

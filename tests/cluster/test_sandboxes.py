@@ -9,7 +9,6 @@ import pickle
 import random
 import signal
 import threading
-import time
 from contextlib import suppress
 from pathlib import Path
 
@@ -167,12 +166,11 @@ class TestFailures:
         caller.start()
         while not sandbox.process("counter").handled:
             pass
-        began = time.monotonic()
         with awaiting(cluster, "node_joined", node="beta") as joined:
             cluster.chaos.kill_node("beta")
             caller.join(timeout=10)
+            assert not caller.is_alive()
             joined()
-        assert time.monotonic() - began < 10
         assert [type(error) for error in errors] == [sl.NoConnection]
         assert errors[0].definite is False
 
