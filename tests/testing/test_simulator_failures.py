@@ -2,6 +2,7 @@
 
 import asyncio
 import signal
+import time
 from contextlib import suppress
 
 import pytest
@@ -26,10 +27,10 @@ CLUSTER_PARTS = [
     "virtual.message_faults.FrameFilter._filter",
 ]
 NETWORK_PARTS = [
-    "network.world.switched_loop",
-    "network.world.Message",
-    "network.world.World.unpack",
-    "network.steps._after_running",
+    "network.simulation.world.switched_loop",
+    "network.simulation.world.Message",
+    "network.simulation.world.World.unpack",
+    "network.simulation.steps._after_running",
 ]
 
 
@@ -116,8 +117,87 @@ def test_failure_of_a_network_is_not_a_violation(part, damage):
         explore(Network(Greeter), runs=2)
 
 
+def poll_clock():
+    for _ in range(2000):
+        time.monotonic()
+
+
+def set_timer():
+    asyncio.get_running_loop().call_later(1, int)
+
+
+def start_task():
+    return asyncio.create_task(asyncio.sleep(1))
+
+
+def attempt(action, part):
+    """Act as the user's code while a part is broken, and swallow the error."""
+    with pytest.MonkeyPatch.context() as patch, suppress(Exception):
+        patch.setattr(f"superlearner.testing.{part}", broken)
+        action()
+
+
 @pytest.mark.parametrize(
-    ("number", "part"), [("06", "virtual.hosts.FrameFilter"), ("15", "network.world.World.launch")]
+    ("action", "part"),
+    [
+        (poll_clock, "network.simulation.member.Member.block"),
+        (set_timer, "network.simulation.member.heappush"),
+        (start_task, "virtual.event_loop.allow_abandoning"),
+    ],
+)
+def test_failure_of_what_a_member_calls_ends_the_run(action, part):
+    class Caller(GenServer):
+        def init(self, me, peers):
+            attempt(action, part)
+            return 0
+
+    with pytest.raises(SimulatorFailed, match="planted"):
+        Network(Caller).run().sleep(1)
+
+
+@pytest.mark.parametrize(
+    ("action", "part"),
+    [
+        (poll_clock, "virtual.host_loop.HostLoop.block"),
+        (set_timer, "virtual.event_loop.heappush"),
+        (start_task, "virtual.event_loop.allow_abandoning"),
+    ],
+)
+def test_failure_of_what_an_actor_calls_ends_the_run(action, part):
+    class Caller:
+        async def act(self):
+            attempt(action, part)
+
+    with VirtualCluster() as cluster, pytest.raises(SimulatorFailed, match="planted"):
+        cluster.actor(Caller).act().result()
+
+
+@pytest.mark.parametrize(
+    "mistake",
+    [
+        lambda: asyncio.get_running_loop().call_at(None, int),
+        lambda: asyncio.get_running_loop().call_later(1j, int),
+        lambda: asyncio.create_task(int),
+        lambda: time.sleep("1"),
+    ],
+    ids=["no time", "complex delay", "no coroutine", "text as delay"],
+)
+def test_wrong_argument_is_the_error_of_the_user(mistake):
+    class Member(GenServer):
+        def init(self, me, peers):
+            mistake()
+
+    class Actor:
+        async def act(self):
+            mistake()
+
+    assert "TypeError" in str(Network(Member).run().violation)
+    with VirtualCluster() as cluster, pytest.raises(TypeError):
+        cluster.actor(Actor).act().result()
+
+
+@pytest.mark.parametrize(
+    ("number", "part"), [("06", "virtual.hosts.FrameFilter"), ("15", "network.simulation.world.World.launch")]
 )
 def test_check_gives_no_verdict(number, part, damage, monkeypatch, tmp_path):
     progress = tmp_path / "progress.json"

@@ -125,9 +125,14 @@ class VirtualLoop(asyncio.BaseEventLoop):
         self, when: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> Any:
         """Call a function at a time of this loop."""
-        self._wake_at(when)
-        call = _Call(callback, args, copy_context() if context is None else context, when)
-        heappush(self._timers, (when, next(self._numbers), call))
+        when = float(when)  # outside the guard: a wrong type is the caller's error
+        try:
+            self._wake_at(when)
+            call = _Call(callback, args, copy_context() if context is None else context, when)
+            heappush(self._timers, (when, next(self._numbers), call))
+        except Exception as error:
+            self.guard.record(error)
+            raise
         return call
 
     def call_later(
@@ -145,8 +150,12 @@ class VirtualLoop(asyncio.BaseEventLoop):
     def create_task(self, coro: Coroutine[Any, Any, T], **options: Any) -> asyncio.Task[T]:  # type: ignore[override]
         """Create a task that may be destroyed while pending, as happens when its process is killed."""
         task = asyncio.Task(coro, loop=self, **options)
-        allow_abandoning(task)
-        self._tasks[weakref.ref(task, self._tasks.pop)] = None
+        try:
+            self._tasks[weakref.ref(task, self._tasks.pop)] = None
+            allow_abandoning(task)
+        except Exception as error:
+            self.guard.record(error)
+            raise
         return task
 
     @acts_for_user

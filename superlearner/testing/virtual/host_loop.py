@@ -79,10 +79,14 @@ class HostLoop(VirtualLoop):
 
     def read(self) -> float:
         """Return the time for the `time` module; polling advances it, so that busy-waits terminate."""
-        self._readings += 1
-        if self._readings > FREE_READINGS:
-            self.block(POLL_TIME)
-        return self.time()
+        try:
+            self._readings += 1
+            if self._readings > FREE_READINGS:
+                self.block(POLL_TIME)
+            return self.time()
+        except Exception as error:
+            self.guard.record(error)
+            raise
 
     def block(self, seconds: float) -> None:
         """Advance the host's clock."""

@@ -130,10 +130,14 @@ class Member:
 
     def read(self) -> float:
         """Return the time for the `time` module; polling advances it, so that busy-waits terminate."""
-        self.readings += 1
-        if self.readings > FREE_READINGS:
-            self.block(POLL_TIME)
-        return self.world.time + self.offset
+        try:
+            self.readings += 1
+            if self.readings > FREE_READINGS:
+                self.block(POLL_TIME)
+            return self.world.time + self.offset
+        except Exception as error:
+            self.world.guard.record(error)
+            raise
 
     def block(self, seconds: float) -> None:
         """Move the clock forward."""
@@ -321,13 +325,21 @@ class Instance(_Loop, MemberGateway[Message]):
         self, when: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> Any:
         """Set a timer."""
-        if when - self.time() < _IMMEDIATE:
-            self._spun = True
-            if 0 < self._spins <= self._missed:
-                self.world.spare_messages += _MESSAGES_PER_PERIOD * len(self.world.members)
-            elif self._spins > _MAX_SPINS + int(self._missed) and self.process.alive:
-                self.halt("flood", "keeps setting a timer of zero seconds, so that time stands still")
-        return super().call_at(when, callback, *args, context=context)
+        when = float(when)  # outside the guard: a wrong type is the caller's error
+        try:
+            if when - self.time() < _IMMEDIATE:
+                self._count_immediate_timer()
+            return super().call_at(when, callback, *args, context=context)
+        except Exception as error:
+            self.guard.record(error)
+            raise
+
+    def _count_immediate_timer(self) -> None:
+        self._spun = True
+        if 0 < self._spins <= self._missed:
+            self.world.spare_messages += _MESSAGES_PER_PERIOD * len(self.world.members)
+        elif self._spins > _MAX_SPINS + int(self._missed) and self.process.alive:
+            self.halt("flood", "keeps setting a timer of zero seconds, so that time stands still")
 
     def create_task(self, coro: Any, **options: Any) -> Any:
         """Create a task, whose exception is reported even if nothing awaits it."""
