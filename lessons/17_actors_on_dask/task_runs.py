@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 import cloudpickle
 
+from superlearner._util.cpython_compat.stdlib import replace_waiting
 from superlearner.core.message_reports import message_text
 from superlearner.errors import NoConnection, ProcessDied
 from superlearner.teaching.content.nightly_job import (
@@ -105,7 +106,11 @@ class Pending(Future):
         self._connection = connection
         self._text = text
         self._method = method
-        self._waiters = Waiters(connection)
+        replace_waiting(self, self._wait)
+
+    def _wait(self, is_ready, _timeout):
+        self._connection._flush(is_ready)
+        return True
 
     def done(self):
         self._connection._flush(super().done)
@@ -126,22 +131,6 @@ class Pending(Future):
     def __await__(self):
         yield from ()
         return self.result()
-
-
-class Waiters(list):
-    """`concurrent.futures.wait` and `as_completed` register here, and then wait for an event."""
-
-    def __init__(self, connection):
-        self._connection = connection
-
-    def append(self, waiter):
-        super().append(waiter)
-
-        def wait(_timeout=None):
-            self._connection._flush(waiter.event.is_set)
-            return True
-
-        waiter.event.wait = wait
 
 
 def call_task(task, batch, takings):

@@ -15,7 +15,7 @@ import subprocess
 import sys
 import tempfile
 import threading
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, as_completed, wait
 from contextlib import closing
 from multiprocessing import forkserver
 from pathlib import Path
@@ -177,6 +177,25 @@ def test_result_of_a_future_can_be_replaced():
     assert future.result() == 2
 
 
+def test_result_of_an_asyncio_future_is_read_without_waiting(loop):
+    future = loop.create_future()
+    assert stdlib.result_of(future) is None
+    future.set_result(1)
+    assert stdlib.result_of(future) == 1
+
+
+@pytest.mark.parametrize("wait_for", [wait, as_completed])
+def test_waiting_for_a_future_can_be_replaced(wait_for):
+    def finish(is_ready, timeout):
+        future.set_result((is_ready(), timeout))
+        return is_ready()
+
+    future = Future()
+    stdlib.replace_waiting(future, finish)
+    list(wait_for([future]))
+    assert future.result(0) == (False, None)
+
+
 def test_signal_ends_the_main_threads_wait_on_a_condition():
     condition = threading.Condition()
 
@@ -258,6 +277,11 @@ def test_registered_subclasses_are_listed():
     assert stdlib.registered_subclasses(base) == [int]
 
 
+def test_abstract_base_class_keeps_its_state_in_one_attribute():
+    added = vars(abc.ABCMeta("Base", (), {})).keys() - vars(type("Base", (), {})).keys()
+    assert added == {stdlib.ABC_STATE, "__abstractmethods__"}
+
+
 def test_only_import_machinery_is_between_an_import_and_a_finder(monkeypatch):
     importers = []
 
@@ -281,6 +305,8 @@ def test_dataclass_describes_itself():
     assert getattr(Order, stdlib.DATACLASS_OPTIONS).frozen
     assert getattr(Order, stdlib.DATACLASS_FIELDS) == {"seats": dataclasses.fields(Order)[0]}
     assert inspect.signature(Order).parameters["seats"].default is stdlib.factory_placeholder()
+    generated = {name for name in vars(Order) if name.startswith(stdlib.DATACLASS_PREFIX)}
+    assert generated == {stdlib.DATACLASS_OPTIONS, stdlib.DATACLASS_FIELDS}
 
 
 # -- The boundary
@@ -300,6 +326,11 @@ DOCUMENTED = {
     "_thread",
     "_value_",
 }
+#: Attributes of our own classes, or of Tornado's, that are used in another module and have a namesake in CPython.
+NAMESAKES = {
+    "_address", "_args", "_finished", "_init", "_lock", "_loop", "_run", "_session", "_start", "_stop", "_tasks",
+    "_time", "_transport",
+}  # fmt: skip
 #: The modules whose objects superlearner handles. Their private attributes are recognized by name.
 HANDLED = (
     "abc",
@@ -380,14 +411,15 @@ def test_base_executable_is_outside_the_virtual_environment():
 
 @pytest.mark.slow
 def test_no_other_code_uses_a_private_name():
-    files = [file for file in PACKAGE.rglob("*.py") if file.parent.name != "cpython_compat"]
-    modules = {file: list(ast.walk(ast.parse(file.read_bytes()))) for file in files}
-    attributes = private_attributes().difference(*map(defined_names, modules.values()))
-    uses = {
-        # Dask's objects have private attributes of the same names.
-        str(file): private_uses(nodes, () if file.parent.name == "dask_compat" else attributes)
-        for file, nodes in modules.items()
-    }
+    """The search is by name, so it misses a name in a string, and one that its module also assigns."""
+    attributes = private_attributes() - NAMESAKES
+    uses = {}
+    for file in [*PACKAGE.rglob("*.py"), *PACKAGE.parent.glob("lessons/*/*.py")]:
+        if file.parent.name != "cpython_compat":
+            nodes = list(ast.walk(ast.parse(file.read_bytes())))
+            foreign = attributes.difference(defined_names(nodes))
+            # Dask's objects have private attributes of the same names.
+            uses[str(file)] = private_uses(nodes, () if file.parent.name == "dask_compat" else foreign)
     assert {file: names for file, names in uses.items() if names} == {}
 
 

@@ -11,6 +11,7 @@ import sys
 import threading
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from operator import attrgetter
 from pathlib import Path
 from typing import Any
@@ -18,12 +19,17 @@ from typing import Any
 #: The functions of `signal` try to convert each handler to an enum, which takes twenty times as long as these.
 get_signal_handler = _signal.getsignal
 set_signal_handler = _signal.signal
-#: Return the lock of a `concurrent.futures.Future`, and its result without waiting.
+#: Returns the lock of a `concurrent.futures.Future`.
 lock_of = attrgetter("_condition")
+#: Returns the result of a future, also of asyncio's, without waiting or raising; None if it has none.
 result_of = attrgetter("_result")
 #: The attributes of a dataclass that hold its decorator's arguments, and its fields by name.
 DATACLASS_OPTIONS = "__dataclass_params__"
 DATACLASS_FIELDS = "__dataclass_fields__"
+#: Begins these names, and from Python 3.12 on those of the variables of a dataclass's generated methods.
+DATACLASS_PREFIX = "__dataclass_"
+#: The attribute of an abstract base class that holds its registry and caches.
+ABC_STATE = "_abc_impl"
 #: The interpreter from which this virtual environment was made.
 BASE_EXECUTABLE: str = getattr(sys, "_base_executable", sys.executable)
 #: The file name of the frames between an import and a finder.
@@ -35,6 +41,20 @@ FORK_SERVER = "multiprocessing.forkserver:_forkserver"
 def replace_result(future: Any, result: object) -> None:
     """Replace the result of a finished `concurrent.futures.Future`."""
     future._result = result
+
+
+def replace_waiting(future: Any, wait: Callable[[Callable[[], bool], float | None], bool]) -> None:
+    """Make `concurrent.futures.wait` and ``as_completed`` call ``wait(is_ready, timeout)`` instead of blocking."""
+    future._waiters = _Waiters(wait)
+
+
+class _Waiters(list[Any]):
+    def __init__(self, wait: Callable[..., bool]) -> None:
+        self._wait = wait
+
+    def append(self, waiter: Any) -> None:
+        super().append(waiter)
+        waiter.event.wait = partial(self._wait, waiter.event.is_set)
 
 
 def pool_threads(pool: object) -> list[threading.Thread]:

@@ -13,10 +13,11 @@ import threading
 from collections.abc import Awaitable, Callable, Coroutine, Generator
 from concurrent.futures import CancelledError, Future, InvalidStateError
 from datetime import timedelta
+from functools import partial
 from typing import Any, NoReturn, Protocol, TypeVar
 
 from superlearner._util.cpython_compat.event_loops import running_loop
-from superlearner._util.cpython_compat.stdlib import lock_of, replace_result, result_of
+from superlearner._util.cpython_compat.stdlib import lock_of, replace_result, replace_waiting, result_of
 from superlearner._util.durations import in_seconds
 from superlearner.cluster.client.send_order import queued_tasks
 from superlearner.errors import ClusterClosed, NotSerializable, SuperlearnerError
@@ -96,8 +97,8 @@ class ActorFuture(Future[T]):
         #: The Dask task that makes the call, whose classes the result gets.
         self._caller = class_copies.current_task()
         self._simulated = hasattr(self._loop, "wait_until")
-        if self._simulated:
-            self._waiters = _SimulatedWaiters(self._loop)
+        if self._simulated and self._loop.wait_until is not None:  # type: ignore[attr-defined]
+            replace_waiting(self, partial(_wait_in_simulated_time, self._loop))
 
     def __repr__(self) -> str:
         return "<ActorFuture>"
@@ -284,19 +285,8 @@ class ActorFuture(Future[T]):
 _acknowledging: set[asyncio.Task[Any]] = set()
 
 
-class _SimulatedWaiters(list[Any]):
-    """Makes `concurrent.futures.wait` and ``as_completed``, which register here, wait in simulated time."""
-
-    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
-        self._loop = loop
-
-    def append(self, waiter: Any) -> None:
-        super().append(waiter)
-        if (wait_until := self._loop.wait_until) is not None:  # type: ignore[attr-defined]
-            is_set = waiter.event.is_set
-            waiter.event.wait = lambda timeout=None: wait_until(
-                math.inf if timeout is None else timeout, is_set
-            )
+def _wait_in_simulated_time(loop: Any, is_ready: Callable[[], bool], timeout: float | None) -> bool:
+    return bool(loop.wait_until(math.inf if timeout is None else timeout, is_ready))
 
 
 def _call_on(loop: asyncio.AbstractEventLoop, callback: Callable[[], object]) -> None:

@@ -19,7 +19,7 @@ from typing import Any
 import cloudpickle
 
 from superlearner._util.code_parts import closure_cells
-from superlearner._util.cpython_compat.stdlib import DATACLASS_OPTIONS
+from superlearner._util.cpython_compat.stdlib import ABC_STATE, DATACLASS_OPTIONS
 from superlearner._util.user_code import is_user_file
 from superlearner.otp._classes.bytecode import outline
 from superlearner.otp._classes.global_generators import reduce_global_generator
@@ -27,7 +27,7 @@ from superlearner.otp._classes.read_only import has_read_only_mark
 
 #: Class attributes that Python maintains, or that `definition` covers in another way.
 _MAINTAINED = frozenset({
-    "__module__", "__dict__", "__weakref__", "__slots__", "__slotnames__", "_abc_impl", "__firstlineno__",
+    "__module__", "__dict__", "__weakref__", "__slots__", "__slotnames__", ABC_STATE, "__firstlineno__",
     "__static_attributes__", "__annotations__", "__annotate_func__", "__annotations_cache__",
 })  # fmt: skip
 _CACHED_CODES = 4096

@@ -11,14 +11,14 @@ import typing
 from collections.abc import Mapping
 from typing import Any
 
-from superlearner._util.cpython_compat.stdlib import DATACLASS_FIELDS
+from superlearner._util.cpython_compat.stdlib import DATACLASS_FIELDS, DATACLASS_PREFIX
 
 #: The class attributes that `declarations` reads.
 DECLARING = (
     DATACLASS_FIELDS, "__attrs_attrs__", "__pydantic_fields__", "__private_attributes__",
     "__pydantic_decorators__", "model_config", "__pydantic_config__",
 )  # fmt: skip
-_GENERATED_PREFIXES = ("__dataclass_", "__attr_", "__attrs_", "__pydantic_")
+_GENERATED_PREFIXES = (DATACLASS_PREFIX, "__attr_", "__attrs_", "__pydantic_")
 _GENERATED_NAMES = frozenset({"__class_vars__", "__private_attributes__", "__signature__"})
 #: The options of a field that affect its values.
 _DATACLASS_OPTIONS = ("name", "default", "default_factory")

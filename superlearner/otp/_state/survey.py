@@ -18,6 +18,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
+from superlearner._util.cpython_compat.stdlib import result_of
 from superlearner.otp._classes.fingerprints import CACHED, SCALARS
 from superlearner.otp._classes.successors import Successors, class_of, find_definition, has_name, name_of
 from superlearner.otp._state.closures import Globals, function_contents
@@ -159,7 +160,7 @@ class Survey:
                 self.stale.add(id(obj))
             return ()
         if issubclass(kind, asyncio.Future):  # only its result is data
-            return [obj._result]
+            return [result_of(obj)]
         if self._is_leaf(kind) and not (obj is self.state and isinstance(obj, threading.Thread)):
             return ()
         if kind in _CONTENTS:
