@@ -4,6 +4,7 @@ import asyncio
 import signal
 import time
 from contextlib import suppress
+from decimal import Decimal
 
 import pytest
 
@@ -122,6 +123,14 @@ def poll_clock():
         time.monotonic()
 
 
+def sleep():
+    time.sleep(1)
+
+
+def call_soon():
+    asyncio.get_running_loop().call_soon(int)
+
+
 def set_timer():
     asyncio.get_running_loop().call_later(1, int)
 
@@ -141,6 +150,7 @@ def attempt(action, part):
     ("action", "part"),
     [
         (poll_clock, "network.simulation.member.Member.block"),
+        (call_soon, "network.simulation.member._Call"),
         (set_timer, "network.simulation.member.heappush"),
         (start_task, "virtual.event_loop.allow_abandoning"),
     ],
@@ -159,6 +169,8 @@ def test_failure_of_what_a_member_calls_ends_the_run(action, part):
     ("action", "part"),
     [
         (poll_clock, "virtual.host_loop.HostLoop.block"),
+        (sleep, "virtual.host_loop.HostLoop.time"),
+        (call_soon, "virtual.event_loop._Call"),
         (set_timer, "virtual.event_loop.heappush"),
         (start_task, "virtual.event_loop.allow_abandoning"),
     ],
@@ -178,9 +190,9 @@ def test_failure_of_what_an_actor_calls_ends_the_run(action, part):
         lambda: asyncio.get_running_loop().call_at(None, int),
         lambda: asyncio.get_running_loop().call_later(1j, int),
         lambda: asyncio.create_task(int),
-        lambda: time.sleep("1"),
+        lambda: time.sleep(Decimal(1)),
     ],
-    ids=["no time", "complex delay", "no coroutine", "text as delay"],
+    ids=["no time", "complex delay", "no coroutine", "decimal delay"],
 )
 def test_wrong_argument_is_the_error_of_the_user(mistake):
     class Member(GenServer):
@@ -275,7 +287,6 @@ def test_failure_between_cells_is_raised_by_the_next_request(monkeypatch, caplog
     assert "planted" not in caplog.text
 
 
-@pytest.mark.slow
 def test_worked_solution_passes_a_check_that_kills_processes(monkeypatch, tmp_path):
     monkeypatch.setenv("SUPERLEARNER_PROGRESS", str(tmp_path / "progress.json"))
     with VirtualCluster() as cluster:

@@ -235,7 +235,7 @@ _MONOTONIC_CLOCKS = _clock_ids("MONOTONIC", "BOOTTIME", "UPTIME", "HIGHRES")
 def _sleep(environment: SimulatedEnvironment, _original: _Original, seconds: float) -> None:
     if not seconds >= 0:
         raise ValueError("sleep length must be non-negative")
-    environment.clock.block(seconds)
+    environment.clock.block(0.0 + seconds)  # a Decimal is the caller's error, so it must fail here
 
 
 def _clock_time(environment: SimulatedEnvironment, original: _Original, clock: int) -> Any:

@@ -107,12 +107,16 @@ class VirtualLoop(asyncio.BaseEventLoop):
 
     def call_soon(self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None) -> Any:
         """Call a function in the next turn."""
-        now = self._time.now
-        if self._turn is None or now < self._turn:
-            self._turn = now
-            self._time.post(now, self._take_turn, now)
-        call = _Call(callback, args, copy_context() if context is None else context)
-        self._calls.append(call)
+        try:
+            now = self._time.now
+            if self._turn is None or now < self._turn:
+                self._turn = now
+                self._time.post(now, self._take_turn, now)
+            call = _Call(callback, args, copy_context() if context is None else context)
+            self._calls.append(call)
+        except Exception as error:
+            self.guard.record(error)
+            raise
         return call
 
     def call_soon_threadsafe(

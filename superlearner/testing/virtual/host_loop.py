@@ -90,7 +90,8 @@ class HostLoop(VirtualLoop):
 
     def block(self, seconds: float) -> None:
         """Advance the host's clock."""
-        self._blocked_until = self.time() + seconds
+        with self.guard:
+            self._blocked_until = self.time() + seconds
 
     def emit(self, effect: Callable[[*Ts], object], *args: *Ts) -> None:
         """Perform an effect that other processes can observe, once the true time reaches the host's."""

@@ -141,7 +141,8 @@ class Member:
 
     def block(self, seconds: float) -> None:
         """Move the clock forward."""
-        self.offset += seconds
+        with self.world.guard:
+            self.offset += seconds
 
 
 class _Loop(VirtualLoop):
@@ -158,8 +159,12 @@ class _Loop(VirtualLoop):
         return self.member.world.time + self.member.offset
 
     def call_soon(self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None) -> Any:
-        call = _Call(callback, args, copy_context() if context is None else context)
-        self._calls.append(call)
+        try:
+            call = _Call(callback, args, copy_context() if context is None else context)
+            self._calls.append(call)
+        except Exception as error:
+            self.guard.record(error)
+            raise
         return call
 
     def call_at(
