@@ -52,7 +52,9 @@ class SpawningGuardian(BaseGuardian):
         )
         assert daemon.process.stdin is not None
         with closing(daemon), daemon.process.stdin:
-            watching = threading.Thread(target=self._watch, args=(daemon,), daemon=True)
+            watching = threading.Thread(
+                target=self._watch, args=(daemon,), name="superlearner-guardian", daemon=True
+            )
             watching.start()
             send_settings(daemon.process.stdin, json.dumps(self._next_settings()))
             while watching.is_alive() and not self._stopping:

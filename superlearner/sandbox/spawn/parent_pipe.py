@@ -37,7 +37,7 @@ def when_closed(then: Callable[[], object]) -> None:
         os.read(pipe, 1)
         then()
 
-    threading.Thread(target=wait, daemon=True).start()
+    threading.Thread(target=wait, name="superlearner-parent-pipe", daemon=True).start()
 
 
 def take_descriptor(standard: int) -> int:

@@ -179,7 +179,7 @@ class _Server:
 
 
 def _in_thread(work: Callable[..., None], *arguments: Any) -> threading.Thread:
-    thread = threading.Thread(target=work, args=arguments, daemon=True)
+    thread = threading.Thread(target=work, args=arguments, name="superlearner-spawn-server", daemon=True)
     thread.start()
     return thread
 
