@@ -18,7 +18,6 @@ from typing import Any
 
 import psutil
 import pytest
-import system_needs
 from hypothesis import HealthCheck, settings
 from pace import scaled, slowness
 
@@ -75,17 +74,11 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
     return 2 if everything and (os.cpu_count() or 1) > 1 else 0
 
 
-def pytest_configure(config: pytest.Config) -> None:
-    """Register the plugin that skips modules: a hook in this file would not see those of the package."""
-    config.pluginmanager.register(system_needs)
-
-
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Mark as ``full`` all but the first `count` cases of a test marked ``full_after(count)``; add skips."""
+    """Mark as ``full`` all but the first `count` cases of a test marked ``full_after(count)``."""
     cases: Counter[str] = Counter()
     for item in items:
-        system_needs.skip_if_lacking(item)
         if marker := item.get_closest_marker("full_after"):
             test = item.nodeid.partition("[")[0]
             cases[test] += 1

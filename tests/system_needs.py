@@ -47,7 +47,8 @@ def pytest_collect_file(file_path: Path, parent: pytest.Collector):
     return [SkippedModule.from_parent(parent, path=file_path)] if (file_path, "") in REASONS else collectors
 
 
-def skip_if_lacking(item: pytest.Item) -> None:
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Skip a test that needs another system, or whose fixture does."""
     for name in (item.name, item.name.partition("[")[0], *getattr(item, "fixturenames", ())):
         if reason := REASONS.get((item.path, name)):
             item.add_marker(pytest.mark.skip(reason))

@@ -60,11 +60,11 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
       - env:
           PART: ${{ matrix.part }}
+        # As root, because some tests mount a file system or cut a link.
         run: |
           case $PART in
-            standard) .ci/run ;;
-            deployments) sudo env "PATH=$PATH" .ci/run "$PART" ;;
-            *) .ci/run "$PART" ;;
+            standard) sudo env "PATH=$PATH" .ci/run ;;
+            *) sudo env "PATH=$PATH" .ci/run "$PART" ;;
           esac
 
   other-systems:

@@ -196,11 +196,7 @@ Found = Mapping[str, float]
 
 
 def times(sizes: Mapping[int, Found], name: str) -> str:
-    """Return how many times as much the largest size costs as a tenth of it.
-
-    >>> times({30: {"list": 1.0}, 300: {"list": 5.0}}, "list")
-    '5 times'
-    """
+    """Return how many times as much the largest size costs as a tenth of it."""
     last = max(sizes)
     first = sizes.get(last // 10)
     return "–" if first is None else f"{sizes[last][name] / first[name]:.2g} times"
@@ -218,11 +214,7 @@ def table(what: str, sizes: Mapping[int, Found]) -> str:
 
 
 def figure(value: float) -> str:
-    """Format a number with two significant digits.
-
-    >>> figure(1234.5), figure(12.3), figure(0.0123)
-    ('1,234', '12', '0.012')
-    """
+    """Format a number with two significant digits, or as a whole number from 10 on."""
     return f"{value:,.0f}" if value >= 10 else f"{value:.2g}"
 
 
