@@ -18,7 +18,7 @@ import raft
 import superlearner as sl
 from superlearner._util.paths import state_dir
 from superlearner.core.checking.linearizability import Register, linearizable
-from superlearner.otp import Down, GenServer, Reply, call, cast, monitor, whereis
+from superlearner.otp import Down, GenServer, Reply, call, cast, monitor, self_, send_after, whereis
 from superlearner.testing import Network, VirtualCluster
 from superlearner.testing.network.deployment import step_log
 from superlearner.views.protocol.text import transcript
@@ -134,6 +134,23 @@ def test_members_run_on_their_own_nodes_and_the_rest_are_spread(cluster):
         cluster.sleep(0.5)
         assert sorted(live.call("z", "state")["heard"]) == ["beta", "delta", "gamma", "x", "y"]
     assert cluster.sandboxes() == []
+
+
+def test_a_timer_is_recorded_with_its_message_as_in_a_simulation(cluster):
+    class Alarm(GenServer):
+        def init(self):
+            send_after(self_(), ("ring", 7), 0.5)
+            return 0
+
+        def handle_info(self, message, count):
+            return count + 1
+
+    network = Network(Alarm, nodes=1)
+    with network.deploy(cluster) as live:
+        cluster.sleep(1)
+    run = network.run()
+    run.sleep(1)
+    assert effects(live.trace, "timer") == effects(run.trace, "timer") == ["('ring', 7)"]
 
 
 def test_a_killed_member_is_silent_until_it_restarts_with_only_its_disk(cluster, caplog):

@@ -11,6 +11,7 @@ from itertools import islice
 from typing import Any
 
 from superlearner._util.cpython_compat import event_loops
+from superlearner.otp.lowlevel import Kernel
 from superlearner.testing.guard import acts_for_user
 
 #: The most variables of one member that a search compares, and the most that the debugger lists.
@@ -117,10 +118,10 @@ def _written(writer: _Text, value: Any) -> str:
 def timer_text(callback: Any, args: tuple[Any, ...]) -> str:
     """Describe a timer of the event loop: its message, or what has waited for it."""
     match getattr(callback, "__name__", ""):
-        case "_fire":
-            return text_of(args[-1])
+        case "_fire" if isinstance(getattr(callback, "__self__", None), Kernel):
+            return text_of(callback.__self__.delayed[args[0]])
         case "_expire":
-            return f"timeout of a call to {args[1]}" if args else "timeout of a call"
+            return f"timeout of a call to {args[1]}" if len(args) > 1 else "timeout of a call"
         case "_on_silence":
             return "Timeout()"
         case event_loops.SLEEP_CALLBACK:
