@@ -36,7 +36,7 @@ class SimulatorFailed(BaseException):
 
 
 def acts_for_user(function: _Function) -> _Function:
-    """Declare that a function's exceptions are not the simulator's, because it calls the user's code."""
+    """Declare that a function's exceptions are not the simulator's: they come from the user's code or input."""
     _acting_for_user.add(function.__code__)
     return function
 

@@ -62,7 +62,7 @@ def test_invalid_timer_delay(rt, bad):
 
 @pytest.mark.parametrize("bad", BAD, ids=repr)
 def test_invalid_timeout_returned_by_handler(rt, bad):
-    with pytest.raises(ProcessDied, match="return timeout=, in seconds and not negative"):
+    with pytest.raises(ProcessDied, match="return a timeout of 0 or more seconds, as an int or a float"):
         rt.call("timed", ("wait", bad))
 
 

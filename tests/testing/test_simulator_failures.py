@@ -1,6 +1,7 @@
 """An exception in a simulator's own code ends the run, and is never taken for the user's."""
 
 import asyncio
+import math
 import signal
 import time
 from contextlib import suppress
@@ -184,17 +185,18 @@ def test_failure_of_what_an_actor_calls_ends_the_run(action, part):
         cluster.actor(Caller).act().result()
 
 
-@pytest.mark.parametrize(
-    "mistake",
-    [
-        lambda: asyncio.get_running_loop().call_at(None, int),
-        lambda: asyncio.get_running_loop().call_later(1j, int),
-        lambda: asyncio.create_task(int),
-        lambda: time.sleep(Decimal(1)),
-    ],
-    ids=["no time", "complex delay", "no coroutine", "decimal delay"],
-)
-def test_wrong_argument_is_the_error_of_the_user(mistake):
+MISTAKES = {
+    "text as time": (TypeError, lambda: asyncio.get_running_loop().call_at("1", int)),
+    "complex delay": (TypeError, lambda: asyncio.get_running_loop().call_later(1j, int)),
+    "NaN delay": (sl.InvalidSpec, lambda: asyncio.get_running_loop().call_later(math.nan, int)),
+    "no coroutine": (TypeError, lambda: asyncio.create_task(int)),
+    "decimal sleep": (TypeError, lambda: time.sleep(Decimal(1))),
+    "endless sleep": (OverflowError, lambda: time.sleep(math.inf)),
+}
+
+
+@pytest.mark.parametrize(("error", "mistake"), MISTAKES.values(), ids=MISTAKES)
+def test_wrong_argument_is_the_error_of_the_user(error, mistake):
     class Member(GenServer):
         def init(self, me, peers):
             mistake()
@@ -203,8 +205,8 @@ def test_wrong_argument_is_the_error_of_the_user(mistake):
         async def act(self):
             mistake()
 
-    assert "TypeError" in str(Network(Member).run().violation)
-    with VirtualCluster() as cluster, pytest.raises(TypeError):
+    assert error.__name__ in str(Network(Member).run().violation)
+    with VirtualCluster() as cluster, pytest.raises(error):
         cluster.actor(Actor).act().result()
 
 

@@ -396,7 +396,9 @@ class ServerProcess(Process):
     def _take_state(self, result: Any, handler: str, allowed: str, message: Any = ABSENT) -> bool:
         if result.__class__ is NoReply:
             if result.timeout is not None and not is_wait(result.timeout):
-                self._bad_return(handler, result, "timeout=, in seconds and not negative", message)
+                self._bad_return(
+                    handler, result, "a timeout of 0 or more seconds, as an int or a float", message
+                )
                 return False
             self.state = result.state
             self._timeout = result.timeout

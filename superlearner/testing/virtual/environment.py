@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import copyreg
+import math
 import os
 import random
 import socket
@@ -235,7 +236,9 @@ _MONOTONIC_CLOCKS = _clock_ids("MONOTONIC", "BOOTTIME", "UPTIME", "HIGHRES")
 def _sleep(environment: SimulatedEnvironment, _original: _Original, seconds: float) -> None:
     if not seconds >= 0:
         raise ValueError("sleep length must be non-negative")
-    environment.clock.block(0.0 + seconds)  # a Decimal is the caller's error, so it must fail here
+    if seconds == math.inf:
+        raise OverflowError("sleep length is too large")
+    environment.clock.block(float(0.0 + seconds))  # the addition refuses a Decimal, as `time.sleep` does
 
 
 def _clock_time(environment: SimulatedEnvironment, original: _Original, clock: int) -> Any:

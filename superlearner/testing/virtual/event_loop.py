@@ -14,6 +14,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
 from contextvars import Context, copy_context
 from heapq import heappop, heappush
+from math import isnan
 from typing import Any, TypeVar, TypeVarTuple
 
 from superlearner._util.cpython_compat.event_loops import (
@@ -22,6 +23,7 @@ from superlearner._util.cpython_compat.event_loops import (
     switch_loop,
     switched_loop,
 )
+from superlearner.errors import InvalidSpec
 from superlearner.testing.guard import Guard, acts_for_user
 from superlearner.testing.virtual.environment import Environment, entered
 from superlearner.testing.virtual.memory_stream import StreamEnd
@@ -56,6 +58,14 @@ class _Call:
 
     def get_context(self) -> Context:
         return self.context
+
+
+@acts_for_user
+def timer_time(when: float) -> float:
+    """Validate the time of a timer: one NaN in a loop's heap would stall the other timers."""
+    if isnan(when):
+        raise InvalidSpec("A delay or timeout is NaN, so the timer was not set. Pass a number of seconds.")
+    return float(when)
 
 
 class VirtualLoop(asyncio.BaseEventLoop):
@@ -129,7 +139,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
         self, when: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> Any:
         """Call a function at a time of this loop."""
-        when = float(when)  # outside the guard: a wrong type is the caller's error
+        when = timer_time(when)
         try:
             self._wake_at(when)
             call = _Call(callback, args, copy_context() if context is None else context, when)

@@ -36,7 +36,7 @@ from superlearner.testing.network.simulation.member_kernel import MemberGateway,
 from superlearner.testing.network.simulation.message import Message
 from superlearner.testing.network.simulation.variables import text_of
 from superlearner.testing.virtual.environment import Environment, SimulatedEnvironment, current
-from superlearner.testing.virtual.event_loop import VirtualLoop, _Call
+from superlearner.testing.virtual.event_loop import VirtualLoop, _Call, timer_time
 from superlearner.testing.virtual.host_loop import FREE_READINGS, POLL_TIME
 from superlearner.testing.virtual_time import Clock, SimulatedProcess, VirtualTime
 
@@ -330,7 +330,7 @@ class Instance(_Loop, MemberGateway[Message]):
         self, when: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> Any:
         """Set a timer."""
-        when = float(when)  # outside the guard: a wrong type is the caller's error
+        when = timer_time(when)
         try:
             if when - self.time() < _IMMEDIATE:
                 self._count_immediate_timer()
