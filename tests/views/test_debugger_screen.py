@@ -14,7 +14,7 @@ import lab
 from debugger_page import PANE, mount
 
 import superlearner as sl
-from superlearner.otp import GenServer, cast
+from superlearner.otp import GenServer, cast, self_, send_after
 from superlearner.teaching.authoring.selftest import cases
 from superlearner.teaching.definition.exercise_script import run_source
 from superlearner.teaching.definition.lesson import find_lesson
@@ -250,6 +250,21 @@ def test_a_liveness_failure_opens_where_progress_stopped(show):
     expect(debugger).to_contain_text(f"Step {run.trace.violation.stalled} of {len(run.steps)}")
     expect(debugger.locator(".verdict")).to_contain_text(run.trace.violation.stall)
     expect(debugger.locator(".alarm .marked .tile")).to_have_text("none")
+
+
+def test_a_timer_comes_before_what_it_causes(show):
+    class Ticker(GenServer):
+        def init(self):
+            send_after(self_(), "tick", 1)
+            return 0
+
+        def handle_info(self, message, state):
+            cast("beta", "hello")
+            return state
+
+    run = Network(Ticker).run()
+    run.timeout("alpha")
+    expect(show(DebuggerWidget(run.trace)).locator(".card")).to_contain_text(["timer 'tick'", "sends hello"])
 
 
 def test_a_stall_points_at_a_message_without_effect_and_at_a_new_variable(show):

@@ -97,7 +97,7 @@ export function stepCards(run, index, brief) {
   cards.push(...sendCards(sent.filter(({ id }) => !listed.has(id))));
   const timers = step.effects.flatMap(([kind, , text]) => (kind === "timer" && !brief ? text : []));
   if (timers.length)
-    cards.push(
+    cards.unshift(
       html(
         "div",
         { class: "card is-timer" },
