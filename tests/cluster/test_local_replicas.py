@@ -137,7 +137,10 @@ def test_each_nanny_and_each_cluster_has_its_own_folder(tmp_path):
 @pytest.mark.slow
 @pytest.mark.full
 def test_dask_deletes_the_folder_only_after_its_nanny_is_killed(folder):
-    code = "import sys, superlearner.cluster.storage.nanny_folder as n; n.ReplicaFolder(sys.argv[1]); input('locked')"
+    code = (
+        "import sys; from superlearner.cluster.storage.nanny_folder import ReplicaFolder; "
+        "plugin = ReplicaFolder(sys.argv[1]); input('locked')"
+    )
     with subprocess.Popen(
         [sys.executable, "-c", code, folder], stdin=subprocess.PIPE, stdout=subprocess.PIPE
     ) as nanny:
