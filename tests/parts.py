@@ -4,10 +4,12 @@
 """
 
 CORPUS = "tests/teaching/test_solution_corpus.py"
+IN_PYODIDE = "tests/teaching/test_site.py::test_a_solved_lesson_passes_everything_that_can_be_simulated"
 
 #: Prefixes of test ids. A test belongs to the part with its longest prefix, so every test belongs to exactly one.
 PARTS = {
     "cluster": ["tests/cluster/", "tests/sandbox/"],
+    "reloads": ["tests/sandbox/test_reload_rule.py"],
     "deployments": [
         "tests/cluster/test_external_clusters.py",
         "tests/cluster/test_networks.py",
@@ -22,6 +24,8 @@ PARTS = {
     "browsers": ["tests/teaching/test_other_browsers.py"],
     "accessibility": ["tests/teaching/test_site_accessibility.py", "tests/views/test_viewers.py"],
     "site": ["tests/teaching/test_returning_learners.py", "tests/teaching/test_site.py"],
+    "site-lessons": [IN_PYODIDE],
+    "site-protocols": [f"{IN_PYODIDE}[{start}" for start in ("2", "design")],
     "verdicts": ["tests/teaching/test_lessons_in_a_browser.py", "tests/teaching/test_lesson_self_checks.py"],
     "corpus": [CORPUS],
     "protocols": [
