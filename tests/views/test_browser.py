@@ -191,6 +191,7 @@ def after_a_restart_of_the_kernel_the_picture_says_that_it_is_old(page):
     page.evaluate("jupyterapp.shell.currentWidget.sessionContext.session.kernel.restart()")
     headline(page, "The kernel has stopped.")
     assert page.locator(".sl-stage .clock").inner_text() == "last known"
+    page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")  # triggers a heartbeat
     picture(page, "7-restarted")
 
 

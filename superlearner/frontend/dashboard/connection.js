@@ -46,7 +46,7 @@ export class Connection {
 
   /** @param {object} message */
   send(message) {
-    this.ready.then(() => this.model.send(message));
+    this.ready.then(() => this.model.send(message)).catch(console.warn); // the kernel may have ended
   }
 
   /**

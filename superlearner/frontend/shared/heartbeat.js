@@ -14,7 +14,12 @@ export function withHeartbeat(draw) {
     const cleanUp = draw(context);
     let onScreen = false;
     const beat = () => {
-      if (onScreen && !document.hidden && model.get("wants_heartbeat")) model.send({ heartbeat: true });
+      if (!onScreen || document.hidden || !model.get("wants_heartbeat")) return;
+      try {
+        model.send({ heartbeat: true });
+      } catch {
+        // JupyterLab throws once the kernel has restarted; the view stays on screen, but nothing listens.
+      }
     };
     const viewport = new IntersectionObserver((entries) => {
       onScreen = Boolean(entries.at(-1)?.isIntersecting);
