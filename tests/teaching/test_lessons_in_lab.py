@@ -15,6 +15,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from pace import scaled
 
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.definition.notebook import render
@@ -104,7 +105,7 @@ def running_lab(home: Path):
 @pytest.fixture
 def page():
     with lab.browser_page(1366, 850) as page:
-        page.set_default_timeout(60_000)
+        page.set_default_timeout(scaled(60_000))
         yield page
         page.evaluate("window.jupyterapp?.serviceManager.sessions.shutdownAll()")
 
@@ -217,7 +218,7 @@ def test_a_lesson_runs_on_a_simulated_cluster_without_linux(tmp_path, monkeypatc
     with lab.browser_page(1366, 850) as page:
         monkeypatch.setenv("PYTHONPATH", str(lab.ROOT / "tests" / "without_linux"), os.pathsep)
         monkeypatch.setenv("DASK_SUPERLEARNER__START_METHOD", "fork")  # so that a real cluster fails
-        page.set_default_timeout(60_000)
+        page.set_default_timeout(scaled(60_000))
         with running_lab(tmp_path) as (url, _):
             for cell, source in play(page, url, lesson.name):
                 match re.findall(r'q\.(predict|experiment)\("(\w+)"', source):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 from lab import browser_page, jupyterlab, marks, open_notebook, start_all, write_notebook
+from pace import scaled
 
 pytestmark = marks()
 
@@ -47,7 +48,7 @@ def position(plot, x, y):
 def test_charts_stream_while_a_cell_runs_and_respond_to_the_reader(tmp_path):
     write_notebook(tmp_path / "charts.ipynb", TAPPABLE, DASHBOARD, LOAD)
     with jupyterlab(tmp_path) as url, browser_page(1366, 2200) as page:
-        page.set_default_timeout(60_000)
+        page.set_default_timeout(scaled(60_000))
         open_notebook(page, url, "charts.ipynb")
         problems = []
         page.on("pageerror", lambda error: problems.append(error.stack))

@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from pace import scaled
 
 sys.path.insert(0, str(Path(__file__).parent))
 
@@ -60,7 +61,7 @@ def test_the_learner_plays_the_network_and_the_run_outlives_its_kernel(tmp_path)
 
     lab.write_notebook(tmp_path / "till.ipynb", PROTOCOL, CORRECTED, "run", WITH_A_CLIENT, PUZZLE)
     with lab.jupyterlab(tmp_path) as url, lab.browser_page(1366, 768) as page:
-        page.set_default_timeout(60_000)
+        page.set_default_timeout(scaled(60_000))
         errors = []
         page.on("pageerror", lambda error: errors.append(error.stack))
         lab.open_notebook(page, url, "till.ipynb")
@@ -172,7 +173,7 @@ def test_failed_check_is_in_view_and_survives_a_theme_change(tmp_path):
 
     lab.write_notebook(tmp_path / "check.ipynb", FAILED_CHECK, *["pass"] * 20)
     with lab.jupyterlab(tmp_path) as url, lab.browser_page(1366, 650) as page:
-        page.set_default_timeout(60_000)
+        page.set_default_timeout(scaled(60_000))
         lab.open_notebook(page, url, "check.ipynb")
         page.locator(".jp-InputPrompt").first.click()
         page.keyboard.press("Shift+Enter")

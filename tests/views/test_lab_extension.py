@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import lab
 import pytest
+from pace import scaled
 
 pytestmark = [*lab.marks(), pytest.mark.full]
 
@@ -42,7 +43,7 @@ def test_a_widget_of_an_earlier_session_shows_what_was_saved_with_it(tmp_path):
     cells = (CELL, "ipywidgets.Button(description='Other')", LESSON, EXPERIMENT, SWEEP)
     lab.write_notebook(tmp_path / "yesterday.ipynb", *cells)
     with lab.jupyterlab(tmp_path) as url, lab.browser_page() as page:
-        page.set_default_timeout(60_000)
+        page.set_default_timeout(scaled(60_000))
         page.add_init_script(BUSY_PAGE)
         lab.open_notebook(page, url, "yesterday.ipynb")
         lab.start_all(page)

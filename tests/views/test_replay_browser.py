@@ -9,6 +9,7 @@ sys.path.insert(0, str(Path(__file__).parent))
 
 import lab
 import pytest
+from pace import scaled
 
 from superlearner.cluster.local.launch import start_daemon, stop_daemon
 
@@ -44,7 +45,7 @@ def test_experiment_is_shown_live_then_replayed(tmp_path, request):
     request.addfinalizer(lambda: stop_daemon(connection))
     lab.write_notebook(tmp_path / "lesson.ipynb", SET_UP, EXPERIMENT, COUNT, "\n" * 40)
     with lab.jupyterlab(tmp_path) as url, lab.browser_page(1366, 850) as page:
-        page.set_default_timeout(60_000)
+        page.set_default_timeout(scaled(60_000))
         lab.open_notebook(page, url, "lesson.ipynb")
         cells, replay = page.locator(".jp-CodeCell"), page.locator(".sl-replay")
 
@@ -77,7 +78,8 @@ def test_experiment_is_shown_live_then_replayed(tmp_path, request):
             expect(sentence).to_have_text(sentences[step])
         for key in ("End", "ArrowLeft", "ArrowLeft", "Tab", "Enter"):  # Play
             page.keyboard.press(key)
-        expect(sentence).to_have_text(sentences[-1], timeout=30_000)
+        # After the experiment's outcome, playing starts over, and takes half a minute.
+        expect(sentence).to_have_text(sentences[-1], timeout=scaled(60_000))
 
         run(1)
         cells.nth(1).get_by_text("[3]:").wait_for()

@@ -4,6 +4,7 @@ import re
 
 import pytest
 from lab import browser_page, jupyterlab, marks, open_notebook, start_all, write_notebook
+from pace import scaled
 
 pytestmark = [*marks(), pytest.mark.full]
 
@@ -43,7 +44,7 @@ def test_a_sweep_in_jupyterlab(tmp_path):
 
     write_notebook(tmp_path / "sweep.ipynb", SWEEP)
     with jupyterlab(tmp_path) as url, browser_page(1366, 850) as page:
-        page.set_default_timeout(60_000)
+        page.set_default_timeout(scaled(60_000))
         open_notebook(page, url, "sweep.ipynb")
         start_all(page)
         panel = page.locator(".sl-panel")
