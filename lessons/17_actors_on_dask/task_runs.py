@@ -6,16 +6,16 @@
 import asyncio
 import inspect
 import threading
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
 import cloudpickle
 
-from superlearner._util.cpython_compat.stdlib import replace_waiting
 from superlearner.core.message_reports import message_text
 from superlearner.errors import NoConnection, ProcessDied
+from superlearner.teaching.content.lazy_future import LazyFuture
 from superlearner.teaching.content.nightly_job import (
     PATIENCE,
     Batch,
@@ -98,39 +98,13 @@ class Connection:
                         future.set_exception(error)
 
 
-class Pending(Future):
+class Pending(LazyFuture):
     """The future of a call, which is sent once the task waits for it in any way, or for a later one."""
 
     def __init__(self, connection, text, method):
-        super().__init__()
-        self._connection = connection
+        super().__init__(connection._flush)
         self._text = text
         self._method = method
-        replace_waiting(self, self._wait)
-
-    def _wait(self, is_ready, _timeout):
-        self._connection._flush(is_ready)
-        return True
-
-    def done(self):
-        self._connection._flush(super().done)
-        return True
-
-    def result(self, timeout=None):
-        self.done()
-        return super().result()
-
-    def exception(self, timeout=None):
-        self.done()
-        return super().exception()
-
-    def add_done_callback(self, fn):
-        self.done()
-        super().add_done_callback(fn)
-
-    def __await__(self):
-        yield from ()
-        return self.result()
 
 
 def call_task(task, batch, takings):

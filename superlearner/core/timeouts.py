@@ -37,9 +37,9 @@ def seconds(value: Any, option: str = "timeout") -> float:
     Traceback (most recent call last):
         ...
     superlearner.errors.InvalidSpec: timeout='5' must be a number of seconds, 0 or more; nothing was done.
-    Convert it to an int or a float.
+    Pass an int or a float.
     """
     if is_wait(value):
         return float(value)
-    advice = "" if isinstance(value, _NUMBERS) else " Convert it to an int or a float."
+    advice = "" if isinstance(value, _NUMBERS) else " Pass an int or a float."
     raise InvalidSpec(f"{option}={value!r} must be a number of seconds, 0 or more; nothing was done.{advice}")
