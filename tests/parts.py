@@ -21,6 +21,12 @@ PARTS = {
     "released": ["tests/released/"],
     "released-solutions": ["tests/released/test_released_notebooks.py::test_released_notebook_passes"],
     "teaching": ["tests/teaching/"],
+    "marking": [
+        f"tests/teaching/test_{name}.py"
+        for name in ("autograder", "class_grading", "graded_notebooks", "submissions", "without_solutions")
+    ],
+    "notebooks": ["tests/teaching/test_lessons_run.py"],
+    "cell-order": ["tests/teaching/test_lessons_run.py::test_verdict_is_correct_in_any_cell_order"],
     "browsers": ["tests/teaching/test_other_browsers.py"],
     "accessibility": ["tests/teaching/test_site_accessibility.py", "tests/views/test_viewers.py"],
     "site": ["tests/teaching/test_returning_learners.py", "tests/teaching/test_site.py"],
