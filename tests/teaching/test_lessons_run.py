@@ -12,6 +12,7 @@ import pytest
 from judge_solution import exercises
 from lesson_kit import cells_of, untouched_verdicts, verdicts
 from nbclient import NotebookClient
+from pace import scaled
 
 from superlearner.cluster.local.launch import start_daemon, stop_daemon
 from superlearner.cluster.wire.names import node_names
@@ -42,7 +43,7 @@ def play(sources: list[str], **options) -> list[tuple[str, str]]:
     notebook = nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell(source) for source in sources])
     resources = {"metadata": {"path": str(ROOT / "notebooks")}}
     client = NotebookClient(
-        notebook, timeout=CELL_TIMEOUT, kernel_name="python3", resources=resources, **options
+        notebook, timeout=round(scaled(CELL_TIMEOUT)), kernel_name="python3", resources=resources, **options
     )
     # Not `execute()`: that keeps an event loop for the life of the interpreter.
     asyncio.run(client.async_execute())

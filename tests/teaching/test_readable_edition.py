@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from pace import scaled
 
 from superlearner.teaching.authoring.new_lesson import create_lesson
 from superlearner.teaching.authoring.spoilers import reveals, solution_lines
@@ -188,6 +189,7 @@ def test_landing_page_autoplays_and_pages_have_figures(tmp_path):
     (tmp_path / "index.html").write_text(welcome_page([CLASSICS]), "utf-8")
 
     with served(tmp_path) as server, browser_page(1366, 650) as page:
+        page.set_default_timeout(scaled(60_000))
         page.emulate_media(reduced_motion="no-preference")
         page.goto(f"http://127.0.0.1:{server.server_port}/")
         page.locator("#walkthrough .sl-debugger", has_text="Step 2 of").wait_for()
