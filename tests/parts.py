@@ -29,6 +29,7 @@ PARTS = {
     "cell-order": ["tests/teaching/test_lessons_run.py::test_verdict_is_correct_in_any_cell_order"],
     "browsers": ["tests/teaching/test_other_browsers.py"],
     "accessibility": ["tests/teaching/test_site_accessibility.py", "tests/views/test_viewers.py"],
+    "keyboard": ["tests/teaching/test_site_accessibility.py::test_a_puzzle_is_won"],
     "site": ["tests/teaching/test_returning_learners.py", "tests/teaching/test_site.py"],
     "site-lessons": [IN_PYODIDE],
     "site-protocols": [f"{IN_PYODIDE}[{start}" for start in ("2", "design")],
