@@ -164,57 +164,61 @@ def mismatches(seen):
         yield finding[1]
 
 
-def mistakes(change, function):
+def mistakes(change):
+    """Return the mistakes. Each example makes the worked solution's function return early."""
+    if change.reason == "a":
+        wrong_approval = {"(run):": "(run):\n    return 'c'"}
+    else:
+        wrong_approval = {"(run):": "(run):\n    return 'a'"}
     return (
         Mistake(
             "unsound",
             found("unsound"),
             "This reason does not show that the change is safe. Either another one does, or the change can be broken.",
             "Test the reason in the debugger. Can you make it false? If not, can the property fail while it is true?",
-            example=f"def {function}(run): return {'c' if change.reason == 'a' else 'a'!r}",
+            example=wrong_approval,
         ),
         Mistake(
             "no-reason",
             found("no-reason"),
             "This is not one of the reasons.",
             "To approve, return only the letter. To reject, take the steps and return nothing.",
-            example=f"def {function}(run): return 'approve'",
+            example={"(run):": "(run):\n    return 'approve'"},
         ),
         Mistake(
             "survives",
             found("survives"),
             "The changed code survives this run. Either another run breaks it, or the change is safe.",
             "Work backwards: which state violates the property, and which step could lead to it?",
-            example=f"def {function}(run): run.sleep(0.1)",
+            example={"(run):": "(run):\n    run.sleep(0.1)\n    return"},
         ),
         Mistake(
             "unlisted",
             found("unlisted"),
             "The protocol does not claim to survive this step.",
             "The debugger's buttons offer the listed faults and requests. To isolate a member, delay its messages.",
-            example=f"def {function}(run): run.partition([])",
+            example={"(run):": "(run):\n    run.partition([])\n    return"},
         ),
         Mistake(
             "too-long",
             found("too-long"),
             "This run is too long for a review.",
             "Leave out the steps that do not matter. A message can stay in flight for ever, at no cost.",
-            example=f"def {function}(run): [run.sleep(0) for _ in range({MAX_STEPS + 1})]",
+            example={"(run):": f"(run):\n    for _ in range({MAX_STEPS + 1}): run.sleep(0)\n    return"},
         ),
     )
 
 
 def review(change):
     """Return the exercise of reviewing a change."""
-    function = f"review_{change.id}"
     return Exercise(
         id=change.id,
         title=change.title,
-        defines=function,
+        defines=f"review_{change.id}",
         script=partial(judge, change),
         passed=lambda seen: None if seen.answers["finding"] else (),
         praise=change.explanation,
-        mistakes=mistakes(change, function),
+        mistakes=mistakes(change),
         mismatches=mismatches,
         hints=change.hints,
         traces=lambda seen: seen.answers["traces"],
