@@ -58,6 +58,7 @@ def test_unknown_operation_gets_a_suggestion(run):
     assert "Did you mean 'list_sandboxes'?" in done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("operation", list(shared()), ids=lambda one: one.name)
 def test_the_help_of_each_operation_fits_a_terminal(run, operation):
     done = run("op", operation.name, "--help")

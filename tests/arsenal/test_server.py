@@ -463,6 +463,7 @@ def test_stream_rejects_unknown_parameters(server, query):
 CLIENTS = 200
 
 
+@pytest.mark.slow
 def test_concurrent_clients_get_their_own_responses(server, world):
     sandbox = world.cluster.create_sandbox(world.fresh(), demo_app.application())
     together = threading.Barrier(CLIENTS)

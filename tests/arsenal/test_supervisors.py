@@ -229,6 +229,7 @@ class TestChildren:
         with pytest.raises(ChildNotFound):
             ops.get_child(sandbox.id, "shards", "2")
 
+    @pytest.mark.slow
     def test_added_child_migrates_with_its_state(self, ops, sandbox):
         ops.start_child(sandbox.id, "desk", start=COUNTER, name="counter", arguments=[41])
         sandbox.call("counter", "increment")

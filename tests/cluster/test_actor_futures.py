@@ -158,6 +158,7 @@ def test_calls_stay_in_order_while_the_client_connects(cluster, fresh):
         assert log.items == list(range(count))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("durable", [False, True])
 def test_calls_stay_in_order_while_the_actor_migrates(cluster, fresh, durable):
     log = cluster.actor(Log, name=fresh, node="alpha", durable=durable)

@@ -268,6 +268,7 @@ def test_a_kill_behind_a_long_method_reports_the_unsaved_calls(cluster, method, 
     assert "a long method held back its checkpoint" in alerts(cluster)["lost_state"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", ["new", "restored", "saved", "finished", "durable", "no policy"])
 def test_a_kill_that_loses_no_more_than_allowed_is_not_reported(cluster, case):
     policy = sl.Checkpoint(every=None) if case == "no policy" else sl.Checkpoint()
@@ -331,6 +332,7 @@ def test_cancel_withdraws_calls_that_wait_for_the_actor_to_run_again(cluster):
     assert (calls[0].result(), calls[2].result()) == (1, 2)
 
 
+@pytest.mark.slow
 def test_cancel_withdraws_durable_calls_beyond_those_in_flight(cluster):
     actor = cluster.actor(Counter, durable=True)
     actor.train()

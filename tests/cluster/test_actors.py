@@ -210,6 +210,7 @@ def test_creation_failure_is_in_history(cluster, fresh):
     assert "no stock" in str(event.reason)
 
 
+@pytest.mark.slow
 def test_hanging_init_times_out_and_leaks_nothing(cluster, fresh, pipe):
     class Hangs:
         def __init__(self, path):
@@ -370,6 +371,7 @@ def pipe(tmp_path):
     return path
 
 
+@pytest.mark.slow
 def test_checkpoint_never_splits_a_method(cluster, fresh, pipe):
     counter = cluster.actor(Counter, name=fresh)
     pid = counter.os_pid().result()
@@ -383,6 +385,7 @@ def test_checkpoint_never_splits_a_method(cluster, fresh, pipe):
     assert counter.n == 2
 
 
+@pytest.mark.slow
 def test_a_busy_actor_is_found(cluster, fresh, pipe):
     counter = cluster.actor(Counter, name=fresh, durable=True)
     blocked = counter.reads(str(pipe))

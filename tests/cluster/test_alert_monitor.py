@@ -43,6 +43,7 @@ def test_failed_sandbox_alerts_until_restarted(cluster, fresh):
         cluster.acknowledge_alert(alert.id, "ann")
 
 
+@pytest.mark.slow
 def test_repeated_failures_are_flapping_but_manual_restarts_are_not(cluster, fresh):
     shop = cluster.create_sandbox(fresh, COUNTER, max_restarts=10, max_seconds=600.0)
     for _ in range(4):
@@ -77,6 +78,7 @@ def test_lost_node_alerts_immediately_and_resolves_on_return(cluster):
         assert resolved().detail["id"] == event.detail["id"]
 
 
+@pytest.mark.slow
 def test_silent_node_is_a_warning(cluster):
     with (
         awaiting(cluster, "alert_firing", node="gamma") as fired,

@@ -167,6 +167,7 @@ FAILED_STARTS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", FAILED_STARTS)
 def test_failed_start_reports_reason_and_leaks_nothing(cluster, fresh, case):
     app, says = FAILED_STARTS[case]

@@ -225,6 +225,7 @@ def test_migrations_under_load_lose_and_duplicate_nothing(cluster, fresh):
     run(work())
 
 
+@pytest.mark.slow
 def test_replies_do_not_wait_for_unreachable_peer(cluster, fresh):
     box = cluster.create_sandbox(fresh, ledger(), checkpoint=DURABLE)
     assert box.call("ledger", ("note", 0)) == 0

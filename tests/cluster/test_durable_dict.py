@@ -130,6 +130,7 @@ def test_unsaved_state_keeps_its_last_segments(cluster, fresh):
     assert type(found[0]) is sl.DurableDict
 
 
+@pytest.mark.slow
 def test_a_node_that_loses_its_files_gets_the_segments_again(cluster, fresh):
     shop = cluster.actor(shop_class(), 5000, name=fresh, durable=True)
     shop.add(0, "tea").result()

@@ -160,6 +160,7 @@ def test_close_does_not_cross_a_cut_link(pair):
     scenario(pair, work)
 
 
+@pytest.mark.slow
 def test_a_new_connection_over_a_cut_link_waits_until_its_timeout(pair):
     async def work(here, there):
         pair.rules({FORTH: CUT})

@@ -128,6 +128,7 @@ def test_spare_count_does_not_scan_sandboxes(count):
     assert counted(1000) == counted(100)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("beside", [sandboxes, groups, members, draining, alerts, callers])
 def test_event_cost_is_independent_of_cluster_size(beside, count):
     async def counted(number):

@@ -91,6 +91,7 @@ STEPS = st.one_of(
 )
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(STEPS, st.integers(1, 3)), max_size=25))
 @example(
     [

@@ -68,6 +68,7 @@ def test_operation_has_the_same_default_limit(cluster, fresh):
     assert psutil.Process(cluster.sandbox(fresh).info().pid).rlimit(psutil.RLIMIT_NOFILE)[0] > 256
 
 
+@pytest.mark.slow
 def test_deleted_temporary_directory_is_recreated(cluster):
     actor = runner(cluster)
     folder = Path(actor.run(tempfile.gettempdir).result())

@@ -607,6 +607,7 @@ async def _at_random(world, seed, cuts):
     assert all(answer[0] in ({0, 2} if cuts else {0}) for answer in world.answers.values())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cuts", [False, True], ids=["moves", "moves and lost connections"])
 @pytest.mark.parametrize("seed", range(50))
 def test_no_fault_reorders_or_duplicates_messages(seed, cuts):

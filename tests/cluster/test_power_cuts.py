@@ -206,6 +206,7 @@ def test_a_spec_whose_sync_failed_is_reported_and_written_again(disk):
     assert StateDirectory(disk.cut()).load_sandboxes() == [kept]
 
 
+@pytest.mark.slow
 def test_replies_share_a_sync_that_does_not_block_the_event_loop(disk):
     async def work():
         async with sl.LocalSandboxManager(disk.state, asynchronous=True) as manager:
@@ -262,6 +263,7 @@ def test_a_reboot_during_a_run_is_reported_even_if_no_file_is_damaged(tmp_path, 
     assert warned() == ["reply"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("durability", ["interval", "reply"])
 def test_an_unreadable_checkpoint_is_not_overwritten(tmp_path, monkeypatch, durability):
     def unreadable(*_):

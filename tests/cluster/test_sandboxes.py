@@ -239,6 +239,7 @@ def test_the_registry_knows_a_checkpoint_as_soon_as_it_is_taken(cluster, fresh):
         assert (newest.epoch, newest.seq) >= (stored["epoch"], stored["seq"])
 
 
+@pytest.mark.slow
 def test_one_sandbox_that_blocks_does_not_delay_another(cluster):
     busy = cluster.create_sandbox("busy", shop(), node="alpha")
     calm = cluster.create_sandbox("calm", shop(), node="alpha")

@@ -86,6 +86,7 @@ def test_queue_overflow_is_reported(unused_port):
     assert lost == [("flapping-1", "100 other alerts are already queued")]
 
 
+@pytest.mark.slow
 def test_an_unexpected_error_is_reported_and_later_alerts_are_still_posted(posted):
     url, taken = posted
     alert, failures = Alert("flapping-1", "flapping", "warning", "firing", "<!here> " * 500, since=0.0), []

@@ -104,11 +104,12 @@ def dotted(path: Path) -> str:
 
 
 def outside_display_hooks(node: ast.AST) -> Iterator[ast.AST]:
-    """Yield `node` and its descendants, skipping the bodies of display hooks."""
+    """Yield `node` and its descendants, skipping the bodies of display hooks, and expressions, which import nothing."""
     yield node
     if not (isinstance(node, ast.FunctionDef) and DISPLAY_HOOK.fullmatch(node.name)):
         for child in ast.iter_child_nodes(node):
-            yield from outside_display_hooks(child)
+            if not isinstance(child, ast.expr):
+                yield from outside_display_hooks(child)
 
 
 def imported(

@@ -82,6 +82,7 @@ async def test_attributes_on_self_warn_and_are_lost_with_the_host(node):
     assert await box.call("add") == 10
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_stopping_application_is_not_checkpointed_without_states(node):
     class TakesLeave(Counter):
@@ -131,6 +132,7 @@ async def test_request_after_application_exit_waits_for_next_host(node):
     assert [open_answer(await answer) for answer in late] == [0]
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_starting_application_is_not_partially_checkpointed(node):
     class Slow(Counter):
@@ -234,6 +236,7 @@ async def test_poisoned_local_checkpoints_fall_back_to_replicas(node):
     assert [told["detail"]["seq"] for told in node.told("checkpoint_refused")] == [9]
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_kill_during_start_does_not_poison_checkpoint(node):
     class Slow(Counter):
@@ -257,6 +260,7 @@ async def test_kill_during_start_does_not_poison_checkpoint(node):
     assert not node.told("checkpoint_refused")
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_when_every_checkpoint_is_poisoned_it_starts_fresh(node):
     node.checkpoints.put(CheckpointVersion.of("shop", 1, 1, b"rubbish"))
@@ -522,6 +526,7 @@ class Late(GenServer):
         return Reply(count + 1, (pipe, count + 1))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("moves_away", [False, True])
 def test_no_reply_is_newer_than_final_checkpoint(moves_away, tmp_path, monkeypatch):
     monkeypatch.setattr(moves, "LAST_REQUESTS", 0.01)

@@ -74,6 +74,7 @@ async def test_memory_error_in_host_internals_names_the_limit(node):
     assert await death(box, None) == "memory limit 64 MiB"
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_memory_error_in_reply_names_the_limit(node):
     box = await node.start(resources=Resources(memory="128 MiB"), max_restarts=10)
@@ -87,6 +88,7 @@ async def test_memory_error_in_reply_names_the_limit(node):
     assert [text for text in said if "memory limit 128 MiB" not in text] == []
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_cpu_time_is_limited(node):
     def burn():
@@ -166,6 +168,7 @@ def test_start_time_is_limited(app, tmp_path, monkeypatch):
     check()
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_limits_hold_while_the_sandbox_starts(node):
     class Breeding(Counter):

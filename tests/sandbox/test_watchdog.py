@@ -43,6 +43,7 @@ async def test_the_restarts_count_against_the_intensity(node):
     assert (told["reason"], told["gave_up"]) == ("unresponsive for 0.5 s", True)
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_temporary_sandbox_is_not_restarted(node):
     box = await node.start(restart="temporary", **HASTY)
@@ -52,6 +53,7 @@ async def test_temporary_sandbox_is_not_restarted(node):
     assert not node.told("instance_restarted")
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_default_is_to_report_only(node):
     box = await node.start(unresponsive_after=0.5)
@@ -111,6 +113,7 @@ async def test_slow_handler_within_limit_is_not_restarted(node):
     assert not node.told("sandbox_unresponsive")
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_frozen_host_can_be_stopped_and_restarted_manually(node):
     box = await node.start(unresponsive_after=0.5, shutdown=0.2)

@@ -22,6 +22,7 @@ LESSONS, NOTEBOOKS = ROOT / "lessons", ROOT / "notebooks"
 ALL = find_lessons(LESSONS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lesson", ALL, ids=lambda lesson: lesson.name)
 def test_built_notebook_matches_its_source(lesson):
     assert build.stale([lesson], NOTEBOOKS) == []

@@ -44,6 +44,7 @@ def test_a_failure_opens_the_debugger_with_messages_variables_and_prints():
     assert "<got>" in shown.widget.text()
 
 
+@pytest.mark.slow
 def test_a_failed_election_shows_the_votes():
     shown = check("15", "votes", {"        node.votes.add(node.me)\n": ""})
     assert shown.verdict.mistake == "no-leader"

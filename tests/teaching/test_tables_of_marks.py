@@ -118,6 +118,7 @@ def test_late_work_keeps_the_other_rows_and_columns_of_a_resaved_table(form: tup
     assert load(form, "marks.backup.csv") == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cells", [{2: "1"}, {2: "2.5", 3: "2.5"}, {3: "1"}, {2: "excused"}])
 def test_an_edited_mark_is_kept_and_listed_until_it_is_cleared(cells: dict):
     mark({"ann.py": WRONG})
@@ -213,6 +214,7 @@ def test_a_locked_table_is_finished_without_grading_again(lock: str, checked, mo
     assert (column(2), len(checked)) == (["2.5", "0", "2.5"], 3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "runs",
     [

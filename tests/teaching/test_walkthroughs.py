@@ -109,6 +109,7 @@ def test_a_figure_shows_its_step_next_to_the_notebook(lesson, tmp_path):
     assert ET.parse(tmp_path / "notebooks/figures/25_own.svg").findtext("title") == "3 greeters"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new", "problem"),
     [
