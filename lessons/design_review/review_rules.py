@@ -166,6 +166,7 @@ def mismatches(seen):
 
 def mistakes(change):
     """Return the mistakes. Each example makes the worked solution's function return early."""
+    # The examples are constants, so that `--without-solutions` can find and remove them.
     if change.reason == "a":
         wrong_approval = {"(run):": "(run):\n    return 'c'"}
     else:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 
 import dask.config
-import pytest
 from cluster_kit import run
 from distributed.core import Server
 
@@ -47,7 +46,6 @@ class Scheduler:
         await channel.serve(handle)
 
 
-@pytest.mark.slow
 def test_node_waits_for_a_busy_scheduler_when_connecting():
     async def work():
         scheduler = Scheduler(busy=2)

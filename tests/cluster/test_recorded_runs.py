@@ -15,8 +15,6 @@ from superlearner.cluster.storage.journal import Journal
 from superlearner.core.history import Event
 from superlearner.core.snapshot.rows import ClusterRow, Rows, with_rows
 
-pytestmark = pytest.mark.slow
-
 RELEASED = Path(__file__).parents[1] / "released"
 
 

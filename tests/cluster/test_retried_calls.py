@@ -51,7 +51,6 @@ class Producer:
         await feed.put_slowly(item)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "fault", [("kill_sandbox", "feed"), ("kill_process", "feed/actor"), ("kill_node", "alpha")]
 )

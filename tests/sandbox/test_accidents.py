@@ -200,21 +200,7 @@ ENDS = {
 }
 
 
-#: The accidents that the default test run covers; the others are marked slow.
-USUAL = {
-    "a quiet exit",
-    "SIGKILL",
-    "a segmentation fault",
-    "a busy loop",
-    "a full disk",
-    "a host that was frozen",
-}
-assert ENDS.keys() > USUAL
-
-
-@pytest.mark.parametrize(
-    "abuse", [pytest.param(one, marks=() if one in USUAL else pytest.mark.slow) for one in ENDS]
-)
+@pytest.mark.parametrize("abuse", ENDS)
 def test_fatal_accident_is_named_and_affects_only_its_sandbox(abuse):
     function, options, reason = ENDS[abuse]
 

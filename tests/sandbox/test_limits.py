@@ -88,7 +88,6 @@ async def test_memory_error_in_reply_names_the_limit(node):
     assert [text for text in said if "memory limit 128 MiB" not in text] == []
 
 
-@pytest.mark.slow
 @on_a_node
 async def test_cpu_time_is_limited(node):
     def burn():
