@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import queue
 import threading
 import time
 from types import SimpleNamespace
@@ -17,9 +18,11 @@ from superlearner.cluster.storage.journal import Journal
 from superlearner.core.history import Event
 from superlearner.core.info import NodeInfo
 from superlearner.core.snapshot.rows import ClusterRow, Rows, with_rows
+from superlearner.testing import VirtualCluster
 from superlearner.views import Dashboard, sandbox_panel, watch
 from superlearner.views.controls.button_state import Press
 from superlearner.views.controls.sample_app import shop
+from superlearner.views.threads import Updater
 from superlearner.views.widgets.board import _LIVE
 
 pytestmark = pytest.mark.slow
@@ -184,6 +187,19 @@ def test_reloaded_page_gets_whole_run(cluster):
         dashboard.stage._handle_custom_msg({"record": True}, [])
         assert answered.wait(5.0)
         assert len(sent[0]["record"]["changes"]) == dashboard._playback.count
+
+
+def test_a_late_history_keeps_the_events_since_the_board_was_opened(monkeypatch):
+    held, sent = [], queue.SimpleQueue()
+    monkeypatch.setattr(Updater, "do", lambda _, work, **__: held.append(work))
+    with VirtualCluster() as cluster, Dashboard(cluster) as dashboard:
+        dashboard.stage.send = sent.put
+        cluster.chaos.kill_node("beta")
+        cluster.sleep(10)
+        (load_history,) = held
+        load_history()
+        record = sent.get(timeout=10)["record"]
+    assert "node_lost" in [change.get("kind") for change in record["changes"]]
 
 
 def test_create_migrate_and_destroy_buttons_work(cluster):

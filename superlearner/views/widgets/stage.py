@@ -171,7 +171,6 @@ class StageBoard(Board):
         )
         self.stage.observe(lambda change: self._controls.choose(change["new"]), "selected")
         self.begin()
-        self._live.do(self._load_history, urgent=True)  # so that no click waits for it
 
     @property
     def charts(self) -> SeriesPanel:
@@ -275,6 +274,7 @@ class StageBoard(Board):
         if first := not self._begun:
             self._playback = Playback(snapshot, only=self._only)
             self._begun = True
+            self._live.do(lambda: self._load_history(snapshot), urgent=True)  # so that no click waits for it
         with self._lock:
             asked = self._asked or self._with_history is not None
             self._asked = False
@@ -303,8 +303,9 @@ class StageBoard(Board):
             return NoSandbox(self._only, snapshot.sandbox_rows).what()
         return self.note
 
-    def _load_history(self) -> None:
-        record = live_playback(self._cluster.live_snapshot.snapshot, only=self._only)
+    def _load_history(self, first: ClusterSnapshot) -> None:
+        """Load what led to the first snapshot that was drawn. `draw` then adds the events since."""
+        record = live_playback(first, only=self._only)
         earlier = [] if self.stage.part else record.as_dict()["samples"]
         with self._lock:
             self._with_history = record
