@@ -62,11 +62,12 @@ _FOCUS = """async () => {
     const outer = document.activeElement;
     const focused = outer.contentDocument?.activeElement ?? outer;
     const origin = focused === outer ? { x: 0, y: 0 } : outer.getBoundingClientRect();
+    const own = focused.closest("svg .sandbox") ?? focused; // a sandbox's processes are drawn on top of its box
     const isVisible = [...focused.getClientRects()].some((box) => {
         const [left, right] = [Math.max(box.left, -origin.x), Math.min(box.right, innerWidth - origin.x)];
         const [top, bottom] = [Math.max(box.top, -origin.y), Math.min(box.bottom, innerHeight - origin.y)];
         const hit = focused.ownerDocument.elementFromPoint((left + right) / 2, (top + bottom) / 2);
-        return left < right && top < bottom && (focused.contains(hit) || hit?.contains(focused));
+        return left < right && top < bottom && (own.contains(hit) || hit?.contains(focused));
     });
     return outer === document.body ? null : [focused.outerHTML.slice(0, 120), Boolean(isVisible)];
 }"""

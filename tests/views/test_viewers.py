@@ -13,6 +13,7 @@ from accessibility import (
     violations_in_both_themes,
 )
 from debugger_page import PANE, mount
+from test_boards import wait_for
 from test_debugger_screen import (
     EXERCISES,
     Copier,
@@ -64,23 +65,27 @@ HIDDEN_CELLS = """(root) => {
 }"""
 
 
+def has_failed_over(view):
+    hall = view["state"]["sandboxes"].get("hall", {})
+    return hall.get("epoch") == 2 and hall["status"] == "running"
+
+
 @pytest.fixture(scope="module")
 def pages():
-    with VirtualCluster() as cluster, Recording(cluster) as recording:
-        board = dashboard(cluster)
+    with VirtualCluster() as cluster, Recording(cluster) as recording, dashboard(cluster) as board:
         hall = cluster.create_sandbox("hall", Hall, node="beta", labels={TRACED: "yes"})
         hall.call("Hall", "buy")
         cluster.chaos.kill_node("beta")
         cluster.sleep(10)
-        record = board._playback.as_dict()
-        board.close()
+        wait_for(board.stage, has_failed_over)
+    traits = recorded(board._playback.as_dict(), real=False) | {"selected": "hall"}
     return {
         "walkthrough": document("A walkthrough", display.saved(captioned_run().trace, walkthrough="Copies")),
         "replay": document("A replay", saved_replay(Storyboard(recording).view())),
         "experiment": document(
             "An experiment", saved_replay(Storyboard(recording).view() | {"follow": True})
         ),
-        "dashboard": dashboard_page(recorded(record, real=False), "A run"),
+        "dashboard": dashboard_page(traits, "A run"),
     }
 
 
@@ -135,6 +140,16 @@ def test_the_checks_find_faint_svg_text_and_a_violation_in_a_frame(page):
     found = " ".join(violations(page))
     assert "label contrast" in found
     assert "button-name" in found
+
+
+def test_the_checks_find_a_covered_tab_stop(page, pages):
+    viewer = show(page, pages["dashboard"])
+    viewer.get_by_role("button", name="sandbox hall").focus()
+    assert focus_is_visible(page)
+    page.evaluate(
+        """document.body.insertAdjacentHTML("beforeend", '<p style="position: fixed; inset: 0">')"""
+    )
+    assert not focus_is_visible(page)
 
 
 @pytest.mark.parametrize(("name", "id"), EXERCISES)
