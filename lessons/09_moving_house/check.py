@@ -71,8 +71,8 @@ def called_off(seen):
 
 HAND = Prediction(
     id="hand",
-    question="The hall is stopped on alpha, and a new one is started on beta immediately. What do the customers "
-    "notice?",
+    question="The hall is stopped on alpha, and a new one is started on beta a moment later. What do the "
+    "customers notice?",
     choices={
         "wait": "A short wait, and then the next seats are sold.",
         "errors": "Some errors, and then the next seats are sold.",
