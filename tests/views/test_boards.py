@@ -22,6 +22,7 @@ from superlearner.testing import VirtualCluster
 from superlearner.views import Dashboard, sandbox_panel, watch
 from superlearner.views.controls.button_state import Press
 from superlearner.views.controls.sample_app import shop
+from superlearner.views.stage.playback import BURST
 from superlearner.views.threads import Updater
 from superlearner.views.widgets.board import _LIVE
 
@@ -196,6 +197,8 @@ def test_a_late_history_keeps_the_events_since_the_board_was_opened(monkeypatch)
         dashboard.stage.send = sent.put
         cluster.chaos.kill_node("beta")
         cluster.sleep(10)
+        for number in range(BURST // 2):  # several events each
+            cluster.create_sandbox(f"shop-{number}", shop()).stop()
         (load_history,) = held
         load_history()
         record = sent.get(timeout=10)["record"]

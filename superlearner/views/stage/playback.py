@@ -110,7 +110,9 @@ class Playback:
         """Return the scores of a sandbox's last placement; empty if they are unknown."""
         return next((found for _, id, found in reversed(self._placed) if id == sandbox), [])
 
-    def follow(self, events: Iterable[Event], snapshot: ClusterSnapshot) -> list[Change]:
+    def follow(
+        self, events: Iterable[Event], snapshot: ClusterSnapshot, *, burst: int = BURST
+    ) -> list[Change]:
         """Advance to `snapshot` through the events that led there, and return the new changes."""
         first = self.count
         new = [event for event in events if self._snapshot.seq < event.seq <= snapshot.seq]
@@ -121,7 +123,7 @@ class Playback:
                 after = after if companion is None else after.after(companion)
             except MissedEvents:
                 after = self._snapshot  # its effect arrives with the final snapshot
-            if place < len(pairs) - BURST and event.kind != "run_ended":
+            if place < len(pairs) - burst and event.kind != "run_ended":
                 self._recent = self._recent.after(event, self._snapshot)
                 self._snapshot = after
             else:
@@ -131,11 +133,11 @@ class Playback:
         fresh = self.count - first
         return list(self.changes)[-fresh:] if fresh else []
 
-    def update(self, live: LiveSnapshot, *, real: bool, note: str) -> dict[str, Any]:
+    def update(self, live: LiveSnapshot, *, real: bool, note: str, burst: int = BURST) -> dict[str, Any]:
         """Return the current stage and the changes since the last call; `note` says why it may be stale."""
         snapshot = live.snapshot  # read first, so that all events that led to it are present
         events = list(live.events)
-        changes = self.follow(events, snapshot)
+        changes = self.follow(events, snapshot, burst=burst)
         return {
             "real": real,
             "live": True,

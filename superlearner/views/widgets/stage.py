@@ -22,7 +22,7 @@ from superlearner.views.controls.effects import execute
 from superlearner.views.display import WIDGET_VIEW
 from superlearner.views.stage import predictions
 from superlearner.views.stage.layout import text
-from superlearner.views.stage.playback import Playback, has_changed, live_playback, playback_of
+from superlearner.views.stage.playback import BURST, KEPT, Playback, has_changed, live_playback, playback_of
 from superlearner.views.stage.still import still
 from superlearner.views.stage.tree import TreeView, tree
 from superlearner.views.text import placement
@@ -276,11 +276,15 @@ class StageBoard(Board):
             self._begun = True
             self._live.do(lambda: self._load_history(snapshot), urgent=True)  # so that no click waits for it
         with self._lock:
-            asked = self._asked or self._with_history is not None
+            replaced = self._with_history is not None
+            asked = self._asked or replaced
             self._asked = False
             self._playback = self._with_history or self._playback
             self._with_history = None
-        view = self._playback.update(self._cluster.live_snapshot, real=self.real, note=self._note(snapshot))
+        burst = KEPT if replaced else BURST  # the new record must not skip events that the old one has shown
+        view = self._playback.update(
+            self._cluster.live_snapshot, real=self.real, note=self._note(snapshot), burst=burst
+        )
         if asked:
             self.stage.send({"record": self._playback.as_dict()})
         if first:
