@@ -62,7 +62,8 @@ _FOCUS = """async () => {
     const outer = document.activeElement;
     const focused = outer.contentDocument?.activeElement ?? outer;
     const origin = focused === outer ? { x: 0, y: 0 } : outer.getBoundingClientRect();
-    const own = focused.closest("svg .sandbox") ?? focused; // a sandbox's processes are drawn on top of its box
+    // A sandbox's processes are drawn on top of its box.
+    const own = focused.matches(".sandbox > [data-epoch]") ? focused.parentNode : focused;
     const isVisible = [...focused.getClientRects()].some((box) => {
         const [left, right] = [Math.max(box.left, -origin.x), Math.min(box.right, innerWidth - origin.x)];
         const [top, bottom] = [Math.max(box.top, -origin.y), Math.min(box.bottom, innerHeight - origin.y)];
