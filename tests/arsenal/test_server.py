@@ -356,6 +356,7 @@ def test_server_reports_missing_cluster_and_finds_it_later(cluster, tmp_path):
 # -- Reporting
 
 
+@pytest.mark.slow
 def test_openapi_document_is_valid(server):
     answer = fetch(f"{server.url}/api/v1/openapi.json", token=server.tokens["read"])
     validate(answer.json)

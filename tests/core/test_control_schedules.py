@@ -9,6 +9,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 from random_schedules import GROUPS, NODES, REASONS, SANDBOXES, STRATEGIES, options, play, play_groups, step
 
+pytestmark = pytest.mark.slow
+
 #: Batches of seeds; a more thorough Hypothesis profile runs more of them.
 BATCHES = pytest.mark.parametrize("batch", range(settings().max_examples // 20))
 

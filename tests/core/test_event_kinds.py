@@ -25,6 +25,7 @@ def made_kinds(file: Path):
                 yield node.args[0].value
 
 
+@pytest.mark.slow
 def test_every_emitted_kind_is_registered():
     made = {
         kind

@@ -92,6 +92,7 @@ def sources() -> Iterator[tuple[str, str]]:
             yield name, source
 
 
+@pytest.mark.slow
 def test_no_internal_of_dask_is_used_outside_the_compatibility_package():
     found = [
         f"{name}:{line}: {used}"

@@ -17,6 +17,8 @@ from browser_kit import MISSING, without
 
 from superlearner._util.moved_modules import MOVED
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[2]
 PACKAGE = ROOT / "superlearner"
 
@@ -291,7 +293,6 @@ def test_importing_otp_needs_neither_dask_nor_jupyter():
     assert not loaded_by("import superlearner.otp") & HEAVY
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "module",
     [

@@ -15,6 +15,7 @@ def surface():
     return read_surface()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("release", RELEASES, ids=lambda folder: folder.name)
 def test_released_surface_is_intact(release: Path, surface):
     if gone := lost(read(release / "surface.json"), surface):
