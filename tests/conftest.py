@@ -21,6 +21,8 @@ import pytest
 from hypothesis import HealthCheck, settings
 from pace import scaled, slowness
 
+from superlearner._util.garbage import gc_paused
+
 # Set at import, before any test module is loaded: the tests' sockets and connection files must not collide with
 # those of a cluster that the developer is running. The path is short because Unix sockets allow 107 bytes.
 SESSION_DIR = Path(tempfile.mkdtemp(prefix="sl-"))
@@ -103,11 +105,8 @@ def pytest_timeout_set_timer(item: pytest.Item, settings: Any) -> bool:
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Generator[None, object, object]:
     """Pause the garbage collector, which would traverse the imported modules many times and free little."""
-    gc.disable()
-    try:
+    with gc_paused():
         return (yield)
-    finally:
-        gc.enable()
 
 
 def pytest_collection_finish() -> None:
