@@ -121,6 +121,8 @@ MOVED = {
     "views.feed": "views.text.feed",
     "views.nodes": "views.text.nodes",
     "views.page": "views.web.page",
+    "views.panels.chart": "views.charts.chart",
+    "views.panels.plot": "views.charts.plot",
     "views.record": "views.stage.playback",
     "views.samples": "views.controls.sample_app",
     "views.sandboxes": "views.text.sandboxes",
@@ -128,6 +130,8 @@ MOVED = {
     "views.story": "views.text.story",
     "views.svg": "views.stage.tree",
     "views.tree": "views.stage.tree",
+    "views.widgets.debugger": "views.protocol.widget",
+    "views.widgets.replay": "views.replay.widget",
 }
 
 

@@ -7,7 +7,8 @@
 
 Widgets and charts need the ``lab`` extra and are imported on first use.
 
-The subpackages are ``text``, ``stage``, ``replay``, ``protocol`` (the debugger), ``panels``, ``widgets`` and ``web``.
+Each subpackage imports only those before it: ``text``, ``stage``, ``controls``, ``web``, ``live``, ``charts``,
+``replay``, ``protocol`` (the debugger), ``panels`` and ``widgets`` (the dashboard).
 Their scripts and style sheets, in ``static``, are built from ``frontend``.
 """
 

@@ -36,6 +36,9 @@ INNER_LAYERS = {
     "superlearner.testing.network": (
         "simulation", "strategies", "tracing", "deployment", "python_text", "python_script", "run",
     ),
+    "superlearner.views": (
+        "text", "stage", "controls", "web", "live", "charts", "replay", "protocol", "panels", "widgets",
+    ),
     "superlearner.teaching": (
         "definition", "learner", "grading", "housekeeping", "export", "ui", "loader", "protocols", "questions",
         "authoring", "submissions", "marking", "site", "content",
@@ -67,7 +70,7 @@ EXEMPT = {
 }
 
 #: The subpackages of these packages are groups by subject, not layers, and may import each other.
-UNLAYERED = {"superlearner.core", "superlearner.sandbox", "superlearner.views"}
+UNLAYERED = {"superlearner.core", "superlearner.sandbox"}
 
 #: The helpers that `core` may use.
 PURE_UTILITIES = tuple(

@@ -220,7 +220,7 @@ LIMITS = {
     "400 events": "cluster.client.live_snapshot:EVENTS",
     "12 metrics": "views.panels.sweep_point:MAX_METRICS",
     "10,000 values": "views.panels.sweep_point:MAX_SERIES_LENGTH",
-    "for 45 s": "views.widgets.audience:TIMEOUT",
+    "for 45 s": "views.live.audience:TIMEOUT",
     "40 more runs": "testing.exploration.search:_SHRINK_RUNS",
     "more than 3,000 steps": "testing.exploration.network_shrinker:_LONGEST_WAIT",
     "100 members": "testing.network.simulation.spec:MAX_MEMBERS",

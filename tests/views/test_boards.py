@@ -22,9 +22,9 @@ from superlearner.testing import VirtualCluster
 from superlearner.views import Dashboard, sandbox_panel, watch
 from superlearner.views.controls.button_state import Press
 from superlearner.views.controls.sample_app import shop
+from superlearner.views.live.board import _LIVE
 from superlearner.views.stage.playback import BURST
 from superlearner.views.threads import Updater
-from superlearner.views.widgets.board import _LIVE
 
 pytestmark = pytest.mark.slow
 

@@ -40,10 +40,10 @@ def outage(*values):
 
 
 def test_a_bokeh_that_renders_tooltips_as_html_is_refused(monkeypatch):
-    importlib.import_module("superlearner.views.panels.figures")  # Bokeh's own modules read the true version
+    importlib.import_module("superlearner.views.charts.figures")  # Bokeh's own modules read the true version
     monkeypatch.setattr("bokeh.__version__", "3.7.3")
     with pytest.raises(sl.errors.Unsupported, match=r"Bokeh 3\.8 or later.* 3\.7\.3 .*pip install .*\[lab\]"):
-        runpy.run_path(str(files("superlearner.views.panels") / "figures.py"))
+        runpy.run_path(str(files("superlearner.views.charts") / "figures.py"))
 
 
 def test_a_figure_follows_the_data_and_keeps_what_the_user_added(tmp_path):

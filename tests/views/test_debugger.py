@@ -218,7 +218,7 @@ def test_outside_a_notebook_there_is_only_text_and_no_widget_library():
 @pytest.fixture
 def widget_of(request):
     pytest.importorskip("anywidget")
-    from superlearner.views.widgets.debugger import DebuggerWidget
+    from superlearner.views.protocol.widget import DebuggerWidget
 
     def create(subject):
         widget = DebuggerWidget(subject)

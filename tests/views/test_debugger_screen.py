@@ -26,7 +26,7 @@ from superlearner.views.protocol.picture import captioned
 
 pytestmark = lab.marks()
 expect = pytest.importorskip("playwright.sync_api").expect
-DebuggerWidget = pytest.importorskip("superlearner.views.widgets.debugger").DebuggerWidget
+DebuggerWidget = pytest.importorskip("superlearner.views.protocol.widget").DebuggerWidget
 
 #: An exercise of each protocol lesson.
 EXERCISES = [

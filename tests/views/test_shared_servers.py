@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.full]
 
 DASHBOARD = """
 import superlearner as sl
-from superlearner.views.widgets import audience
+from superlearner.views.live import audience
 
 audience.TIMEOUT = 3
 cluster = sl.Cluster(1)

@@ -438,7 +438,7 @@ def test_the_control_panel_stops_when_its_sandbox_is_destroyed():
 WITHOUT_THREADS = """
 import asyncio, sys
 from superlearner.views import sweep
-from superlearner.views.panels.chart import prebuilt_figures
+from superlearner.views.charts.chart import prebuilt_figures
 
 prebuilt_figures()
 exec(sys.argv[1])

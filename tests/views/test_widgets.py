@@ -12,11 +12,11 @@ import ipywidgets
 
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import InvalidSpec, NoQuorum, ProcessDied, SandboxFailed
+from superlearner.views.live.board import is_real, refuse_async
 from superlearner.views.stage.playback import Playback
 from superlearner.views.text.error_text import explain
 from superlearner.views.web.page import recorded
 from superlearner.views.widgets import StageWidget
-from superlearner.views.widgets.board import is_real, refuse_async
 
 TRAITS = recorded(Playback(ClusterSnapshot()).as_dict(), real=False)
 CLASSES = (StageWidget,)

@@ -1,6 +1,6 @@
 // Tells the kernel that a live view is on screen. Without heartbeats the kernel stops sending updates.
 
-/** Milliseconds; a third of `TIMEOUT` in `superlearner.views.widgets.audience`. */
+/** Milliseconds; a third of `TIMEOUT` in `superlearner.views.live.audience`. */
 const HEARTBEAT_INTERVAL = 15_000;
 /** Milliseconds for which a view must stay on screen to count, so that scrolling past it sends nothing. */
 const SETTLE = 1000;

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from superlearner.teaching.definition.check import Mismatch, Trace
 
 if TYPE_CHECKING:
-    from superlearner.views.panels.plot import Plot
+    from superlearner.views.charts.plot import Plot
 
 #: Measurements, or their upper limits, by label.
 Costs = Mapping[str, float]
@@ -56,7 +56,7 @@ def _plots(budget: Costs, attempts: Sequence[Costs]) -> list[Plot]:
 
 
 def _plot(label: str, limit: float, values: Mapping[str, float]) -> Plot:
-    from superlearner.views.panels.plot import Plot, Series  # its package needs the widgets
+    from superlearner.views.charts.plot import Plot, Series
 
     within = {attempt: value for attempt, value in values.items() if value <= limit}
     over = {attempt: value for attempt, value in values.items() if attempt not in within}

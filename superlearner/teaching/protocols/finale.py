@@ -20,7 +20,7 @@ from superlearner.teaching.ui.feedback import Shown, show, show_verdict
 from superlearner.teaching.ui.replay import replace_widget
 from superlearner.testing.network.deployment import Deployment
 from superlearner.testing.network.simulation.spec import Network
-from superlearner.views.panels.plot import PALETTE, Band, Plot, Series
+from superlearner.views.charts.plot import PALETTE, Band, Plot, Series
 
 #: The chart counts operations in intervals of this many seconds, and is redrawn after each.
 _INTERVAL = 0.5
@@ -46,7 +46,7 @@ class Finale:
 
     def play(self, exercise: Exercise, network: Network, live: Deployment, cluster: Any) -> Shown:
         """Run the workload and the faults under a live chart, and return the verdict."""
-        from superlearner.views.panels.chart import Chart
+        from superlearner.views.charts.chart import Chart
 
         faults: list[Band] = []
         victims: list[str] = []

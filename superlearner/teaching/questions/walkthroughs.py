@@ -37,7 +37,7 @@ def show_walkthrough(lesson: Lesson, about: str) -> Shown:
     widget = None
     if kernel_shell() is not None:
         with suppress(ModuleNotFoundError):  # without widgets, the HTML steps through the same run
-            from superlearner.views.widgets.debugger import DebuggerWidget
+            from superlearner.views.protocol.widget import DebuggerWidget
 
             widget = DebuggerWidget(run, walkthrough=title)
             if known[about].folded:

@@ -154,7 +154,7 @@ def build_site(
 
 def write_static(folder: Path) -> None:
     """Write the scripts and style sheets of the site's own pages, and BokehJS, which the first chart loads."""
-    from superlearner.views.panels.chart import bokehjs_bundle
+    from superlearner.views.charts.chart import bokehjs_bundle
 
     (folder / "superlearner").mkdir(parents=True, exist_ok=True)
     (folder / "bokeh.bin").write_bytes(bokehjs_bundle())

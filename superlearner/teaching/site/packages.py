@@ -266,7 +266,7 @@ def _write_pure_wheel(target: Path, package: Distribution) -> None:
 
 def _write_own_wheel(target: Path, lessons: Iterable[Path]) -> None:
     """Write a wheel with these lessons and the parts of superlearner that a browser can use."""
-    from superlearner.views.panels.chart import PREBUILT, prebuilt_figures
+    from superlearner.views.charts.chart import PREBUILT, prebuilt_figures
 
     files = {
         name: path

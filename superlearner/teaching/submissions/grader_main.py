@@ -52,7 +52,7 @@ def _embedded(replay: Replayable) -> str:
     html, widget = replay.drawn()
     if widget is None or not isinstance(replay, ChartReplay):
         return html
-    from superlearner.views.panels import figures
+    from superlearner.views.charts import figures
 
     page = escape(figures.html(widget.figure, "Chart"))
     style = "display:block;border:0;width:100%;height:280px"

@@ -139,7 +139,7 @@ class Classroom:
 
     def _plot(self) -> Any:
         """Plot the steps on which most learners are stuck or, failing that, were wrong at first."""
-        from superlearner.views.panels.plot import Plot, Series
+        from superlearner.views.charts.plot import Plot, Series
 
         steps = sorted(self.steps(), key=lambda step: (step.done - step.tried, -step.wrong))[:_CHARTED]
         labels = [f"{short_name(step.lesson)} {step.question}" for step in steps]
@@ -154,7 +154,7 @@ class Classroom:
     @property
     def figure(self) -> Any:
         """The chart of where the class is stuck, as a Bokeh figure. Needs the ``lab`` extra."""
-        from superlearner.views.panels import figures
+        from superlearner.views.charts import figures
 
         plot = self._plot()
         figure = figures.empty_figure(*plot.axes)
@@ -166,7 +166,7 @@ class Classroom:
         """Return a web page that works offline. It includes the chart if Bokeh is installed."""
         chart = ""
         with suppress(ImportError, Unsupported):
-            from superlearner.views.panels import figures
+            from superlearner.views.charts import figures
 
             page = figures.html(self.figure, "Chart")
             chart = f'<iframe title="{escape(self._plot().text())}" srcdoc="{escape(page)}"></iframe>'
@@ -204,7 +204,7 @@ class Classroom:
         with suppress(ImportError, Unsupported):
             import ipywidgets
 
-            from superlearner.views.panels.chart import Chart
+            from superlearner.views.charts.chart import Chart
 
             parts = [Chart([self._plot()], height=300), ipywidgets.HTML(shown.html)]
             shown = replace(shown, widget=replace_widget("classroom", ipywidgets.VBox(parts)))

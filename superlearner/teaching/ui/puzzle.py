@@ -19,7 +19,7 @@ from superlearner.teaching.ui.replay import replace_widget
 from superlearner.testing.network.run import NetworkRun
 from superlearner.testing.network.simulation.spec import Network
 from superlearner.views.protocol.controls import RunControls
-from superlearner.views.widgets.debugger import DebuggerWidget
+from superlearner.views.protocol.widget import DebuggerWidget
 
 
 def network_of(puzzle: Puzzle, *, fixed: bool = False) -> Network:

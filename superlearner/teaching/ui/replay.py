@@ -53,7 +53,7 @@ class ChartReplay:
 
     def drawn(self) -> tuple[str, Any | None]:
         """Return no HTML, and the chart."""
-        from superlearner.views.panels.chart import Chart
+        from superlearner.views.charts.chart import Chart
 
         try:
             return "", Chart(self.plots)
@@ -74,7 +74,7 @@ class ProtocolReplay:
     def drawn(self) -> tuple[str, Any | None]:
         """Return HTML for pages without widgets, and a debugger on a copy of the run."""
         try:
-            from superlearner.views.widgets.debugger import DebuggerWidget
+            from superlearner.views.protocol.widget import DebuggerWidget
         except ImportError:
             return saved(self.run.trace), None
         return saved(self.run.trace), DebuggerWidget(self.run.branch())
@@ -85,7 +85,7 @@ class ProtocolReplay:
         """Return the same with a check's verdict inside. Where scripts do not run, the HTML shows `fallback`."""
         html = saved(self.run.trace, verdict=verdict, fallback=fallback)
         try:
-            from superlearner.views.widgets.debugger import DebuggerWidget
+            from superlearner.views.protocol.widget import DebuggerWidget
         except ImportError:
             return html, None
         run = self.run.branch()
@@ -128,7 +128,7 @@ def storyboard(run: RecordedRun, caller: str) -> Storyboard:
 def replay_widget(view: dict[str, Any]) -> Any | None:
     """Return the widget for a view; None if the widget libraries are not installed."""
     try:
-        from superlearner.views.widgets.replay import ReplayWidget
+        from superlearner.views.replay.widget import ReplayWidget
     except ImportError:
         return None
     return ReplayWidget(view=view)

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from superlearner.views.panels.chart import Chart
-from superlearner.views.panels.plot import Band, Plot, Series
+from superlearner.views.charts.chart import Chart
+from superlearner.views.charts.plot import Band, Plot, Series
 from superlearner.views.panels.series import SeriesPanel, series_panel
 
 __all__ = ["Band", "Chart", "Plot", "Series", "SeriesPanel", "series_panel"]

@@ -13,15 +13,15 @@ import ipywidgets
 
 from superlearner.cluster.client.manager import Sandbox
 from superlearner.errors import ClusterClosed, InvalidSpec
-from superlearner.views.panels.chart import Chart
+from superlearner.views.charts.chart import Chart
+from superlearner.views.charts.plot import PALETTE, Band, Plot, Series
+from superlearner.views.live.audience import Audience
+from superlearner.views.live.board import refuse_async
 from superlearner.views.panels.load import LoadGenerator, Sample
 from superlearner.views.panels.panel import Panel, row
-from superlearner.views.panels.plot import PALETTE, Band, Plot, Series
 from superlearner.views.text.error_text import explain
 from superlearner.views.text.status_marks import origin
 from superlearner.views.threads import live
-from superlearner.views.widgets.audience import Audience
-from superlearner.views.widgets.board import refuse_async
 
 
 def control_panel(sandbox: Sandbox, process: str, request: Any) -> ControlPanel:

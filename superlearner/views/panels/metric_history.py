@@ -12,7 +12,7 @@ from typing import Any
 from superlearner.core.health.samples import NODE
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
-from superlearner.views.panels.plot import GREY, Band
+from superlearner.views.charts.plot import GREY, Band
 from superlearner.views.text.alerts import PAST_RULE
 from superlearner.views.text.faults import describe_fault
 from superlearner.views.text.placement import Scores, scores

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 
 from superlearner._util.immutable import immutable
 from superlearner.errors import InvalidSpec
+from superlearner.views.charts.plot import PALETTE, Band, Plot, Series, Style
 from superlearner.views.panels.metric_history import MetricHistory, Point
-from superlearner.views.panels.plot import PALETTE, Band, Plot, Series, Style
 from superlearner.views.text.numbers import shorten
 from superlearner.views.text.status_marks import origin
 

@@ -12,9 +12,9 @@ from IPython import get_ipython
 from IPython.display import display
 
 from superlearner._util.assets import asset
+from superlearner.views.charts.chart import Chart
 from superlearner.views.display import current_cell, exportable
-from superlearner.views.panels.chart import Chart
-from superlearner.views.widgets.base import close_widget, parts_of
+from superlearner.views.live.base import close_widget, parts_of
 
 #: The panels that have not been closed.
 _open: dict[Panel, None] = {}

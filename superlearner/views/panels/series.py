@@ -18,11 +18,11 @@ from superlearner.core.health.samples import KEPT, CompactSample, expand_sample
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import InvalidSpec
-from superlearner.views.panels.chart import Chart
+from superlearner.views.charts.chart import Chart
+from superlearner.views.live.board import Board, is_real, refuse_async
 from superlearner.views.panels.metric_history import MetricHistory
 from superlearner.views.panels.metrics import choose_metrics, metric_plots
 from superlearner.views.text.series import series
-from superlearner.views.widgets.board import Board, is_real, refuse_async
 
 #: Seconds of the past that a live panel keeps.
 _RETENTION = 3600.0

@@ -17,14 +17,14 @@ import ipywidgets
 from superlearner._util.simulated_mode import simulated_mode
 from superlearner.errors import InvalidSpec, Unsupported
 from superlearner.sandbox.pickling.payload import cut
-from superlearner.views.panels.chart import Chart
+from superlearner.views.charts.chart import Chart
+from superlearner.views.live.base import close_widget
 from superlearner.views.panels.panel import Panel, in_browser, row
 from superlearner.views.panels.sweep_controls import SweepControls
 from superlearner.views.panels.sweep_failures import FailedPoint, count, explain, report
 from superlearner.views.panels.sweep_plots import heading, plots, provenance, summary
 from superlearner.views.panels.sweep_point import Measurement, Point, takes_cluster
 from superlearner.views.sweep_guards import sweep_guards
-from superlearner.views.widgets.base import close_widget
 
 #: Without threads: seconds between two points, in which the kernel can handle a click on Cancel.
 _PAUSE = 0.05

@@ -14,8 +14,8 @@ import traitlets
 
 from superlearner._util.signatures import signature_of
 from superlearner.errors import InvalidSpec, did_you_mean
+from superlearner.views.live.base import close_widget
 from superlearner.views.panels.sweep_point import CLUSTER_PARAMETERS, DURATIONS, accepts, takes_cluster
-from superlearner.views.widgets.base import close_widget
 
 #: "Run all" measures every position of a slider that has at most this many; otherwise `_SAMPLES` of them.
 _MAX_POSITIONS = 12

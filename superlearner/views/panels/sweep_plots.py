@@ -8,7 +8,7 @@ from dataclasses import replace
 from itertools import cycle, pairwise
 from typing import Any, NamedTuple
 
-from superlearner.views.panels.plot import Plot, Series, Style
+from superlearner.views.charts.plot import Plot, Series, Style
 from superlearner.views.panels.sweep_controls import SweepControls, is_number
 from superlearner.views.panels.sweep_failures import FailedPoint
 from superlearner.views.panels.sweep_point import Point, Value, plottable

@@ -15,7 +15,7 @@ from superlearner.views.web.page import document
 from superlearner.views.web.saved import embedded, preformatted
 
 if TYPE_CHECKING:
-    from superlearner.views.widgets.debugger import DebuggerWidget
+    from superlearner.views.protocol.widget import DebuggerWidget
 
 
 def displayed(subject: Any, text: str = "") -> dict[str, Any]:
@@ -39,7 +39,7 @@ def _widget_class() -> type[DebuggerWidget] | None:
     if kernel_shell() is None:
         return None
     try:
-        from superlearner.views.widgets.debugger import DebuggerWidget
+        from superlearner.views.protocol.widget import DebuggerWidget
     except ModuleNotFoundError:
         return None
     return DebuggerWidget

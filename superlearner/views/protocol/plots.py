@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from itertools import accumulate
 
 from superlearner.core.checking.protocol_trace import Frame, ProtocolTrace
-from superlearner.views.panels.plot import Plot, Series
+from superlearner.views.charts.plot import Plot, Series
 from superlearner.views.protocol.steps import lost_in
 
 #: Each series is thinned to about this many points.

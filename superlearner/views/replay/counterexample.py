@@ -15,7 +15,7 @@ from superlearner.views.replay.recording import Recording
 
 if TYPE_CHECKING:
     from superlearner.testing.exploration.report import Counterexample
-    from superlearner.views.widgets.replay import ReplayWidget
+    from superlearner.views.replay.widget import ReplayWidget
 
 _ACTOR_REQUEST = re.compile(r"(Invoke|Read)\(\w+='(\w+)'\)")
 _ACTOR_REPLY = re.compile(r"\('(value|error)', b['\"].*")
@@ -23,7 +23,7 @@ _ACTOR_REPLY = re.compile(r"\('(value|error)', b['\"].*")
 
 def replay(counterexample: Counterexample) -> ReplayWidget:
     """Run a counterexample again with its messages traced; return a widget that steps through it."""
-    from superlearner.views.widgets.replay import ReplayWidget
+    from superlearner.views.replay.widget import ReplayWidget
 
     return ReplayWidget(view=view_of(counterexample))
 

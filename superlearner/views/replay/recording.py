@@ -15,7 +15,7 @@ from superlearner.core.snapshot.rows import MEASURED, RECONNECTED, EventWithRows
 from superlearner.errors import InvalidSpec, SuperlearnerError
 
 if TYPE_CHECKING:
-    from superlearner.views.widgets.replay import ReplayWidget
+    from superlearner.views.replay.widget import ReplayWidget
 
 #: Maximum number of events, and of message reports; later ones are dropped, and the replay says so.
 LIMIT = 20_000
@@ -90,7 +90,7 @@ class Recording:
     def replay(self, title: str = "") -> ReplayWidget:
         """Return a widget that steps through the recording; its ``close()`` releases it."""
         from superlearner.views.replay.storyboard import Storyboard
-        from superlearner.views.widgets.replay import ReplayWidget
+        from superlearner.views.replay.widget import ReplayWidget
 
         return ReplayWidget(view=Storyboard(self, title=title).view())
 

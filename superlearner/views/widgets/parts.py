@@ -6,8 +6,8 @@ from collections.abc import Callable
 from typing import Any
 
 from superlearner._util.assets import asset
+from superlearner.views.live.base import ViewWidget
 from superlearner.views.stage.tree import TreeView, tree_svg
-from superlearner.views.widgets.base import ViewWidget
 
 
 class Part(ViewWidget):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import ipywidgets
 import traitlets
@@ -20,6 +20,9 @@ from superlearner.views.controls.button_state import Press
 from superlearner.views.controls.controller import ButtonController
 from superlearner.views.controls.effects import execute
 from superlearner.views.display import WIDGET_VIEW
+from superlearner.views.live.base import ViewWidget, close_widget
+from superlearner.views.live.board import Board, is_real, refuse_async
+from superlearner.views.panels.series import SeriesPanel
 from superlearner.views.stage import predictions
 from superlearner.views.stage.layout import text
 from superlearner.views.stage.playback import BURST, KEPT, Playback, has_changed, live_playback, playback_of
@@ -33,12 +36,7 @@ from superlearner.views.text.nodes import nodes
 from superlearner.views.text.sandboxes import sandboxes
 from superlearner.views.text.status_marks import origin
 from superlearner.views.web.page import recorded
-from superlearner.views.widgets.base import ViewWidget, close_widget
-from superlearner.views.widgets.board import Board, is_real, refuse_async
 from superlearner.views.widgets.parts import Part
-
-if TYPE_CHECKING:
-    from superlearner.views.panels.series import SeriesPanel
 
 
 class StageWidget(ViewWidget):
@@ -99,8 +97,6 @@ class StageWidget(ViewWidget):
 
 def _charts_of(stage: StageWidget, subject: Any, only: str | None = None) -> SeriesPanel:
     """Open charts that show the placement of the sandbox selected on `stage`."""
-    from superlearner.views.panels.series import SeriesPanel  # it imports this package
-
     charts = SeriesPanel(subject, sandboxes=only, owner="dashboard")
 
     def follow(_change: Any = None) -> None:

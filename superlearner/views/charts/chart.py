@@ -24,9 +24,9 @@ from IPython import get_ipython
 from superlearner._util.assets import asset
 from superlearner._util.install_command import install_command
 from superlearner.errors import Unsupported
+from superlearner.views.charts.plot import Plot, Properties
 from superlearner.views.display import exportable
-from superlearner.views.panels.plot import Plot, Properties
-from superlearner.views.widgets.audience import WatchedWidget
+from superlearner.views.live.audience import WatchedWidget
 
 #: The empty figures, serialised when the static site is built: its Python has no NumPy, and so no Bokeh.
 PREBUILT = "figures.json"
@@ -41,7 +41,7 @@ def _bokeh() -> ModuleType:
             "Use the chart's Save tool, or install superlearner on your machine."
         )
     try:
-        from superlearner.views.panels import figures
+        from superlearner.views.charts import figures
     except ModuleNotFoundError as error:
         raise Unsupported(f"Charts need {error.name}: run `{install_command('lab')}`.") from error
     return figures

@@ -10,10 +10,10 @@ from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import InvalidSpec
 from superlearner.views.display import exportable
+from superlearner.views.live.audience import Audience
+from superlearner.views.live.base import ViewWidget, close_widget
 from superlearner.views.text.error_text import explain, stale_reason
 from superlearner.views.threads import DEBOUNCE, live
-from superlearner.views.widgets.audience import Audience
-from superlearner.views.widgets.base import ViewWidget, close_widget
 
 #: The live boards by subject. A cell that is run again replaces its old board, which would otherwise draw forever.
 _LIVE: dict[tuple[str, str], Board] = {}

@@ -23,7 +23,7 @@ from bokeh.resources import INLINE
 from superlearner._util.assets import asset
 from superlearner._util.install_command import install_command
 from superlearner.errors import Unsupported
-from superlearner.views.panels.plot import COLUMNS, Properties
+from superlearner.views.charts.plot import COLUMNS, Properties
 
 if tuple(map(int, bokeh.__version__.split(".")[:2])) < (3, 8):
     raise Unsupported(

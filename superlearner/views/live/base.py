@@ -9,7 +9,7 @@ import ipywidgets
 import traitlets
 
 from superlearner.views.display import exportable
-from superlearner.views.widgets.audience import WatchedWidget
+from superlearner.views.live.audience import WatchedWidget
 
 
 class ViewWidget(WatchedWidget):

@@ -15,15 +15,15 @@ import traitlets
 from superlearner._util.assets import asset
 from superlearner.core.checking.protocol_trace import ProtocolTrace
 from superlearner.errors import SuperlearnerError
+from superlearner.views.charts.chart import Chart
 from superlearner.views.display import exportable
-from superlearner.views.panels.chart import Chart
+from superlearner.views.live.base import close_widget
 from superlearner.views.protocol.controls import RunControls, WalkthroughControls
 from superlearner.views.protocol.display import saved
 from superlearner.views.protocol.model import view
 from superlearner.views.protocol.plots import plots
 from superlearner.views.protocol.steps import MAX_LANES, Steps
 from superlearner.views.protocol.text import transcript, walkthrough_text
-from superlearner.views.widgets.base import close_widget
 
 #: After this many new steps the whole view is sent again.
 MAX_TAIL = 100

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from superlearner._util.assets import asset
+from superlearner.views.live.base import ViewWidget
 from superlearner.views.replay.saved import saved
 from superlearner.views.replay.storyboard import transcript
 from superlearner.views.stage import predictions
-from superlearner.views.widgets.base import ViewWidget
 
 
 class ReplayWidget(ViewWidget):
