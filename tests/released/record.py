@@ -26,6 +26,25 @@ from superlearner.views.text.sentences import SENTENCES
 
 HERE = Path(__file__).parent
 PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
+LESSON = "01_a_process_that_dies"
+
+CANVAS_EXPORT = """\
+Student,ID,SIS User ID,SIS Login ID,Section,Quiz (501),Lab 1 (502)
+    Points Possible,,,,,10.00,1.00
+"Lee, Ann",4711,s1,ann,A,8.00,
+"Ray, Bob",4712,s2,bob,A,EX,
+"Roth, Zoë",4713,s3,zoe,A,9.50,
+"""
+
+PACK_WORK = """
+import { readFileSync, writeFileSync } from "node:fs";
+import { basename } from "node:path";
+import { pack } from "./site/work/archive.js";
+
+const [target, ...paths] = process.argv.slice(1);
+const archive = await pack(new Map(paths.map((path) => [basename(path), new Uint8Array(readFileSync(path))])));
+writeFileSync(target, new Uint8Array(await archive.arrayBuffer()));
+"""
 
 
 def record(folder: Path) -> None:
@@ -38,6 +57,7 @@ def record(folder: Path) -> None:
     record_bucket(folder)
     record_lesson_packages(folder)
     record_marks(folder)
+    record_work(folder)
     save_notebook(folder / "saved.ipynb")
     (folder / "tokens.json").write_text(json.dumps(find_failures(), indent=1) + "\n")
     shutil.copytree(HERE.parents[1] / "notebooks", folder / "notebooks", ignore=shutil.ignore_patterns(".*"))
@@ -81,16 +101,41 @@ def record_lesson_packages(folder: Path) -> None:
 
 
 def record_marks(folder: Path) -> None:
-    """Mark lesson 1 for a class of three: a correct solution, a wrong one and an untouched notebook."""
-    lesson = "01_a_process_that_dies"
-    correct = standalone(COURSE[lesson], "counter")
+    """Mark a correct solution, a wrong one and an untouched notebook; then the first two again, for Canvas."""
+    correct = standalone(COURSE[LESSON], "counter")
     with tempfile.TemporaryDirectory() as directory:
         handed_in = Path(directory, "class")
         handed_in.mkdir()
         (handed_in / "ann.py").write_text(correct, encoding="utf-8")
         (handed_in / "bob.py").write_text(correct.replace("+ 1", "+ 2"), encoding="utf-8")
-        shutil.copy(HERE.parents[1] / "notebooks" / f"{lesson}.ipynb", handed_in / "zoë.ipynb")
-        lessons("grade", lesson, "class", "--gradebook", folder / "marks.csv", cwd=directory)
+        shutil.copy(HERE.parents[1] / "notebooks" / f"{LESSON}.ipynb", handed_in / "zoë.ipynb")
+        lessons("grade", LESSON, "class", "--gradebook", folder / "marks.csv", cwd=directory)
+
+        roster = folder / "roster"
+        (roster / "submissions").mkdir(parents=True)
+        shutil.copy(handed_in / "ann.py", roster / "submissions/leeann_4711_90211_work.py")
+        shutil.copy(handed_in / "bob.py", roster / "submissions/raybob_4712_90212_work.py")
+    (roster / "export.csv").write_text(CANVAS_EXPORT, encoding="utf-8")
+    options = ["--roster", "export.csv", "--column", "Lab 1", "--gradebook", "upload.csv"]
+    lessons("grade", LESSON, "submissions", *options, cwd=str(roster))
+    shutil.rmtree(roster / "submissions")
+
+
+def record_work(folder: Path) -> None:
+    """Pack a solved notebook and the progress file, with the code of the site's "Download my work"."""
+    notebook = json.loads((HERE.parents[1] / "notebooks" / f"{LESSON}.ipynb").read_bytes())
+    solved = solutions(LESSON)
+    for cell in notebook["cells"]:
+        cell["source"] = solved.get(cell["id"], cell["source"])
+    with tempfile.TemporaryDirectory() as directory:
+        saved = Path(directory, f"{LESSON}.ipynb")
+        saved.write_text(json.dumps(notebook), encoding="utf-8")
+        files = [folder / "work.zip", saved, folder / "progress.json"]
+        subprocess.run(
+            ["node", "--input-type=module", "--eval", PACK_WORK, *files],
+            cwd=HERE.parents[1] / "superlearner/frontend",
+            check=True,
+        )
 
 
 def lessons(*arguments: str | Path, cwd: str) -> None:

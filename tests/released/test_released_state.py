@@ -176,6 +176,19 @@ def test_nested_durable_dicts_keep_their_classes_and_shared_objects(opened: Open
     assert season.takings().result(timeout=30) == {"opera": 8000, "jazz": 8305}
 
 
+def test_a_converted_state_is_not_converted_again(opened: Opened):
+    assert opened.sandbox("cents").call("ledger", "all", timeout=30) == {"total": 507, "lines": ["tip"]}
+
+
+def test_ids_with_a_suffix_keep_their_own_states_and_classes(opened: Opened):
+    banks = [opened.cluster.actor(opened.sandbox(id).id) for id in ("Bank", "bank", "aux")]
+    assert [bank.report().result(timeout=30) for bank in banks] == [
+        ("Client", 10, "ACCEPTED"),
+        ("Customer", 20, "ACCEPTED"),
+        ("Customer", 30, "ACCEPTED"),
+    ]
+
+
 def test_overdue_timer_fires_and_distant_timer_stays(opened: Opened):
     hall = opened.cluster.actor(opened.sandbox("hall").id)
     wait_until(lambda: hall.timers().result(timeout=30)[0])

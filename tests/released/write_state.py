@@ -13,6 +13,7 @@ import json
 import os
 import sys
 from dataclasses import dataclass
+from http import HTTPStatus
 
 import superlearner as sl
 from superlearner.otp import GenServer, Reply, child, supervisor
@@ -175,6 +176,35 @@ class Season:
         return self.shows["opera"][7] == Ticket("Zoë 7"), self.tills["front"] is self.tills["back"]
 
 
+class LedgerInCents(Ledger):
+    """A second version, whose state must not be converted again after a restore."""
+
+    version = 2
+
+    def code_change(self, old_version, state):
+        return state | {"total": state["total"] * 100}
+
+
+class Customer:
+    pass
+
+
+class Client:
+    """The new name of `Customer`."""
+
+
+class Bank:
+    """An actor with a class that is renamed, and a member of an installed enum."""
+
+    def __init__(self, balance):
+        self.owner = Customer()
+        self.balance = balance
+        self.status = HTTPStatus.ACCEPTED
+
+    def report(self):
+        return type(self.owner).__name__, self.balance, self.status.name
+
+
 def ledger(start=0):
     return [child(Ledger, start, id="ledger", name="ledger")]
 
@@ -232,6 +262,21 @@ def write_season(cluster: sl.Cluster) -> None:
         season.upgrade(seat).result()
 
 
+def write_upgrades(cluster: sl.Cluster) -> None:
+    global Customer
+    cents = cluster.create_sandbox(
+        "cents", supervisor(ledger(5)), checkpoint=sl.Checkpoint(durability="reply")
+    )
+    cents.reload(supervisor([child(LedgerInCents, 5, id="ledger", name="ledger")]))
+    assert cents.call("ledger", ("book", "tip", 7)) == 507
+    # Windows cannot use these ids as file names, so they are stored with suffixes.
+    for name, balance in {"Bank": 10, "bank": 20, "aux": 30}.items():
+        cluster.actor(Bank, balance, name=name, durable=True).report().result()
+    Customer = Client
+    cluster.sandbox("Bank").reload(Bank)
+    cluster.sandbox("Bank").checkpoint()
+
+
 def write_hall(cluster: sl.Cluster) -> None:
     hall = cluster.actor(Hall, name="hall", durable=True)
     for n in range(100):
@@ -262,6 +307,7 @@ if __name__ == "__main__":
         write_sandboxes(running)
         write_actors(running)
         write_season(running)
+        write_upgrades(running)
         write_hall(running)
     for export in sys.argv[2:]:
         write_progress(Progress())

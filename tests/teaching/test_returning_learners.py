@@ -41,6 +41,7 @@ SIXTH = Lesson(LESSONS / "06_memory_that_survives")
 PUZZLES = Lesson(LESSONS / "break_it")
 NOTEBOOK = f"{SIXTH.name}.ipynb"
 MANIFEST = {"superlearner-work.json": '{"version": 1}'}
+RELEASED_WORK = sorted(Path(__file__).parents[1].glob("released/*/work.zip"))
 MY_FILES = "lab/index.html?workspace=my-work"
 #: Milliseconds for any step, such as starting Python.
 PATIENCE = 120_000
@@ -145,6 +146,17 @@ def test_an_import_keeps_both_copies_and_can_be_repeated(site):
     assert b"Written later" in files.pop(f"{SIXTH.name}_imported_2.ipynb")
     assert json.loads(files.pop("superlearner-work.json")) == {"version": 1}
     assert files == others
+
+
+@pytest.mark.parametrize("work", RELEASED_WORK, ids=lambda path: path.parent.name)
+def test_work_from_an_earlier_release_is_imported_whole(site, work):
+    with visiting(site) as open_tab:
+        page = open_tab(MY_FILES)
+        assert import_work(page, work.read_bytes()).startswith("Imported 1 file.")
+        files = download_work(page)
+    with zipfile.ZipFile(work) as archive:
+        for name in ("01_a_process_that_dies.ipynb", "progress.json"):
+            assert json.loads(files[name]) == json.loads(archive.read(name))
 
 
 def test_a_bad_file_imports_nothing(site):
