@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import field, fields, replace
-from itertools import islice
+from functools import partial
+from itertools import chain, islice
+from operator import attrgetter
 from typing import Any
 
 from superlearner._util.immutable import immutable
@@ -49,12 +51,30 @@ class Event:
 
 
 FIELDS = tuple(field.name for field in fields(Event))
+#: The kinds of events that a cluster records for as long as it has work.
+ROUTINE = frozenset({"checkpoint_stored", "slow_call", "sandbox_overloaded"})
+
+
+def is_routine(event: Event) -> bool:
+    """Return whether an event is a routine record, such as a checkpoint, a slow call or a successful read.
+
+    Only the newest of each kind are kept, so they never carry a change of the snapshot.
+
+    >>> reads = [Event("operation_called", detail={"access": "read", "outcome": how}) for how in ("ok", "forbidden")]
+    >>> [is_routine(event) for event in (Event("checkpoint_stored"), Event("node_lost"), *reads)]
+    [True, False, True, False]
+    """
+    if event.kind == "operation_called":
+        return (event.detail.get("access"), event.detail.get("outcome")) == ("read", "ok")
+    return event.kind in ROUTINE
 
 
 class EventLog:
     """An append-only log that keeps the latest `limit` events and numbers all of them.
 
-    It may begin with `earlier` events, numbered before `first_seq`.
+    Each kind of routine record has a `limit` of its own, so that it displaces no other event.
+
+    The log may begin with `earlier` events, numbered before `first_seq`.
 
     >>> log = EventLog(limit=2)
     >>> [log.append(Event(kind)).seq for kind in ("a", "b", "c")]
@@ -64,15 +84,21 @@ class EventLog:
     """
 
     def __init__(self, limit: int = 10_000, first_seq: int = 1, earlier: Iterable[Event] = ()) -> None:
-        self._events: deque[Event] = deque(earlier, maxlen=limit)
+        #: The routine records by kind, and all other events under None.
+        self._kept: defaultdict[str | None, deque[Event]] = defaultdict(partial(deque, maxlen=limit))
+        for event in earlier:
+            self._keep(event)
         self._next = first_seq
 
     def append(self, event: Event) -> Event:
         """Assign the next sequence number to `event`, store it, and return the numbered event."""
         numbered = replace(event, seq=self._next)
         self._next += 1
-        self._events.append(numbered)
+        self._keep(numbered)
         return numbered
+
+    def _keep(self, event: Event) -> None:
+        self._kept[event.kind if is_routine(event) else None].append(event)
 
     @property
     def last_seq(self) -> int:
@@ -91,7 +117,7 @@ class EventLog:
         """Return up to `limit` stored events after `seq`, oldest first, filtered by kind, sandbox or node."""
         found = (
             event
-            for event in self._events
+            for event in self
             if event.seq > seq
             and (kind is None or event.kind == kind)
             and (sandbox is None or event.sandbox == sandbox)
@@ -100,10 +126,11 @@ class EventLog:
         return list(islice(found, limit))
 
     def __iter__(self) -> Iterator[Event]:
-        return iter(self._events)
+        rings = [list(ring) for ring in list(self._kept.values())]  # copies, as another thread may append
+        return iter(sorted(chain.from_iterable(rings), key=attrgetter("seq")))
 
     def __len__(self) -> int:
-        return len(self._events)
+        return sum(map(len, list(self._kept.values())))
 
 
 class Story(list[Event]):

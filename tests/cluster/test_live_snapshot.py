@@ -228,10 +228,10 @@ def test_sampled_data_persists_across_events():
     async def told() -> list[object]:
         picture = Plane().snapshots
         picture.faults = (FaultRecord("pause_node-1", "pause_node", {"node": "beta"}, at=1.0),)
-        injected = picture.take_changes([Event("fault_injected", 100)])
+        injected = picture.attach_rows([Event("fault_injected", 100)])[-1].rows
         picture.faults = ()
         measured = picture.measure("alpha", {"at": 2.0})
-        joined = picture.take_changes([Event("node_joined", 101, node="beta")])
+        joined = picture.attach_rows([Event("node_joined", 101, node="beta")])[-1].rows
         return [len(injected.faults), measured.faults, joined.faults]
 
     assert asyncio.run(told()) == [1, (), ()]
@@ -245,7 +245,7 @@ def test_event_overrides_sampled_data():
         publisher.set_store_expired(expired=True)
         measured = publisher.measure("alpha", {"at": 2.0})
         publisher.set_store_expired(expired=False)
-        recorded = publisher.take_changes([Event("alert_resolved", 100)])
+        recorded = publisher.attach_rows([Event("alert_resolved", 100)])[-1].rows
         return [rows.sandboxes["shop"].status for rows in (measured, recorded)]
 
     assert asyncio.run(statuses()) == ["suspended", "running"]

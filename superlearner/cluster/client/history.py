@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Any
 
 from superlearner._util.paths import local_path, state_dir
-from superlearner.cluster.storage.journal import read_changes, read_journal, read_samples
-from superlearner.core.event_kinds import validate_kind
+from superlearner.cluster.storage.journal import read_changes, read_journal, read_recent_start, read_samples
+from superlearner.core.event_kinds import KINDS, validate_kind
 from superlearner.core.health.samples import expand_sample
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
@@ -21,6 +21,8 @@ from superlearner.errors import InvalidSpec, SuperlearnerError
 
 class History:
     """The journal of a cluster, while it is running or after it has stopped.
+
+    It has the newest routine records (checkpoints, slow calls and successful reads), and all other events.
 
     >>> history = open_history("journal.sqlite")                               # doctest: +SKIP
     >>> lost = history.events(kind="node_lost")[0]                             # doctest: +SKIP
@@ -45,9 +47,11 @@ class History:
         self, since: int = 0, kind: str | None = None, sandbox: str | None = None, *, node: str | None = None
     ) -> list[Event]:
         """Return events after sequence number `since`, oldest first, optionally filtered by kind, sandbox or node."""
-        found = list(read_journal(self.path, sandbox=sandbox, since=since))
-        validate_kind(kind, {event.kind for event in found})  # the journal may be of another version
-        return [event for event in found if kind in {None, event.kind} and node in {None, event.node}]
+        # The journal may be of another version, with other kinds.
+        foreign = isinstance(kind, str) and kind not in KINDS and any(read_journal(self.path, kind=kind))
+        if not foreign:
+            validate_kind(kind)
+        return list(read_journal(self.path, sandbox=sandbox, since=since, kind=kind, node=node))
 
     def at(self, time: float) -> ClusterSnapshot:
         """Return a snapshot of the cluster at a Unix time in seconds, such as an event's ``at``.
@@ -62,7 +66,8 @@ class History:
                 f"{time!r} is not a valid time: pass Unix time in seconds, such as the `at` of an event."
             )
         snapshot = ClusterSnapshot()
-        for event in read_changes(self.path, time):
+        # Without the routine records, so that the result is the same after they are pruned.
+        for event in read_changes(self.path, time, routine=0):
             # A snapshot includes the events at its own time. A node's event has the node's timestamp, and arrives
             # slightly later.
             if min(event.at, event.rows.at if isinstance(event, EventWithRows) else event.at) > time:
@@ -84,13 +89,7 @@ class History:
 
     def snapshots(self, since: float = 0.0) -> Iterator[tuple[Event, ClusterSnapshot]]:
         """Yield each event after `since` with the snapshot that follows it, in order."""
-        snapshot = ClusterSnapshot()
-        with contextlib.suppress(SuperlearnerError):
-            snapshot = self.at(since)
-        for event in read_changes(self.path, since):
-            if event.seq > snapshot.seq:
-                snapshot = _next(snapshot, event)
-                yield event, snapshot
+        return _snapshots(self, since)
 
     pictures = snapshots  # the released name
 
@@ -116,6 +115,23 @@ def open_history(path: str | Path | None = None) -> History:
             f"There is no journal at {found}. Pass a cluster's journal.sqlite, or the directory that contains it."
         )
     return History(found)
+
+
+def recent_snapshots(history: History, count: int) -> Iterator[tuple[Event, ClusterSnapshot]]:
+    """Yield the last `count` events and at most as many routine records, each with the snapshot that follows it."""
+    return _snapshots(history, read_recent_start(history.path, count), routine=count)
+
+
+def _snapshots(
+    history: History, since: float, routine: int | None = None
+) -> Iterator[tuple[Event, ClusterSnapshot]]:
+    snapshot = ClusterSnapshot()
+    with contextlib.suppress(SuperlearnerError):
+        snapshot = history.at(since)
+    for event in read_changes(history.path, since, routine=routine):
+        if event.seq > snapshot.seq:
+            snapshot = _next(snapshot, event)
+            yield event, snapshot
 
 
 def _next(snapshot: ClusterSnapshot, event: Event) -> ClusterSnapshot:

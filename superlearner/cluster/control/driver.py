@@ -65,7 +65,7 @@ from superlearner.core.control.records import ControlPolicy, SandboxRecord
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.unused_sandboxes import UnusedSandboxes
 from superlearner.core.health.thresholds import Thresholds
-from superlearner.core.history import Event, EventLog
+from superlearner.core.history import Event, EventLog, is_routine
 from superlearner.core.message_reports import split_reports
 from superlearner.core.plain_data import from_plain
 from superlearner.core.scheduling.placement import Domain
@@ -310,10 +310,11 @@ class ControlDriver(Effects):
         if sandbox is not None and tree is not None:
             rows = from_plain(TreeRows, tree)
             self._unused.note_tree(sandbox, rows)
-            if not events:
+            if all(map(is_routine, events)):  # there is no event to carry the rows
                 self._push_rows(self.snapshots.change_tree(sandbox, rows), messages)
-                return
-            self.snapshots.note_tree(sandbox, rows)
+                messages = []
+            else:
+                self.snapshots.note_tree(sandbox, rows)
         if messages:
             self._push_rows(Rows(self.now()), messages)
         if events:

@@ -18,7 +18,6 @@ from superlearner.cluster.control.snapshot_publisher import SnapshotPublisher
 from superlearner.cluster.storage.journal import Journal, is_damage, set_aside
 from superlearner.core.health.samples import compact_sample
 from superlearner.core.history import Event, EventLog
-from superlearner.core.snapshot.rows import Rows, with_rows
 
 #: Seconds between retries.
 RETRY = 1.0
@@ -61,7 +60,7 @@ class Recorder:
             try:
                 self._journal = Journal(path)
                 self._written = self._journal.last_seq
-                earlier = self._journal.newest(limit) if recall else []
+                earlier = self._journal.recall(limit) if recall else []
                 self.last_sample_at = self._journal.last_sample_at
                 self.crashed_after = _crashed_after(self._journal.newest(LAST_EVENTS))
             except (sqlite3.Error, OSError, ValueError, TypeError, LookupError) as error:
@@ -71,13 +70,10 @@ class Recorder:
             self._fail(failure)
 
     def record(self, *events: Event) -> None:
-        """Append simultaneous events to the log, publish and journal them; the last carries the changed rows of all."""
+        """Append simultaneous events to the log, publish and journal them."""
         numbered = [self.log.append(event) for event in events]
         if self._changes is not None:
-            changes = self._changes.take_changes(numbered)
-            nothing = Rows(changes.at)
-            numbered = [with_rows(event, nothing) for event in numbered]
-            numbered[-1] = with_rows(numbered[-1], changes)
+            numbered = self._changes.attach_rows(numbered)
         for event in numbered:
             self._publish(event)
         if self._journal is None:
@@ -143,7 +139,7 @@ class Recorder:
         assert self._path is not None
         self._journal = journal = Journal(self._path)
         last = journal.last_seq
-        newest = self._written if not len(self.log) else list(self.log)[-1].seq
+        newest = self.log.last_seq
         # An empty file is new. Sequence numbers that this log did not assign belong to another cluster's events.
         if last and not (self._written and self._written <= last <= newest):
             raise FileExistsError("the file holds the events of another cluster")

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Any, Protocol, TypeVar
 
 from superlearner.cluster.control.protocols import ClusterView
@@ -13,19 +13,31 @@ from superlearner.core.health.alert_rules import UnsavedStates
 from superlearner.core.health.alerts import Alert
 from superlearner.core.health.scores import ClusterScore
 from superlearner.core.health.thresholds import Thresholds
-from superlearner.core.history import Event
+from superlearner.core.history import Event, is_routine
 from superlearner.core.info import CheckpointInfo, LeaseInfo, NodeInfo, NodeStatus, SandboxInfo
 from superlearner.core.link_faults import FaultRecord, frozen
 from superlearner.core.snapshot import trees
 from superlearner.core.snapshot.cluster import ClusterSnapshot
-from superlearner.core.snapshot.rows import ClusterRow, Rows
+from superlearner.core.snapshot.rows import ClusterRow, Rows, with_rows
 from superlearner.core.snapshot.trees import TreeRows
 
 T = TypeVar("T")
 #: Events between full snapshots, or the number of sandboxes if that is larger. Replay starts from the latest one.
 FULL_EVERY = 5000
-#: Events that may occur on every call. Their changes are deferred to the next other event or sample.
-_FREQUENT = frozenset({"checkpoint_stored"})
+
+
+@dataclass
+class _Keys:
+    """The keys of some rows."""
+
+    nodes: set[str] = field(default_factory=set)
+    sandboxes: set[str] = field(default_factory=set)
+    groups: set[str] = field(default_factory=set)
+
+    def add(self, nodes: Iterable[str], sandboxes: Iterable[str], groups: Iterable[str]) -> None:
+        self.nodes.update(nodes)
+        self.sandboxes.update(sandboxes)
+        self.groups.update(groups)
 
 
 class SnapshotSource(ClusterView, Protocol):
@@ -52,10 +64,12 @@ class SnapshotPublisher:
         self.health: ClusterScore | None = None
         #: State changes that no checkpoint holds yet.
         self.unsaved = UnsavedStates()
-        #: Nodes, sandboxes and groups whose rows may have changed since the last event.
-        self._nodes: set[str] = set()
-        self._sandboxes: set[str] = set()
-        self._groups: set[str] = set()
+        #: The rows that may differ from the newest snapshot.
+        self._stale = _Keys()
+        #: The rows that changed with a sample. The journal lacks them until the next event carries them.
+        self._unrecorded = _Keys()
+        #: The number of routine records since the last other event.
+        self._skippable = 0
         #: Changes of process trees for the next event, and sandboxes whose trees changed without one.
         self._trees: dict[str, TreeRows] = {}
         self._quiet_trees: set[str] = set()
@@ -69,8 +83,8 @@ class SnapshotPublisher:
         """Show all leases as expired and all running sandboxes as suspended, or stop doing so."""
         if expired != (self._expired_at is not None):
             self._expired_at = self._plane.now() if expired else None
-            self._nodes |= self._plane.state.nodes.keys()
-            self._sandboxes |= self._plane.state.sandboxes.keys()
+            self._stale.nodes |= self._plane.state.nodes.keys()
+            self._stale.sandboxes |= self._plane.state.sandboxes.keys()
 
     def is_suspended(self, record: SandboxRecord) -> bool:
         """Return whether a sandbox is suspended because ownership of the object store expired."""
@@ -80,26 +94,45 @@ class SnapshotPublisher:
 
     def note_node(self, name: str) -> None:
         """Mark a node's row as changed."""
-        self._nodes.add(name)
+        self._stale.nodes.add(name)
 
     def note_tree(self, sandbox: str, rows: TreeRows) -> None:
         """Queue a process tree change for the next event."""
         self._trees[sandbox] = rows
 
-    def take_changes(self, events: Sequence[Event]) -> Rows:
-        """Return the rows of everything that has changed since the last event, for the last of `events`."""
-        seq = events[-1].seq
-        self._sandboxes |= {str(event.sandbox) for event in events if self.unsaved.note(event)}
+    def attach_rows(self, events: Sequence[Event]) -> list[Event]:
+        """Return simultaneous events with rows; the last that is not routine carries everything that has changed.
+
+        Routine records are pruned, so their changes wait for the next sample or other event.
+        """
+        carrier = None
         for event in events:
+            if self.unsaved.note(event):
+                self._stale.sandboxes.add(str(event.sandbox))
             self._note_download(event)
-        if self._until_full and all(event.kind in _FREQUENT for event in events):
-            self.snapshot = replace(self.snapshot, seq=seq)
-            return Rows(self._plane.now())
-        # Compare with the last recorded snapshot too: changes that came with samples are not in the journal.
+            if not is_routine(event):
+                carrier = event
+        if carrier is None:
+            self.snapshot = replace(self.snapshot, seq=events[-1].seq)
+            changes = Rows(self._plane.now())
+        else:
+            changes = self._take_changes(events[-1].seq)
+        attached: list[Event] = []
+        for event in events:
+            if event is carrier:
+                rows = replace(changes, skippable=self._skippable)
+            else:
+                rows = Rows(changes.at, skippable=self._skippable)
+            attached.append(with_rows(event, rows))
+            self._skippable = self._skippable + 1 if is_routine(event) else 0
+        return attached
+
+    def _take_changes(self, seq: int) -> Rows:
+        """Return the rows of everything that has changed since the last event that carried rows."""
+        self._stale.add(self._unrecorded.nodes, self._unrecorded.sandboxes, self._unrecorded.groups)
         rows = replace(self._changes(self._recorded), trees=self._tree_rows())
-        self._nodes.clear()
-        self._sandboxes.clear()
-        self._groups.clear()
+        self._stale = _Keys()
+        self._unrecorded = _Keys()
         self.snapshot = self._recorded = self.snapshot.changed(rows, seq)
         if self._until_full == 0:
             self._until_full = max(FULL_EVERY, len(self.snapshot.sandbox_rows))
@@ -117,7 +150,7 @@ class SnapshotPublisher:
             )
         elif self._downloads.pop(id, None) is None:
             return
-        self._sandboxes.add(id)
+        self._stale.sandboxes.add(id)
 
     def end(self) -> None:
         """Show the cluster as ended from the next event on."""
@@ -130,8 +163,11 @@ class SnapshotPublisher:
     # -- Without events --------------------------------------------------------------------------------
 
     def measure(self, node: str, sample: Mapping[str, Any]) -> Rows:
-        """Apply a node's sample, and return it as a row."""
-        return self._fold(replace(self._changes(), measured={node: {**sample, **self._heard(node)}}))
+        """Apply a node's sample, and return it with the rows that have changed since the last sample or event."""
+        rows = replace(self._changes(), measured={node: {**sample, **self._heard(node)}})
+        self._stale = _Keys()
+        self._unrecorded.add(rows.nodes, rows.sandboxes, rows.groups)
+        return self._fold(rows)
 
     def change_tree(self, sandbox: str, rows: TreeRows) -> Rows:
         """Apply a process tree change that has no event, and return it as a row."""
@@ -158,13 +194,12 @@ class SnapshotPublisher:
         """Return the rows that differ from the newest snapshot or an `earlier` one, without trees and measurements."""
         state = self._plane.state
         known = (self.snapshot, *earlier)
-        nodes, sandboxes, groups = state.take_changes()
-        self._nodes |= nodes
+        self._stale.add(*state.take_changes())
         for before in known:
             if self.faults != before.faults:
-                self._nodes |= {name for name in state.nodes if frozen(name, (*before.faults, *self.faults))}
-        self._sandboxes |= sandboxes
-        self._groups |= groups
+                self._stale.nodes |= {
+                    name for name in state.nodes if frozen(name, (*before.faults, *self.faults))
+                }
         reachable, members = state.reach
         cluster = replace(
             self._run, address=plain_address(self._plane.address), reachable=reachable, known=members
@@ -173,12 +208,14 @@ class SnapshotPublisher:
             at=self._plane.now(),
             cluster=None if all(cluster == one.cluster for one in known) else cluster,
             nodes=_changed(
-                [one.node_rows for one in known], {name: self._node(name) for name in self._nodes}
+                [one.node_rows for one in known], {name: self._node(name) for name in self._stale.nodes}
             ),
             sandboxes=_changed(
-                [one.sandbox_rows for one in known], {id: self._sandbox(id) for id in self._sandboxes}
+                [one.sandbox_rows for one in known], {id: self._sandbox(id) for id in self._stale.sandboxes}
             ),
-            groups=_changed([one.group_rows for one in known], {id: state.group(id) for id in self._groups}),
+            groups=_changed(
+                [one.group_rows for one in known], {id: state.group(id) for id in self._stale.groups}
+            ),
             faults=None if all(self.faults == one.faults for one in known) else self.faults,
             alerts=None if all(self.alerts == one.alerts for one in known) else self.alerts,
             health=None if all(self.health == one.health for one in known) else self.health,
@@ -197,7 +234,7 @@ class SnapshotPublisher:
             if id in changed:
                 tree = trees.after(tree, changed[id])
             rows[id] = TreeRows(tuple(tree.values()), complete=True)
-        gone = (id for id in self._sandboxes if id not in self._plane.state.sandboxes)
+        gone = (id for id in self._stale.sandboxes if id not in self._plane.state.sandboxes)
         return rows | dict.fromkeys(id for id in gone if id in self.snapshot.tree_rows or id in rows)
 
     def _node(self, name: str) -> NodeInfo | None:

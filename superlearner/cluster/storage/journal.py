@@ -1,10 +1,15 @@
-"""The journal: the event log in an SQLite file, readable while the cluster runs and after it has stopped."""
+"""The journal: the event log in an SQLite file, readable while the cluster runs and after it has stopped.
+
+The table ``events`` has the events, and ``samples`` the newest samples of the nodes. ``routine`` lists the events that
+may be pruned. Releases without that table attached snapshot rows to routine records too, so theirs are never listed.
+"""
 
 from __future__ import annotations
 
 import json
 import os
 import sqlite3
+from collections import Counter
 from collections.abc import Collection, Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
@@ -13,7 +18,7 @@ from urllib.parse import quote
 from superlearner._util.clocks import unix_time
 from superlearner.cluster.storage.connection_file import DAMAGED
 from superlearner.core.health.samples import KEPT, CompactSample
-from superlearner.core.history import Event
+from superlearner.core.history import Event, is_routine
 from superlearner.core.snapshot.serialization import event_from_plain, event_to_plain
 from superlearner.errors import SuperlearnerError
 
@@ -24,7 +29,10 @@ CREATE TABLE IF NOT EXISTS events (
 _SAMPLES = (
     "CREATE TABLE IF NOT EXISTS samples (number INTEGER PRIMARY KEY, at REAL NOT NULL, sample TEXT NOT NULL)"
 )
-#: Samples inserted between two prunings.
+_ROUTINE = "CREATE TABLE IF NOT EXISTS routine (seq INTEGER PRIMARY KEY, kind TEXT NOT NULL)"
+#: The number of newest routine records that are kept of each kind.
+ROUTINE_KEPT = 10_000
+#: Samples, or routine records of one kind, inserted between two prunings.
 _SWEEP = 500
 
 #: SQLite's error codes for a corrupt file, a foreign file, or a missing table.
@@ -44,12 +52,15 @@ class Journal:
         os.close(os.open(path, os.O_CREAT | os.O_RDWR, 0o600))
         self._path = path
         self._identity = _identity(path)
+        #: How many routine records of each kind were appended since the file was opened.
+        self._appended: Counter[str] = Counter()
         self._database = sqlite3.connect(path, isolation_level=None)
         try:
             self._database.execute("PRAGMA journal_mode=WAL")
             self._database.execute("PRAGMA synchronous=NORMAL")
             self._database.execute(_SCHEMA)
             self._database.execute(_SAMPLES)
+            self._database.execute(_ROUTINE)
         except BaseException:  # a damaged schema can also raise UnicodeDecodeError
             self._database.close()
             raise
@@ -71,17 +82,37 @@ class Journal:
         rows = self._database.execute("SELECT event FROM events ORDER BY seq DESC LIMIT ?", (limit,))
         return [Event.from_dict(json.loads(text)) for (text,) in rows][::-1]
 
+    def recall(self, limit: int) -> list[Event]:
+        """Return the routine records and the newest `limit` other events, oldest first."""
+        rows = self._database.execute(
+            "SELECT event FROM events WHERE seq IN (SELECT seq FROM routine UNION ALL SELECT * FROM "
+            "(SELECT seq FROM events WHERE seq NOT IN (SELECT seq FROM routine) ORDER BY seq DESC LIMIT ?)) "
+            "ORDER BY seq",
+            (limit,),
+        )
+        return [Event.from_dict(json.loads(text)) for (text,) in rows]
+
     def append(self, *events: Event) -> None:
         """Append numbered events atomically; raise `sqlite3.Error` or `OSError` if the write fails."""
         # SQLite would continue to write to a file that has been deleted.
         if _identity(self._path) != self._identity:
             raise FileNotFoundError(f"{self._path} has been replaced by another file")
-        if len(events) == 1:
-            self._database.execute(_INSERT, _row(events[0]))
-            return
         self._database.execute("BEGIN")
         with self._database:
             self._database.executemany(_INSERT, map(_row, events))
+            for event in filter(is_routine, events):
+                self._database.execute("INSERT INTO routine VALUES (?, ?)", (event.seq, event.kind))
+                if self._appended[event.kind] % _SWEEP == 0:  # also for the first, as a run may be short
+                    self._prune(event.kind)
+                self._appended[event.kind] += 1
+
+    def _prune(self, kind: str) -> None:
+        """Delete the old routine records of one kind; SQLite reuses their space."""
+        old = self._database.execute(
+            "SELECT seq FROM routine WHERE kind = ? ORDER BY seq DESC LIMIT -1 OFFSET ?", (kind, ROUTINE_KEPT)
+        ).fetchall()
+        self._database.executemany("DELETE FROM events WHERE seq = ?", old)
+        self._database.executemany("DELETE FROM routine WHERE seq = ?", old)
 
     def add_sample(self, sample: CompactSample) -> None:
         """Append a node's sample, pruning old ones; raise `sqlite3.Error` if it cannot be written."""
@@ -130,9 +161,31 @@ def _identity(path: str | Path) -> tuple[int, int]:
     return found.st_dev, found.st_ino
 
 
-def read_journal(path: str | Path, *, sandbox: str | None = None, since: int = 0) -> Iterator[Event]:
-    """Yield the events after `since`, oldest first; raise `SuperlearnerError` if there is no journal."""
-    return _read_events(path, "seq > ? AND (? IS NULL OR sandbox = ?)", (since, sandbox, sandbox))
+def read_journal(
+    path: str | Path,
+    *,
+    sandbox: str | None = None,
+    since: int = 0,
+    kind: str | None = None,
+    node: str | None = None,
+) -> Iterator[Event]:
+    """Yield the matching events after `since`, oldest first; raise `SuperlearnerError` if there is no journal."""
+    # The node has no column, and SQLite's JSON functions may reject the NaN and Infinity that Python writes.
+    mention = None if node is None else f'"node": {json.dumps(node, default=str)}'
+    filters = {"seq > ?": since, "sandbox = ?": sandbox, "kind = ?": kind, "instr(event, ?)": mention}
+    given = {condition: value for condition, value in filters.items() if value is not None}
+    found = _read_events(path, " AND ".join(["TRUE", *given]), tuple(given.values()))
+    return (event for event in found if node in {None, event.node})
+
+
+def read_recent_start(path: str | Path, count: int) -> float:
+    """Return the time after which there are `count` events besides the routine records; 0 if there are fewer."""
+    with _opened(path) as database:
+        found = database.execute(
+            f"SELECT at FROM events WHERE {_permanent(database)} ORDER BY seq DESC LIMIT 1 OFFSET ?",  # noqa: S608
+            (count,),
+        ).fetchone()
+        return 0.0 if found is None else float(found[0])
 
 
 def read_newest_run(path: str | Path, kinds: Collection[str]) -> Iterator[Event]:
@@ -159,18 +212,24 @@ def read_broken_off(path: str | Path) -> float | None:
     return None
 
 
-def read_changes(path: str | Path, time: float) -> Iterator[Event]:
+def read_changes(path: str | Path, time: float, *, routine: int | None = None) -> Iterator[Event]:
     """Yield events with their rows, starting at the last full snapshot before `time`.
 
+    Routine records are omitted up to `time`. With a number for `routine`, at most that many follow: the newest.
     Older journals have no rows, and are read from the start of the run.
     """
     with _opened(path) as database:
         found = database.execute(
             "SELECT seq FROM events WHERE at <= ? AND "
-            "(kind = 'cluster_started' OR json_extract(event, '$.rows.complete')) ORDER BY seq DESC LIMIT 1",
+            "(kind = 'cluster_started' OR (json_valid(event) AND json_extract(event, '$.rows.complete'))) "
+            "ORDER BY seq DESC LIMIT 1",
             (time,),
         ).fetchone()
-        rows = database.execute("SELECT event FROM events WHERE seq >= ? ORDER BY seq", found or (0,))
+        rows = database.execute(
+            f"SELECT event FROM events WHERE seq >= :start AND ({_permanent(database)} OR (at > :time AND "  # noqa: S608
+            "(:routine IS NULL OR seq > (SELECT max(seq) FROM events) - :routine))) ORDER BY seq",
+            {"start": found[0] if found else 0, "time": time, "routine": routine},
+        )
         for (text,) in rows:
             yield event_from_plain(json.loads(text))
 
@@ -178,10 +237,19 @@ def read_changes(path: str | Path, time: float) -> Iterator[Event]:
 def read_samples(path: str | Path, since: float = 0.0) -> list[CompactSample]:
     """Return the samples after `since`, in arrival order; older journals have none."""
     with _opened(path) as database:
-        if not database.execute("SELECT 1 FROM sqlite_master WHERE name = 'samples'").fetchone():
+        if not _has_table(database, "samples"):
             return []
         rows = database.execute("SELECT sample FROM samples WHERE at > ? ORDER BY number", (since,))
         return [json.loads(text) for (text,) in rows]
+
+
+def _permanent(database: sqlite3.Connection) -> str:
+    """Return the SQL condition for the events that are never pruned."""
+    return "seq NOT IN (SELECT seq FROM routine)" if _has_table(database, "routine") else "TRUE"
+
+
+def _has_table(database: sqlite3.Connection, name: str) -> bool:
+    return database.execute("SELECT 1 FROM sqlite_master WHERE name = ?", (name,)).fetchone() is not None
 
 
 @contextmanager

@@ -85,6 +85,7 @@ class ClusterSnapshot:
         """Return the snapshot after `event`; an event that it already contains changes nothing.
 
         The events must be consecutive, as they come from ``cluster.subscribe(handler)`` or from a recorded history.
+        Only routine records, such as ``checkpoint_stored``, may be missing.
 
         Raises
         ------
@@ -97,7 +98,7 @@ class ClusterSnapshot:
         new_run = rows is not None and rows.cluster is not None and rows.cluster.run != self.run
         if 0 < event.seq <= self.seq and not new_run:
             return self
-        if rows is None or (event.seq > self.seq + 1 and not rows.complete):
+        if rows is None or (event.seq - rows.skippable > self.seq + 1 and not rows.complete):
             raise MissedEvents(self.seq, event.seq)
         return self.changed(rows, event.seq or self.seq)
 

@@ -63,6 +63,8 @@ class Rows:
     health: ClusterScore | None = None
     #: The latest sample of each node, with ``heard_at``, the time of its last heartbeat.
     measured: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+    #: How many routine records directly precede the event. They changed no row, so a reader may lack them.
+    skippable: int = 0
 
 
 @immutable
