@@ -87,17 +87,18 @@ class EventLog:
         #: The routine records by kind, and all other events under None.
         self._kept: defaultdict[str | None, deque[Event]] = defaultdict(partial(deque, maxlen=limit))
         for event in earlier:
-            self._keep(event)
+            self.keep(event)
         self._next = first_seq
 
     def append(self, event: Event) -> Event:
         """Assign the next sequence number to `event`, store it, and return the numbered event."""
         numbered = replace(event, seq=self._next)
-        self._next += 1
-        self._keep(numbered)
+        self.keep(numbered)
         return numbered
 
-    def _keep(self, event: Event) -> None:
+    def keep(self, event: Event) -> None:
+        """Store an event that already has a sequence number, higher than all before it."""
+        self._next = event.seq + 1
         self._kept[event.kind if is_routine(event) else None].append(event)
 
     @property
@@ -113,11 +114,15 @@ class EventLog:
         sandbox: str | None = None,
         node: str | None = None,
         limit: int | None = None,
+        newest: int | None = None,
     ) -> list[Event]:
-        """Return up to `limit` stored events after `seq`, oldest first, filtered by kind, sandbox or node."""
+        """Return up to `limit` stored events after `seq`, oldest first, filtered by kind, sandbox or node.
+
+        With `newest`, search only what a log with that limit would have kept.
+        """
         found = (
             event
-            for event in self
+            for event in self._in_order(newest)
             if event.seq > seq
             and (kind is None or event.kind == kind)
             and (sandbox is None or event.sandbox == sandbox)
@@ -126,8 +131,12 @@ class EventLog:
         return list(islice(found, limit))
 
     def __iter__(self) -> Iterator[Event]:
+        return iter(self._in_order())
+
+    def _in_order(self, newest: int | None = None) -> list[Event]:
         rings = [list(ring) for ring in list(self._kept.values())]  # copies, as another thread may append
-        return iter(sorted(chain.from_iterable(rings), key=attrgetter("seq")))
+        events = chain.from_iterable(islice(reversed(ring), newest) for ring in rings)
+        return sorted(events, key=attrgetter("seq"))
 
     def __len__(self) -> int:
         return sum(map(len, list(self._kept.values())))

@@ -12,13 +12,13 @@ from typing import Any, Literal
 
 from superlearner import setting
 from superlearner.cluster.client.session import Session
-from superlearner.core.history import Event
+from superlearner.core.history import Event, EventLog
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.rows import ENDED, MEASURED, RECONNECTED, RECONNECTING
 from superlearner.errors import MissedEvents, SuperlearnerError
 
 logger = logging.getLogger(__name__)
-#: The number of recent events that are kept.
+#: The number of recent events that are kept, besides as many routine records of each kind.
 EVENTS = 400
 #: The delay in seconds before the snapshot is fetched again after a gap in the events.
 _RELOAD = 0.1
@@ -33,8 +33,7 @@ class LiveSnapshot:
     def __init__(self, session: Session) -> None:
         self._session = session
         self.snapshot = ClusterSnapshot()
-        #: The newest events, oldest first.
-        self.events: deque[Event] = deque(maxlen=EVENTS)
+        self._log = EventLog(EVENTS)
         #: The newest samples of each node, oldest first.
         self.samples: dict[str, deque[Mapping[str, Any]]] = {}
         #: When the last message arrived from the cluster, on the monotonic clock.
@@ -44,6 +43,11 @@ class LiveSnapshot:
         #: Events that arrived while the snapshot was being fetched.
         self._buffered: list[Event] = []
         self._loading: asyncio.Task[None] | None = None
+
+    @property
+    def events(self) -> list[Event]:
+        """The newest events, oldest first."""
+        return list(self._log)
 
     def watch(self, changed: Callable[[], None]) -> Callable[[], None]:
         """Call `changed` after each change of the snapshot; return a function that unsubscribes it.
@@ -76,8 +80,8 @@ class LiveSnapshot:
         ask = self._session.transport.ask
         try:
             self.snapshot = await ask("snapshot")
-            last = self.events[-1].seq if self.events else max(0, self.snapshot.seq - EVENTS)
-            self.events.extend(await ask("events", since=last))
+            for event in await ask("events", since=self._log.last_seq, newest=EVENTS):
+                self._log.keep(event)
             limit = setting.get("telemetry.samples")
             self.samples = {node: deque(kept, maxlen=limit) for node, kept in (await ask("metrics")).items()}
             self.heard_at = time.monotonic()
@@ -99,8 +103,8 @@ class LiveSnapshot:
 
     def _fold(self, event: Event) -> None:
         self.heard_at = time.monotonic()
-        if event.seq and (not self.events or event.seq > self.events[-1].seq):
-            self.events.append(event)
+        if event.seq > self._log.last_seq:
+            self._log.keep(event)
         if event.kind in {RECONNECTING, ENDED}:
             lost: Literal["reconnecting", "ended"] = "ended" if event.kind == ENDED else "reconnecting"
             cluster = replace(self.snapshot.cluster, control_plane=lost)

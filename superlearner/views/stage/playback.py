@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
-from superlearner.cluster.client.history import History, open_history
+from superlearner.cluster.client.history import History, open_history, recent_snapshots
 from superlearner.cluster.client.live_snapshot import LiveSnapshot
 from superlearner.cluster.storage.journal import read_samples
 from superlearner.core.health.samples import KEPT as KEPT_SAMPLES
@@ -233,8 +233,7 @@ def live_playback(snapshot: ClusterSnapshot, *, only: str | None = None) -> Play
     snapshots: list[tuple[Event, ClusterSnapshot]] = []
     with suppress(SuperlearnerError):  # there is no journal
         history = open_history()
-        events = history.events(max(0, snapshot.seq - BACKFILL))
-        snapshots = list(history.snapshots(events[0].at)) if events else []
+        snapshots = list(recent_snapshots(history, BACKFILL))
     if not snapshots or snapshots[-1][1].run != snapshot.run:  # it is another cluster's
         return Playback(snapshot, only=only)
     known = (one for one in snapshots if one[1].run != snapshot.run or one[1].seq <= snapshot.seq)
@@ -245,9 +244,7 @@ def live_playback(snapshot: ClusterSnapshot, *, only: str | None = None) -> Play
 
 def playback_of(history: History) -> dict[str, Any]:
     """Return the last `RECORDED` events of a history as plain data."""
-    events = history.events()
-    since = events[-RECORDED].at if len(events) > RECORDED else 0.0
-    playback = playback_from(history.snapshots(since))
+    playback = playback_from(recent_snapshots(history, RECORDED))
     return playback | {"samples": read_samples(history.path, playback["start"]["at"])}
 
 
