@@ -64,7 +64,8 @@ _JOIN_TIMEOUT = 10.0
 #: instances are starting.
 _ACTOR_DELAY = 0.5
 _MAX_ACTOR_DELAY = 5.0
-#: Key prefix of these actors.
+#: Key prefix of these actors. The epoch comes next: Dask names a task's group after the words before the first number,
+#: and keeps metrics for each such name forever.
 _ACTOR_KEY = "superlearner-"
 
 
@@ -455,7 +456,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
                 find_instance,
                 *zip(*who, strict=True),
                 actor=True,
-                key=[f"{_ACTOR_KEY}{sandbox}-{epoch}" for sandbox, epoch in who],
+                key=[f"{_ACTOR_KEY}{epoch}-{sandbox}" for sandbox, epoch in who],
                 workers=[address],
                 allow_other_workers=False,
                 pure=False,

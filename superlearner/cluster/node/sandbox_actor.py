@@ -3,7 +3,7 @@
 Each instance of a sandbox is a ``SandboxActor`` on a worker's event loop, which supervises the sandbox's process; no
 application code runs in the worker. The node agent creates it directly, which keeps task scheduling out of failover.
 The control plane's own Dask client then submits ``find_instance`` with ``actor=True``, under the key
-``superlearner-<sandbox>-<epoch>``. That task returns the existing object, so Dask treats the worker as in use. The
+``superlearner-<epoch>-<sandbox>``. That task returns the existing object, so Dask treats the worker as in use. The
 future is released when the instance stops or is lost, or its worker starts to retire, since Dask cannot retire a
 worker with actors.
 """
