@@ -62,7 +62,7 @@ from superlearner.core.info import (
 )
 from superlearner.core.link_faults import SCHEDULER, FaultRecord
 from superlearner.core.offers import Offer
-from superlearner.core.scheduling.rebalance import Suggestion, plan
+from superlearner.core.scheduling.rebalance import Suggestion, planning
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.rows import MEASURED
 from superlearner.core.snapshot.serialization import event_to_plain
@@ -97,6 +97,8 @@ Found = tuple[str, str, int, int | None, str, tuple[str, ...]]
 _VERSION = version("superlearner")
 #: Seconds that a lookup waits for a new location if the caller reports the current one as stale.
 _STALE_LOOKUP_WAIT = 0.25
+#: Steps of planning a rebalance, of some microseconds each, between two turns of the event loop.
+_PLANNING_STEPS = 100
 
 
 class _Serialised(bytes):
@@ -573,7 +575,13 @@ class Requests:
     async def rebalance(self, *, dry_run: bool) -> list[Suggestion]:
         """Return the suggested migrations; unless `dry_run`, execute them and raise the first failure."""
         state = self._plane.state
-        suggested = plan(state.sandboxes.values(), [node.load for node in state.nodes.values()])
+        steps = planning(state.sandboxes.values(), [node.load for node in state.nodes.values()])
+        suggested = []
+        for number, step in enumerate(steps, start=1):
+            if step is not None:
+                suggested.append(step)
+            elif number % _PLANNING_STEPS == 0:
+                await asyncio.sleep(0)  # this loop also renews the leases
         if not dry_run:
             for suggestion in suggested:
                 await self.move(suggestion.sandbox, suggestion.target)

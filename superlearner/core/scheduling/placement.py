@@ -6,7 +6,7 @@ as among ten. Rendezvous hashing ranks the nodes again for each sandbox, at abou
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from functools import lru_cache
 from hashlib import blake2b
 from heapq import nlargest
@@ -60,7 +60,7 @@ def place(
     else:
         candidates = _by_hash(spec, ranking) if by_hash else ranking
     for load in candidates:
-        reason = _refusal(spec, load, node, avoid or {}, neighbour)
+        reason = refusal(spec, load, node, avoid or {}, neighbour)
         if reason is not None:
             refused.append(PlacementRow(load.node, None, None, None, 0.0, reason))
             continue
@@ -133,13 +133,21 @@ def _digest(name: str) -> int:
     return int.from_bytes(blake2b(name.encode(), digest_size=8).digest())
 
 
-def _refusal(
+def requirements(spec: SandboxSpec) -> Hashable:
+    """Return a key that sandboxes share if they reserve the same, and `refusal` accepts the same nodes for them."""
+    mappings = (spec.worker_resources or {}, spec.node_selector, spec.labels, spec.anti_affinity)
+    workers = None if spec.workers is None else tuple(spec.workers)
+    return spec.resources.memory, spec.resources.cpu, workers, *(tuple(one.items()) for one in mappings)
+
+
+def refusal(
     spec: SandboxSpec,
     load: NodeLoad,
     node: str | None,
     avoid: Mapping[str, str],
     neighbour: Callable[[str], str | None],
 ) -> str | None:
+    """Return why a node cannot take a sandbox, or None if it can; the options are those of `place`."""
     needed = spec.resources.memory_bytes
     if node is not None and load.node != node:
         return f"node {node!r} was asked for"

@@ -1,21 +1,31 @@
-"""Plan migrations that even out the load on the nodes, for review before they are applied."""
+"""Plan migrations that even out the load on the nodes, for review before they are applied.
+
+A sandbox migrates if its target is then less full than its source was, in the resources that this sandbox reserves.
+That compares nodes only with each other, so it holds for machines of any size. Each migration lowers the highest share
+that it changes, so planning ends; and it ends only when no sandbox can migrate, so a second plan is empty.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from bisect import bisect_left, insort
+from collections import defaultdict
+from collections.abc import Generator, Hashable, Iterable, Iterator
 from functools import partial
+from heapq import heapify, heappop, heappush
 from typing import TYPE_CHECKING, NamedTuple
 
 from superlearner.core.control.labels import Labels
-from superlearner.core.scheduling.node_loads import NodeLoad, Ranking
-from superlearner.core.scheduling.placement import place
+from superlearner.core.scheduling.node_loads import NodeLoad
+from superlearner.core.scheduling.placement import refusal, requirements
 from superlearner.core.spec import SandboxSpec
 
 if TYPE_CHECKING:
     from superlearner.core.control.records import SandboxRecord
 
-#: The minimum fraction of the fullest node that a migration must free to be worth its pause.
-MIN_GAIN = 0.02
+#: The fraction of the sandbox's own share that a migration must gain to be worth its pause.
+MIN_GAIN = 0.1
+#: Differences between shares up to this are rounding errors.
+_ROUNDING = 1e-12
 
 
 class Suggestion(NamedTuple):
@@ -27,16 +37,186 @@ class Suggestion(NamedTuple):
     reason: str
 
 
+class _Gauge(NamedTuple):
+    """The resources by which nodes are compared; with neither, by their sandboxes per core."""
+
+    memory: bool
+    cpu: bool
+
+    @classmethod
+    def of(cls, spec: SandboxSpec) -> _Gauge:
+        return cls(bool(spec.resources.memory), bool(spec.resources.cpu))
+
+    def level(self, load: NodeLoad) -> float:
+        """Return how full a node is."""
+        return self._share(load, load.reserved_memory, load.reserved_cpu, load.sandboxes)
+
+    def level_with(self, load: NodeLoad, spec: SandboxSpec) -> float:
+        """Return how full a node would be with one more sandbox."""
+        memory = load.reserved_memory + (spec.resources.memory_bytes or 0)
+        return self._share(load, memory, load.reserved_cpu + spec.resources.cpu, load.sandboxes + 1)
+
+    def size(self, load: NodeLoad, spec: SandboxSpec) -> float:
+        """Return the share of a node that one sandbox takes."""
+        return self._share(load, spec.resources.memory_bytes or 0, spec.resources.cpu, 1)
+
+    def _share(self, load: NodeLoad, memory: int, cpu: float, sandboxes: int) -> float:
+        if not any(self):
+            return sandboxes / load.cpus
+        memory_share = memory / load.memory if self.memory and load.memory else 0.0
+        return max(memory_share, cpu / load.cpus if self.cpu else 0.0)
+
+    def compare(self, source: NodeLoad, target: NodeLoad) -> str:
+        """Return the reason for a migration."""
+        if not any(self):
+            return f"{source.node} has {source.sandboxes} sandboxes and {target.node} {target.sandboxes}"
+        return f"{source.node} is {_percent(self.level(source))} full and {target.node} {_percent(self.level(target))}"
+
+
+def _percent(share: float) -> str:
+    """Format a share, with decimals for the small ones of a large machine.
+
+    >>> [_percent(share) for share in (0.0, 0.0031, 0.05, 1.5)]
+    ['0%', '0.31%', '5%', '150%']
+    """
+    return f"{share:.0%}" if share >= 1 else f"{float(f'{100 * round(share, 6):.2g}'):g}%"
+
+
 def pressure(load: NodeLoad) -> float:
     """Return the reserved fraction of a node's memory or CPUs, whichever is higher."""
-    memory = load.reserved_memory / load.memory if load.memory else 0.0
-    return max(memory, load.reserved_cpu / load.cpus)
+    return _Gauge(memory=True, cpu=True).level(load)
+
+
+class _Layout:
+    """Where the sandboxes would be after some migrations."""
+
+    def __init__(self, records: Iterable[SandboxRecord], loads: Iterable[NodeLoad]) -> None:
+        self.loads = {load.node: load for load in loads}
+        self.moves: list[Suggestion] = []
+        #: The sandboxes that may migrate, and their nodes.
+        self.specs: dict[str, SandboxSpec] = {}
+        self.nodes: dict[str, str] = {}
+        self._labels = Labels()
+        for record in records:
+            if record.node is not None:
+                self._labels.add(record.node, record.spec)
+            if record.status == "running" and record.node in self.loads:
+                self.specs[record.id] = record.spec
+                self.nodes[record.id] = record.node
+
+    def accepts(self, node: str, spec: SandboxSpec) -> bool:
+        return refusal(spec, self.loads[node], None, {}, partial(self._labels.neighbour, spec)) is None
+
+    def move(self, spec: SandboxSpec, target: str) -> None:
+        source = self.nodes[spec.id]
+        reason = _Gauge.of(spec).compare(self.loads[source], self.loads[target])
+        self.moves.append(Suggestion(spec.id, source, target, reason))
+        self.nodes[spec.id] = target
+        self.loads[source] = self.loads[source].release(spec, fresh=False)
+        self.loads[target] = self.loads[target].reserve(spec)
+        self._labels.remove(source, spec)
+        self._labels.add(target, spec)
+
+
+class _Sweep:
+    """Offers each sandbox of one gauge a migration: always the largest that is left on the fullest node."""
+
+    def __init__(self, layout: _Layout, gauge: _Gauge) -> None:
+        self._layout = layout
+        self._gauge = gauge
+        self._emptiest = sorted((self._level(node), node) for node in layout.loads)
+        #: By requirements: the level below which no node had room, so that equal sandboxes skip the search.
+        self._no_room: defaultdict[Hashable, float] = defaultdict(float)
+
+    def run(self, specs: Iterable[SandboxSpec]) -> Iterator[None]:
+        """Add the migrations to the layout, and yield after each step."""
+        layout = self._layout
+        largest: defaultdict[str, list[tuple[float, str]]] = defaultdict(list)
+        for spec in specs:
+            node = layout.nodes[spec.id]
+            heappush(largest[node], (-self._gauge.size(layout.loads[node], spec), spec.id))
+            yield
+        fullest = [(-self._level(node), node) for node in largest]
+        heapify(fullest)
+        while fullest:
+            _, source = heappop(fullest)
+            _, id = heappop(largest[source])
+            target = yield from self._find_target(layout.specs[id], layout.loads[source])
+            if target is not None:
+                self._move(layout.specs[id], source, target)
+            if largest[source]:
+                heappush(fullest, (-self._level(source), source))
+            yield
+
+    def _find_target(self, spec: SandboxSpec, source: NodeLoad) -> Generator[None, None, str | None]:
+        """Return the emptiest node to which a migration is allowed and worthwhile."""
+        limit = self._gauge.level(source) - MIN_GAIN * self._gauge.size(source, spec) - _ROUNDING
+        needs = requirements(spec)
+        if limit <= self._no_room[needs]:
+            return None
+        for place in range(bisect_left(self._emptiest, (limit, ""))):
+            _, node = self._emptiest[place]
+            worthwhile = self._gauge.level_with(self._layout.loads[node], spec) < limit
+            if worthwhile and self._layout.accepts(node, spec):
+                return node
+            yield
+        self._no_room[needs] = limit  # a migration may outdate this, but then another sweep follows
+        return None
+
+    def _move(self, spec: SandboxSpec, source: str, target: str) -> None:
+        for node in (source, target):
+            del self._emptiest[bisect_left(self._emptiest, (self._level(node), node))]
+        self._layout.move(spec, target)
+        for node in (source, target):
+            insort(self._emptiest, (self._level(node), node))
+
+    def _level(self, node: str) -> float:
+        return self._gauge.level(self._layout.loads[node])
+
+
+def planning(records: Iterable[SandboxRecord], loads: Iterable[NodeLoad]) -> Iterator[Suggestion | None]:
+    """Yield None after each short step of the work, so that the caller can pause; then yield the migrations."""
+    records = list(records)  # the cluster may change during a pause
+    loads = list(loads)
+    layout = _Layout(records, loads)
+    by_gauge: defaultdict[_Gauge, list[SandboxSpec]] = defaultdict(list)
+    for spec in layout.specs.values():
+        by_gauge[_Gauge.of(spec)].append(spec)
+        yield None
+    planned = None
+    while planned != len(layout.moves):
+        planned = len(layout.moves)
+        for gauge in sorted(by_gauge, reverse=True):
+            yield from _Sweep(layout, gauge).run(by_gauge[gauge])
+    yield from _without_detours(layout, _Layout(records, loads))
+
+
+def _without_detours(final: _Layout, layout: _Layout) -> Iterator[Suggestion | None]:
+    """Yield migrations that take each sandbox straight to its final node, unless one needs a detour to make room."""
+    waiting = [
+        id
+        for id in dict.fromkeys(move.sandbox for move in final.moves)
+        if layout.nodes[id] != final.nodes[id]
+    ]
+    while waiting:
+        blocked = []
+        for id in waiting:
+            if layout.accepts(final.nodes[id], layout.specs[id]):
+                layout.move(layout.specs[id], final.nodes[id])
+            else:
+                blocked.append(id)
+            yield None
+        if blocked == waiting:
+            yield from final.moves
+            return
+        waiting = blocked
+    yield from layout.moves
 
 
 def plan(records: Iterable[SandboxRecord], loads: Iterable[NodeLoad]) -> list[Suggestion]:
-    """Return migrations from the fullest node to the emptiest, in order, until none is worthwhile.
+    """Return migrations from fuller nodes to emptier ones, in order, until none is worthwhile.
 
-    Only running sandboxes migrate, each at most once, and only where placement allows.
+    Only running sandboxes migrate, and only where placement allows.
 
     >>> from superlearner.core.control.records import SandboxRecord
     >>> loads = [NodeLoad("alpha", reserved_cpu=0.2, sandboxes=2), NodeLoad("beta")]
@@ -44,41 +224,4 @@ def plan(records: Iterable[SandboxRecord], loads: Iterable[NodeLoad]) -> list[Su
     >>> plan([SandboxRecord("shop", spec, "running", "alpha", "tcp://a", 1)], loads)[0][:3]
     ('shop', 'alpha', 'beta')
     """
-    nodes = {load.node: load for load in loads}
-    hosted: dict[str, dict[str, SandboxSpec]] = {name: {} for name in nodes}
-    labels = Labels()
-    for record in records:
-        if record.node is not None:
-            labels.add(record.node, record.spec)
-        if record.status == "running" and record.node in hosted:
-            hosted[record.node][record.id] = record.spec
-    moves: list[Suggestion] = []
-    while (move := _best(nodes, hosted, labels)) is not None:
-        moves.append(move)
-        spec = hosted[move.source].pop(move.sandbox)
-        nodes[move.source] = nodes[move.source].release(spec, fresh=False)
-        nodes[move.target] = nodes[move.target].reserve(spec)
-        labels.remove(move.source, spec)
-        labels.add(move.target, spec)
-    return moves
-
-
-def _best(
-    nodes: dict[str, NodeLoad], hosted: dict[str, dict[str, SandboxSpec]], labels: Labels
-) -> Suggestion | None:
-    """Return the migration that leaves its two nodes least full, if any is worthwhile."""
-    best: tuple[float, Suggestion] | None = None
-    for source in sorted(nodes.values(), key=pressure, reverse=True)[:1]:
-        before = pressure(source)
-        for sandbox, spec in sorted(hosted[source.node].items()):
-            for target in sorted(nodes.values(), key=lambda load: (pressure(load), load.node)):
-                neighbour = partial(labels.neighbour, spec)
-                only = Ranking([target])
-                if target.node == source.node or place(spec, only, neighbour=neighbour).node is None:
-                    continue
-                after = max(pressure(source.release(spec, fresh=False)), pressure(target.reserve(spec)))
-                if before - after >= MIN_GAIN and (best is None or after < best[0]):
-                    reason = f"{source.node} is {before:.0%} full and {target.node} {pressure(target):.0%}"
-                    best = (after, Suggestion(sandbox, source.node, target.node, reason))
-                break
-    return None if best is None else best[1]
+    return [move for move in planning(records, loads) if move is not None]
