@@ -106,6 +106,30 @@ def test_walkthroughs_are_on_the_pages_without_a_recording():
     assert '<div id="walkthrough"><div data-sl-run=' in welcome_page([CLASSICS])
 
 
+def test_the_explanation_of_an_experiment_is_folded_but_not_what_follows():
+    page = page_of(BY_NUMBER["08"])
+    folded = re.findall(r'<details class="answer result".*?</details>', page, re.DOTALL)
+    assert len(folded) == 3
+    assert "and then it stays there" in folded[0]
+    for visible in ("You can ask it to *rebalance*", "## 3. A rule for neighbours"):
+        assert visible in page
+        assert visible not in "".join(folded)
+
+
+@pytest.mark.slow
+@pytest.mark.full_after(1)
+@pytest.mark.parametrize("name", ["numbers", "seats", "stream", "failover"])
+def test_a_design_problem_shows_its_starter_failing(name):
+    (lesson,) = (lesson for lesson in COURSE if lesson.name == f"design_{name}")
+    recorded = record_all([lesson], print)[lesson.name]
+    assert recorded.warnings == []
+    _, after = page_of(lesson, recorded).split("in which the starter fails.")
+    shown = after.partition("Solve it in the notebook")[0]
+    assert "data-sl-run=" in shown
+    assert ">wrong</span>" in shown
+    assert "q.hint()" not in shown
+
+
 def test_links_to_notebooks_lead_to_pages():
     assert "](04_who_else_must_fall.html)" in page_of(BY_NUMBER["03"])
 
@@ -155,12 +179,14 @@ def test_a_teachers_lesson_is_recorded_and_works_on_a_phone_without_python(tmp_p
 
         why = page.get_by_text("a restarted process starts from init")
         assert not why.is_visible()
+        assert not page.locator(".output", has_text="Seat 1").is_visible()
         page.get_by_role("button", name="Seat 2.").click()
         assert why.is_visible()
         assert page.get_by_text("Not quite.").is_visible()
 
         experiment = page.locator(".output", has_text="Seat 1")
         assert "Recorded on a simulated cluster" in experiment.text_content()
+        experiment.get_by_text(re.compile(r"Step \d+ of")).wait_for()
         experiment.locator(".sl-replay").press("Home")
         experiment.get_by_role("button", name="Next").click()
         experiment.get_by_text("Step 2 of").wait_for()
@@ -226,7 +252,7 @@ def test_a_lesson_is_found_by_an_abbreviation_and_printed_without_unopened_answe
         page.emulate_media(media="print")
         page.evaluate("dispatchEvent(new Event('beforeprint'))")
         printed = page.locator("article section > details[open] > summary").all_inner_texts()
-        assert printed == ["Answer", *["The exact requirements"] * 4]
+        assert printed == ["What happens, and why", "Answer", *["The exact requirements"] * 4]
         text = page.locator("body").inner_text()
     for unwanted in ("Skip to content", "Back to top", "All lessons", "Show the answer", "Need a plan?"):
         assert unwanted not in text

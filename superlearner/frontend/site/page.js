@@ -9,9 +9,10 @@ import { focusWhatScrolls } from "./scrolling.js";
 import { installServiceWorker } from "./storage.js";
 import { followTheme } from "./theme.js";
 
-/** @param {Element} question Judge a pressed choice, and open the answer. */
+/** @param {Element} question Judge a pressed choice, and open the answer with its experiment's result. */
 function ask(question) {
   const buttons = [...question.querySelectorAll("button")];
+  const answer = question.querySelector("details");
   const judged = buttons.some((button) => "right" in button.dataset);
   for (const button of buttons) {
     button.addEventListener("click", () => {
@@ -19,9 +20,16 @@ function ask(question) {
       question.classList.add("answered");
       const verdict = "right" in button.dataset ? "Right." : "Not quite.";
       if (judged) question.querySelector("[role=status]")?.replaceChildren(verdict);
-      question.querySelector("details")?.setAttribute("open", "");
+      answer?.setAttribute("open", "");
     });
   }
+  answer?.addEventListener("toggle", () => {
+    if (!answer.open) return;
+    const about = CSS.escape(question.getAttribute("data-about") ?? "");
+    for (const result of document.querySelectorAll(`.result[data-about="${about}"]`)) {
+      result.setAttribute("open", "");
+    }
+  });
 }
 
 /** @param {HTMLElement} place Draw a recorded chart in place of its text version, which stays available. */

@@ -16,7 +16,7 @@ from superlearner.teaching.ui.replay import ProtocolReplay, replace_widget, repl
 from superlearner.views.stage.predictions import MARKS
 
 HINT = "q.hint() gives a hint."
-_REPLAY = "q.replay() shows it."
+REPLAY = "q.replay() shows it."
 
 
 def record(context: LessonContext, about: str, verdict: Verdict) -> str:
@@ -44,7 +44,7 @@ def keep_run(context: LessonContext, seen: Observation, verdict: Verdict) -> str
     if found is None:
         return None
     context.memory.replays[verdict.about] = found
-    return _REPLAY
+    return REPLAY
 
 
 def show(
@@ -52,7 +52,7 @@ def show(
 ) -> Shown:
     """Show a verdict; where widgets are available, the commands in its notes become buttons."""
     remarks = [note for note in notes if note]
-    typed = {HINT: ("Hint", hints.hint), _REPLAY: ("Replay", replay)}
+    typed = {HINT: ("Hint", hints.hint), REPLAY: ("Replay", replay)}
     actions = {
         name: partial(act, context, question.id) for note, (name, act) in typed.items() if note in remarks
     }
@@ -63,7 +63,7 @@ def show(
     if (
         isinstance(question, Exercise)
         and (verdict.outcome != "passed" or question.budget)
-        and _REPLAY in remarks
+        and REPLAY in remarks
     ):
         found = context.memory.replays[question.id]
         if isinstance(found, ProtocolReplay) and found.run.trace.violation and len(verdict.traces) == 1:

@@ -8,7 +8,8 @@ What the page shows for each part of the notebook:
 - Live charts from ``series_panel``: what they show at the end of the next cell.
 - A live view from ``watch``: an image of the moment at which it opened.
 - A question or a prediction: its choices. The answer opens when the reader picks one, or asks for it.
-- An exercise: the starter, and a link to the notebook.
+  So do the output of a prediction's experiment and the text below it, which are folded until then.
+- An exercise: the starter, and a link to the notebook. The first one with a ``starter_mistake`` shows its failing run.
 - A cell that uses an exercise, other than through ``q.use``: its code, and a link to the notebook in place of its
   output.
 - Text in ``<notebook-only>``: nothing. A puzzle's own page, which has the buttons, keeps it.

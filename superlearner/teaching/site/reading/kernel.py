@@ -6,13 +6,14 @@ It changes superlearner's own classes, so it is loaded only into a kernel that d
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from IPython import get_ipython
 from IPython.display import display
 
 from superlearner.teaching import questions
-from superlearner.teaching.questions import exercises, predictions
+from superlearner.teaching.questions import exercises, predictions, results
 from superlearner.teaching.site.reading.outputs import CHART, INTERACTIVE
 from superlearner.teaching.ui.course_map import CourseMap
 from superlearner.teaching.ui.feedback import Shown
@@ -41,6 +42,7 @@ def load_ipython_extension(_shell: Any) -> None:
         (browser, "_NOTICE", ""),  # the page has its own
         (questions, "REAL_ONLY", {}),
         (exercises, "use", use_worked_solution),
+        (exercises, "check", partial(exercises.check, show=_failing_run)),
         (predictions, "conclude", _no_verdict),
         (Panel, "show", _show_panel),
         (SeriesPanel, "_ipython_display_", _show_live_chart),
@@ -56,6 +58,13 @@ def load_ipython_extension(_shell: Any) -> None:
 def _no_verdict(*_: Any) -> Shown:
     """Nobody has predicted anything; the page has the answer with its question."""
     return Shown("", "")
+
+
+def _failing_run(context: Any, verdict: Any, exercise: Any, notes: list[str | None], *, real: bool) -> Shown:
+    """Show a verdict with its run, but without the notes about commands that a reader cannot type."""
+    return results.show(
+        context, verdict, exercise, [note for note in notes if note == results.REPLAY], real=real
+    )
 
 
 def _interactive(_subject: Any, **_: Any) -> dict[str, Any]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import deque
 from collections.abc import Iterator
 from html import escape
 from urllib.parse import quote, unquote, urlencode
@@ -16,7 +17,7 @@ from superlearner.teaching.definition.walkthroughs import walkthroughs_of
 from superlearner.teaching.questions.walkthroughs import show_walkthrough
 from superlearner.teaching.site.links import notebook_url, page_url, puzzle_name, puzzle_url
 from superlearner.teaching.site.reading.outputs import is_interactive, is_sweep, output_html
-from superlearner.teaching.site.reading.parts import Code, Request, Text, parts_of
+from superlearner.teaching.site.reading.parts import Code, Part, Request, Text, parts_of
 from superlearner.teaching.site.reading.recording import Recorded, needs_real
 from superlearner.teaching.site.reading.starters import using_starters
 from superlearner.teaching.site.syllabus import facts_html, numbered_title
@@ -48,12 +49,16 @@ class Page:
         """Return the page."""
         blocks = []
         titled = False
-        for part in self._parts:
-            match part:
+        parts = deque(self._parts)
+        while parts:
+            match part := parts.popleft():
                 case Text(source):
                     if not titled:
                         source, titled = _without_title(source)
                     blocks.append(_linked(for_page(source)))
+                case Code() if about := self._predicted_in(part):
+                    blocks += self._source(part)
+                    blocks += _folded_result(about, [*self._outputs(part), *_take_explanation(parts)])
                 case Code():
                     blocks += self._source(part)
                     blocks += self._outputs(part)
@@ -97,6 +102,10 @@ class Page:
             )
         elif self._lesson.name in REAL_ONLY:
             yield _note("This page has its text, code and questions, but no outputs.")
+
+    def _predicted_in(self, code: Code) -> str | None:
+        """Return the id of the prediction that a cell answers, if any."""
+        return next(filter(code.runs_experiment, self._questions), None)
 
     def _source(self, code: Code) -> Iterator[str]:
         if code.source == "q.clean_up()":
@@ -152,6 +161,9 @@ class Page:
         elif isinstance(question, Puzzle):
             yield from self._puzzle(question)
         elif isinstance(question, Exercise):
+            if request.code in self._recorded.outputs:
+                yield _note("The check finds this run, in which the starter fails.")
+                yield from self._outputs(request.code)
             yield self._in_notebook(
                 "A check tests your solution, and gives hints.", "Solve it in the notebook"
             )
@@ -197,10 +209,35 @@ def _choice(kind: str, question: Recall | ChartQuestion | Prediction, right: str
         f"<p><b>{_inline(question.choices[right])}</b></p>" if right and right in question.choices else ""
     )
     return _raw(
-        f'<div class="card question"><p class="kind">{kind}</p><p>{_inline(question.question)}</p>'
+        f'<div class="card question" data-about="{escape(question.id)}">'
+        f'<p class="kind">{kind}</p><p>{_inline(question.question)}</p>'
         f'<ul>{choices}</ul><p role="status"></p><details class="answer"><summary>Show the answer</summary>'
         f"{answer}<p>{_inline(question.why)}</p></details></div>"
     )
+
+
+def _take_explanation(parts: deque[Part]) -> list[str]:
+    """Remove and return the text that follows an experiment, up to a heading or the lead-in of the next cell."""
+    from markdown_it import MarkdownIt
+
+    if not parts or not isinstance(text := parts[0], Text):
+        return []
+    source = for_page(text.source)
+    blocks = [token for token in MarkdownIt().parse(source) if token.level == 0 and token.map]
+    # HTML may open an element that a later block closes.
+    ends = [token for token in blocks if token.type in ("heading_open", "html_block")] or blocks[1:][-1:]
+    lines = source.split("\n")
+    end = ends[0].map[0] if ends and ends[0].map else len(lines)
+    parts[0] = Text("\n".join(lines[end:]))
+    return [_linked("\n".join(lines[:end]))]
+
+
+def _folded_result(about: str, blocks: list[str]) -> list[str]:
+    """Fold what would give a prediction away. It opens with the answer to that prediction."""
+    if not any(blocks):
+        return []
+    opening = f'<details class="answer result" data-about="{escape(about)}" data-print>'
+    return [f"{opening}<summary>What happens, and why</summary>", *blocks, "</details>"]
 
 
 def _without_title(text: str) -> tuple[str, bool]:

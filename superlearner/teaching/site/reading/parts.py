@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import ast
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 
+from superlearner.teaching.definition.check import Exercise
 from superlearner.teaching.definition.exercise_script import plain
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.definition.lesson_text import Cell
@@ -33,6 +34,10 @@ class Code:
     #: The whole cell, for its tags and its line.
     cell: Cell
 
+    def runs_experiment(self, about: str) -> bool:
+        """Return whether this is the experiment of a prediction."""
+        return any(f"q.experiment({quote}{about}{quote})" in self.source for quote in "\"'")
+
 
 @dataclass(frozen=True)
 class Request:
@@ -41,6 +46,8 @@ class Request:
     verb: str
     #: The id of a question; None if the statement names none.
     about: str | None
+    #: The statement itself.
+    code: Code | None = field(default=None, compare=False)
 
 
 Part = Text | Code | Request
@@ -57,6 +64,15 @@ def parts_of(lesson: Lesson) -> list[Part]:
     return parts
 
 
+def starter_check(lesson: Lesson) -> Code | None:
+    """Return the check of the first starter that runs and fails. Later starters extend the learner's solution."""
+    failing = {
+        id for id, one in lesson.questions().items() if isinstance(one, Exercise) and one.starter_mistake
+    }
+    checks = (part for part in parts_of(lesson) if isinstance(part, Request) and part.verb == "check")
+    return next((check.code for check in checks if check.about in failing), None)
+
+
 def _split(source: str, cell: Cell) -> Iterator[Code | Request]:
     lines = source.splitlines()
     try:
@@ -68,7 +84,7 @@ def _split(source: str, cell: Cell) -> Iterator[Code | Request]:
         if request := _request(statement):
             yield from _code(lines[done : statement.lineno - 1], cell)
             done = statement.end_lineno or statement.lineno
-            yield request
+            yield replace(request, code=Code(ast.unparse(statement), cell))
     yield from _code(lines[done:], cell)
 
 

@@ -19,7 +19,7 @@ from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.definition.lesson_files import prepare_scratch
 from superlearner.teaching.grading.parallel_jobs import jobs_that_fit
 from superlearner.teaching.site.reading.outputs import Output
-from superlearner.teaching.site.reading.parts import Code, parts_of
+from superlearner.teaching.site.reading.parts import Code, Request, parts_of, starter_check
 
 _EXTENSION = f"%load_ext {__package__}.kernel"
 #: The bytes that are set aside for each kernel.
@@ -59,16 +59,17 @@ def record_all(lessons: Sequence[Lesson], progress: Callable[[str], None]) -> di
 def needs_real(code: Code, lesson_questions: dict[str, Any]) -> bool:
     """Return whether a cell relies on something that is not simulated."""
     return "needs-real" in code.cell.tags or any(
-        f"q.experiment({quote}{id}{quote})" in code.source
+        code.runs_experiment(id)
         for id, question in lesson_questions.items()
         if isinstance(question, Prediction) and question.needs_real
-        for quote in "\"'"
     )
 
 
 def _runnable(lesson: Lesson) -> list[Code]:
     questions = lesson.questions()
-    return [part for part in parts_of(lesson) if isinstance(part, Code) and not needs_real(part, questions)]
+    check = starter_check(lesson)
+    parts = (check if isinstance(part, Request) and part.code == check else part for part in parts_of(lesson))
+    return [part for part in parts if isinstance(part, Code) and not needs_real(part, questions)]
 
 
 def _record(lesson: Lesson, codes: list[Code], stopping: threading.Event) -> Recorded:
