@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import csv
 import itertools
+import time
 from dataclasses import replace
 from functools import partial
 from types import SimpleNamespace
@@ -18,6 +20,7 @@ from superlearner.teaching.definition.lesson import find_lessons
 from superlearner.teaching.grading import kernel_history
 from superlearner.teaching.grading.verdicts import compare
 from superlearner.teaching.questions import predictions
+from superlearner.teaching.ui.course_map import CourseMap
 
 RECORDED = {lesson: seen for lesson in find_lessons(LESSONS) if (seen := read(lesson))}
 EXPERIMENTS = [(lesson, about) for lesson, seen in RECORDED.items() for about in seen]
@@ -114,6 +117,26 @@ def at(seen, begin):
 
 class NoCluster:
     """A cluster that is never queried."""
+
+
+@pytest.mark.parametrize(("answer_shown", "first"), [(True, "not tried"), (False, "passed")])
+def test_a_prediction_after_its_answer_is_no_first_try(answer_shown, first, tmp_path):
+    lesson = next(lesson for lesson in RECORDED if "cable" in RECORDED[lesson])
+    prediction = lesson.questions()["cable"]
+    seen = RECORDED[lesson]["cable"]
+    progress = Progress(tmp_path / "progress.json")
+    q = Questions(lesson, progress, NoCluster())
+    q._context.memory = kernel_history.Memory()
+    predictions.conclude(q._context, prediction, seen if answer_shown else replace(seen, events=(), calls=()))
+
+    q._context.memory = kernel_history.Memory()  # as after a restart of the kernel
+    q.predict("cable", "two")
+    shown = predictions.conclude(q._context, prediction, at(seen, time.time() + 1))
+    assert ("does not count as a first try" in shown.text) is answer_shown
+    course = CourseMap([lesson], progress)
+    assert ("1 of 1 predicted correctly" in repr(course)) is not answer_shown
+    [row] = [row for row in csv.DictReader(course.to_csv().splitlines()) if row["question"] == "cable"]
+    assert (row["outcome"], row["first"]) == ("passed", first)
 
 
 @pytest.mark.slow

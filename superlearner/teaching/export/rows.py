@@ -26,7 +26,7 @@ class Row:
     kind: str
     done: bool
     outcome: str
-    #: The outcome of the first try.
+    #: The outcome of the first try, as in `Entry.first`.
     first: str
     sure: str
     tries: int

@@ -36,7 +36,7 @@ class Entry:
     revealed: bool = False
     #: Unix time in seconds of the first pass; None before it.
     passed_at: float | None = None
-    #: The outcome of the first try.
+    #: The outcome of the first try; ``not tried`` if a prediction's answer was shown before any.
     first: Outcome | None = None
     #: How sure the learner was at the first try.
     sure: str | None = None
@@ -131,6 +131,10 @@ class Progress:
             return replace(entry, outcome=outcome, passed_at=time.time() if outcome == "passed" else None)
 
         return self._change(lesson, about, change)
+
+    def missed_first_try(self, lesson: str, about: str) -> Entry:
+        """Record that a prediction's answer was shown, so that no later choice counts as the first try."""
+        return self._change(lesson, about, lambda entry: replace(entry, first=entry.first or "not tried"))
 
     def solved(self, lesson: str, about: str, steps: int) -> Entry:
         """Record that a puzzle was solved in this many steps."""

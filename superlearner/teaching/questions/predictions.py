@@ -14,6 +14,7 @@ from superlearner.teaching.grading.comparable import short
 from superlearner.teaching.grading.kernel_history import NOTEBOOK, Choice, interruptible, own_name
 from superlearner.teaching.grading.recorder import cluster_time, with_recorded_events
 from superlearner.teaching.grading.verdicts import as_sentence, compare
+from superlearner.teaching.learner.progress import Entry
 from superlearner.teaching.questions import results, sandboxes
 from superlearner.teaching.questions.context import LessonContext, NoQuestion
 from superlearner.teaching.questions.multiple_choice import invalid_choice
@@ -130,11 +131,26 @@ def show_comparison(context: LessonContext, prediction: Prediction, seen: Observ
     results.keep_run(context, seen, verdict)
     notes = [
         seen.other_nodes if verdict.changed or not verdict.evidence else None,
-        results.record(context, prediction.id, verdict),
+        _record(context, prediction, seen, verdict),
     ]
     if certain and verdict.outcome == "wrong":
         notes.insert(0, "You were certain. Surprises like this are the ones you remember.")
     return results.show(context, verdict, prediction, notes, real=context.real)
+
+
+def _record(context: LessonContext, prediction: Prediction, seen: Observation, verdict: Verdict) -> str:
+    """Save a verdict as progress, and whether it has given the answer away; return a note for the learner."""
+    note = results.record(context, prediction.id, verdict)
+    if verdict.changed or (prediction.needs_real and not context.real):
+        return note
+    entry = context.entries().get(prediction.id, Entry())
+    if entry.first is None and isinstance(read(prediction.happened, seen), tuple):
+        return note or context.save(context.progress.missed_first_try, prediction.id)
+    if entry.first == "not tried" and verdict.outcome != "not tried":
+        return (
+            note or "This step is done. You had already seen its answer, so it does not count as a first try."
+        )
+    return note
 
 
 def _compare(
@@ -166,5 +182,5 @@ def check(
         )
     # Events that were passed in may have any timestamps.
     verdict = _compare(context, prediction, seen, timed=cluster is not None)
-    notes = [results.keep_run(context, seen, verdict), results.record(context, prediction.id, verdict)]
+    notes = [results.keep_run(context, seen, verdict), _record(context, prediction, seen, verdict)]
     return results.show(context, verdict, prediction, notes, real=context.real)

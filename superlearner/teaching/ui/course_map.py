@@ -97,7 +97,9 @@ class CourseMap:
             predicted = [
                 entries[id].first
                 for id, question in questions.items()
-                if isinstance(question, Prediction) and id in entries and entries[id].first
+                if isinstance(question, Prediction)
+                and id in entries
+                and entries[id].first in ("passed", "wrong")
             ]
             right = (
                 f"{predicted.count('passed')} of {len(predicted)} predicted correctly" if predicted else ""
