@@ -42,10 +42,15 @@ def exportable(bundle: dict[str, Any]) -> dict[str, Any]:
 
     An export would prefer the widget to the text and images next to it, and load its scripts from a CDN.
     """
+    batch = is_batch_run()
+    return {kind: data for kind, data in bundle.items() if not (batch and kind == WIDGET_VIEW)}
+
+
+def is_batch_run() -> bool:
+    """Return whether a program is running the cell, so that nobody sees its widgets."""
     request = getattr(kernel_shell(), "parent_header", None) or {}
     # Such a program takes no input. Neither does Voilà, but it shows widgets.
-    batch = request.get("content", {}).get("allow_stdin") is False and "VOILA_BASE_URL" not in os.environ
-    return {kind: data for kind, data in bundle.items() if not (batch and kind == WIDGET_VIEW)}
+    return request.get("content", {}).get("allow_stdin") is False and "VOILA_BASE_URL" not in os.environ
 
 
 def current_cell() -> tuple[str | None, int | None]:

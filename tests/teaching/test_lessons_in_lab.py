@@ -136,28 +136,16 @@ def wait_until_in_view(locator) -> None:
 
 
 def use_sliders(cell) -> None:
-    """Move each slider to its end, which must plot a different result; then fill in the curve."""
-    page, handle, results = cell.page, cell.element_handle(), {}
-    idle = cell.get_by_role("button", name="Cancel", disabled=True)
-
-    def next_result() -> list:
-        key, values = page.wait_for_function(NEW_POINT, arg=[handle, list(results)]).json_value()
-        results[key] = values
-        idle.wait_for()
-        return values
-
-    previous = next_result()
+    """Wait for the curve with which a sweep opens; then move each slider, which must select another point."""
+    filled = f"cell => ({PLOTTED})(cell).some(plot => Object.keys(plot).length >= 4)"
+    cell.page.wait_for_function(filled, arg=cell.element_handle())
+    status = cell.locator(".sl-row [role=status]", has_text="(simulated):")
     sliders = cell.get_by_role("slider").all()
     assert sliders
     for slider in sliders:
+        previous = status.inner_text()
         slider.press("End")
-        result = next_result()
-        assert result != previous, results
-        previous = result
-    cell.get_by_role("button", name="Run all").click()
-    filled = f"cell => ({PLOTTED})(cell).some(plot => Object.keys(plot).length >= {len(results) + 3})"
-    page.wait_for_function(filled, arg=handle)
-    idle.wait_for()
+        status.filter(has_not_text=previous).wait_for()
 
 
 @pytest.mark.parametrize("number", FAILURES)

@@ -5,11 +5,13 @@ import pickle
 import subprocess
 import sys
 import threading
+from types import SimpleNamespace
 
 import ipywidgets
 import psutil
 import pytest
 from browser_kit import MISSING, without
+from IPython.core.events import EventManager, available_events
 from ipywidgets.widgets.widget import _instances as open_widgets
 
 import superlearner as sl
@@ -493,3 +495,49 @@ def test_the_text_of_a_chart_omits_markers_and_placeholders():
     with sweep(lambda plan: {"cost": len(plan), "load": [1, 2]}, plan=["a", "bc"]) as panel:
         panel.run_all()
         assert [len(plot.text().splitlines()) for plot in panel.chart.plots] == [2, 3]
+
+
+@pytest.fixture
+def cells(monkeypatch):
+    """The events with which a kernel announces its cells."""
+    events = EventManager(None, available_events)
+    monkeypatch.setattr(
+        "superlearner.views.panels.sweep.kernel_shell", lambda: SimpleNamespace(events=events)
+    )
+    yield events
+    assert not any(events.callbacks.values())
+
+
+def test_a_notebook_opens_with_all_compared_curves(cells):
+    with sweep(area, width=(1, 2), height=(1, 5)) as panel:
+        panel.compare(height=[2, 5])
+        cells.trigger("post_run_cell", None)
+        panel.wait()
+        assert curves(panel) == {"height=2": {1: 2, 2: 4}, "height=5": {1: 5, 2: 10}}
+
+
+@pytest.mark.parametrize(("cancelled", "rest"), [(False, [1, 2]), (True, [])])
+def test_the_opening_curve_gives_way_to_controls_and_cells(cells, cancelled, rest):
+    started = threading.Event()
+    resume = threading.Event()
+    measured = []
+
+    def run(x=0):
+        measured.append(x)
+        started.set()
+        return {"y": resume.wait(60)}
+
+    with sweep(run, x=(0, 3)) as panel:
+        assert started.wait(60)
+        cells.trigger("post_run_cell", None)
+        panel.controls["x"].value = 3
+        assert "point 1 of 4" in panel.status
+        cells.trigger("pre_run_cell", None)
+        resume.set()
+        panel.wait()
+        assert measured == [0, 3]
+        if cancelled:
+            panel.cancel()
+        cells.trigger("post_run_cell", None)
+        panel.wait()
+        assert measured == [0, 3, *rest]

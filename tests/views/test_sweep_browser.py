@@ -49,13 +49,11 @@ def test_a_sweep_in_jupyterlab(tmp_path):
         start_all(page)
         panel = page.locator(".sl-panel")
         status = panel.locator(".sl-row [role=status]")
-        page.wait_for_function(PLOTTED, arg=1)
+        page.wait_for_function(PLOTTED, arg=5)
         assert panel.count() == 1
 
         panel.get_by_role("slider").press("ArrowRight")
         status.get_by_text(re.compile(r"lease=4 \(simulated\): outage \(s\) = 4")).wait_for()
-        panel.get_by_role("button", name="Run all").click()
-        page.wait_for_function(PLOTTED, arg=5)
 
         plot = panel.locator(".sl-plot")
         plot.hover()

@@ -14,7 +14,9 @@ def hint(context: LessonContext, about: str | None = None) -> Shown:
     if isinstance(question, Recall):
         return show_note("Hint", "Take a guess: the answer is shown immediately.")
     if isinstance(question, ChartQuestion):
-        return show_note("Hint", 'Press "Run all" above the chart, then hover over its points.')
+        return show_note(
+            "Hint", 'Hover over the points of the chart. "Run all" measures any that are missing.'
+        )
     verdict = context.memory.verdicts.get(about)
     read = context.memory.hints_read.setdefault(about, [])
     if verdict is not None and verdict.hint and verdict.hint not in read:

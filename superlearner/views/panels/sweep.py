@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from html import escape
-from typing import Any
+from typing import Any, Self
 
 import ipywidgets
 
@@ -18,6 +18,7 @@ from superlearner._util.simulated_mode import simulated_mode
 from superlearner.errors import InvalidSpec, Unsupported
 from superlearner.sandbox.pickling.payload import cut
 from superlearner.views.charts.chart import Chart
+from superlearner.views.display import is_batch_run, kernel_shell
 from superlearner.views.live.base import close_widget
 from superlearner.views.panels.panel import Panel, in_browser, row
 from superlearner.views.panels.sweep_controls import SweepControls
@@ -45,6 +46,8 @@ def sweep(
     **controls: Any,
 ) -> Sweep:
     """Display controls for an experiment, as ``ipywidgets.interact`` does, and plot each result.
+
+    In a notebook, the first curve is measured in the background, whenever no cell is running.
 
     Parameters
     ----------
@@ -141,6 +144,11 @@ class Sweep(Panel):
         self._reported: list[FailedPoint] = []
         self._chosen: str | None = None
         self._queue: deque[Measurement] = deque()
+        #: By key, what remains of the curve with which the panel opens. It gives way to the queue, and to cells.
+        self._opening: dict[str, Measurement] = {}
+        self._opened = False
+        self._cell_is_running = False
+        self._shell: Any = None
         self._current: Measurement | None = None
         #: The measurement for the last change of a control; the next change replaces it if it is still queued.
         self._latest: Measurement | None = None
@@ -174,6 +182,15 @@ class Sweep(Panel):
         self._on_change()
 
     # -- For programs
+
+    def show(self) -> Self:
+        """Display the panel if this is a notebook, and fill in its curve once the cell has finished."""
+        shell = kernel_shell()
+        if shell is not None and self._shell is None and not self.closed and not is_batch_run():
+            self._shell = shell
+            shell.events.register("pre_run_cell", self._on_cell_start)
+            shell.events.register("post_run_cell", self._on_cell_end)
+        return super().show()
 
     @property
     def points(self) -> list[Point]:
@@ -227,6 +244,8 @@ class Sweep(Panel):
             if self._busy:
                 self._outcome = "Cancelled."
             self._queue.clear()
+            self._opening.clear()
+            self._opened = True
             if self._current is not None and not self._current.cancelled:
                 self._current.cancel()
                 if not in_browser():
@@ -243,7 +262,7 @@ class Sweep(Panel):
         with self._lock:
             if not self._busy:
                 return self._outcome
-            current = self._current or self._queue[0]
+            current = self._current or self._pending[0]
             if current.cancelled:
                 return "Cancelling…"
             text = f"Measuring {self._controls.describe(current.parameters)}"
@@ -271,6 +290,24 @@ class Sweep(Panel):
                 self._latest = self._measurement(self._controls.values())
                 self._submit([self._latest])
 
+    def _on_cell_start(self, _info: object) -> None:
+        with self._lock:
+            self._cell_is_running = True
+            if self._opening:
+                self._refresh()
+
+    def _on_cell_end(self, _result: object) -> None:
+        with self._lock:
+            self._cell_is_running = False
+            # Not before now, because the rest of the panel's cell may call `compare`.
+            if not self._opened:
+                self._opened = True
+                self._opening = {self._key(measurement): measurement for measurement in self._missing()}
+                for key in self._failures:
+                    self._opening.pop(key, None)
+            if self._opening:
+                self._start_working()
+
     def _on_repeat(self) -> None:
         with self._lock:
             if self._chosen is not None:
@@ -291,13 +328,21 @@ class Sweep(Panel):
     # -- Measuring
 
     @property
+    def _pending(self) -> list[Measurement]:
+        """The measurements that may run now, the most urgent first."""
+        if self._cell_is_running or not self._opening:
+            return list(self._queue)
+        submitted = self._submitted()
+        return [*self._queue, *(one for key, one in self._opening.items() if key not in submitted)]
+
+    @property
     def _busy(self) -> bool:
-        return self._current is not None or bool(self._queue)
+        return self._current is not None or bool(self._pending)
 
     @property
     def _total(self) -> int:
         running = 0 if self._current is None else 1
-        return self._done + running + len(self._queue)
+        return self._done + running + len(self._pending)
 
     def _measurement(self, parameters: Mapping[str, Any], real: bool = False) -> Measurement:
         return Measurement(self._run, parameters, real or self._real, self._refresh)
@@ -311,22 +356,26 @@ class Sweep(Panel):
     def _missing(self) -> list[Measurement]:
         return [measurement for measurement in self._curve() if self._key(measurement) not in self._points]
 
+    def _submitted(self) -> set[str]:
+        return {self._key(m) for m in (self._current, *self._queue) if m is not None and not m.cancelled}
+
     def _submit(self, measurements: list[Measurement]) -> None:
         """Queue measurements ahead of older ones, except those already queued or running."""
         with self._lock:
             if self.closed:
                 return
-            pending = {
-                self._key(m) for m in (self._current, *self._queue) if m is not None and not m.cancelled
-            }
-            self._queue.extendleft(m for m in reversed(measurements) if self._key(m) not in pending)
-            self._refresh()
-            if not self._working:
-                self._working = True
-                if in_browser():
-                    asyncio.get_event_loop().call_later(_PAUSE, self._work_in_browser)
-                else:
-                    self._start_thread(self._work)
+            submitted = self._submitted()
+            self._queue.extendleft(m for m in reversed(measurements) if self._key(m) not in submitted)
+            self._start_working()
+
+    def _start_working(self) -> None:
+        self._refresh()
+        if not self._working:
+            self._working = True
+            if in_browser():
+                asyncio.get_event_loop().call_later(_PAUSE, self._work_in_browser)
+            else:
+                self._start_thread(self._work)
 
     def _start_thread(self, work: Callable[[], None]) -> None:
         thread = threading.Thread(target=work, name="superlearner-sweep", daemon=True)
@@ -345,10 +394,10 @@ class Sweep(Panel):
         """Run the next queued measurement; return False if there is none."""
         with self._lock:
             self._lock.wait_for(lambda: self._current is None)
-            if not self._queue:
+            if not self._pending:
                 self._working = False
                 return False
-            self._current = measurement = self._queue.popleft()
+            self._current = measurement = self._queue.popleft() if self._queue else self._pending[0]
         # The panel shows the error. Without threads, an interrupt must also reach the cell that waits.
         with suppress(Exception if in_browser() else BaseException):
             self._execute(measurement)
@@ -396,6 +445,7 @@ class Sweep(Panel):
             if not self._done:
                 self._reported = []
             self._current = None
+            self._opening.pop(self._key(measurement), None)
             self._done += 1
             if error is not None:
                 self._add_failure(measurement, error)
@@ -417,6 +467,9 @@ class Sweep(Panel):
             self._choose(self._chosen)
 
     def _stop(self) -> None:
+        if self._shell is not None:
+            self._shell.events.unregister("pre_run_cell", self._on_cell_start)
+            self._shell.events.unregister("post_run_cell", self._on_cell_end)
         for widget in self.controls.values():
             widget.unobserve(self._on_change, "value")
         self.cancel()
