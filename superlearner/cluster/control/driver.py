@@ -236,6 +236,12 @@ class ControlDriver(Effects):
                 self._start_failed(*itemgetter("sandbox", "node", "epoch", "reason", "cause")(fields))
             case "settle":
                 self.send_to_node(worker, SETTLED_OP, number=fields["number"])
+            case "values_stored" | "values_restored":
+                record = self.state.sandboxes.get(fields["sandbox"])
+                if record is not None and fields["epoch"] >= record.epoch:
+                    self._push_rows(
+                        self.snapshots.note_values(record.id, fields["saved"], fields.get("nodes"))
+                    )
             case "events":
                 self._on_events(fields["events"], fields.get("sandbox"), fields.get("tree"))
             case _:

@@ -67,11 +67,15 @@ def _fraction(value: float | None, whole: float) -> float | None:
     return None if value is None else min(1.0, value / whole)
 
 
-def restored(started: Mapping[str, Any]) -> tuple[tuple[int, int] | None, float | None]:
-    """Return the (epoch, seq) and the time of the checkpoint that a host restored.
+def restored(started: Mapping[str, Any]) -> tuple[tuple[int, int] | None, float | None, str | None]:
+    """Return the (epoch, seq), the time and the source of the checkpoint that a host restored.
 
-    >>> restored({"pid": 7, "restored": [1, 5], "restored_at": 2.0})
-    ((1, 5), 2.0)
+    >>> restored({"pid": 7, "restored": [1, 5], "restored_at": 2.0, "restored_from": "beta"})
+    ((1, 5), 2.0, 'beta')
     """
     version = started["restored"]
-    return None if version is None else (version[0], version[1]), started["restored_at"]
+    return (
+        None if version is None else (version[0], version[1]),
+        started["restored_at"],
+        started.get("restored_from"),
+    )

@@ -19,6 +19,7 @@ from superlearner.core.link_faults import FaultRecord, frozen
 from superlearner.core.snapshot import trees
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.rows import ClusterRow, Rows, with_rows
+from superlearner.core.snapshot.saved_values import Saved, SavedValues
 from superlearner.core.snapshot.trees import TreeRows
 
 T = TypeVar("T")
@@ -173,6 +174,14 @@ class SnapshotPublisher:
         """Apply a process tree change that has no event, and return it as a row."""
         self._quiet_trees.add(sandbox)
         return self._fold(Rows(self._plane.now(), trees={sandbox: rows}))
+
+    def note_values(self, sandbox: str, saved: Saved, nodes: Sequence[str] | None) -> Rows:
+        """Apply the values of a checkpoint that `nodes` hold, or else that was restored, and return them as a row."""
+        now = self._plane.now()
+        saved = replace(saved, reported_at=now)
+        known = self.snapshot.saved.get(sandbox, SavedValues())
+        later = replace(known, restored=saved) if nodes is None else known.stored(saved, nodes)
+        return self._fold(Rows(now, saved={sandbox: later}))
 
     def _fold(self, rows: Rows) -> Rows:
         self.snapshot = self.snapshot.changed(rows, self.snapshot.seq)

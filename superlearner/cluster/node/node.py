@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from superlearner._util.clocks import monotonic, on_grid
@@ -30,7 +31,7 @@ if TYPE_CHECKING:
     from superlearner.cluster.node.sandbox_actor import SandboxActor
 
 #: Requests handled by the instance itself, not its host process.
-INSTANCE_QUERIES = frozenset({"info", "logs"})
+INSTANCE_QUERIES = frozenset({"info", "logs", "take_values"})
 #: Same signature as `superlearner.cluster.node.telemetry.NodeMeter.sample`.
 Measure = Callable[[Iterable[int], Mapping[str, int]], Awaitable[dict[str, Any]]]
 
@@ -169,9 +170,10 @@ class Node(NodeServices):
             except OSError as error:  # do not mistake an older checkpoint for the newest
                 reason = f"its checkpoints could not be read from {self.writer.files.path}: {error}"
                 raise Interrupted(reason, sandbox) from None
+            source = "object store" if self.writer.files.remote else "state directory"
             for version in stored:  # a torn one must not hide other damage, which counts as a loss
                 if version.version not in found or not isinstance(version, TornCheckpoint):
-                    found[version.version] = version
+                    found[version.version] = replace(version, source=source)
         return sorted(found.values(), reverse=True)
 
     # -- Messages between sandboxes -------------------------------------------------------------------

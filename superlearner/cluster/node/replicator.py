@@ -143,15 +143,16 @@ class Replicator:
             except OSError:
                 return []
 
-        addresses = [address for _, address in sources if address != self._address]
-        answers = await asyncio.gather(*map(ask, addresses))
-        for address, answer in zip(addresses, answers, strict=True):
+        nodes = {address: node for node, address in sources if address != self._address}
+        answers = await asyncio.gather(*map(ask, nodes))
+        for address, answer in zip(nodes, answers, strict=True):
             for plain in answer:
                 key = plain["epoch"], plain["seq"]
                 if key in found and found[key].intact:
                     continue
                 try:
-                    found[key] = CheckpointVersion(**await self.copy_contents(plain, address, found.values()))
+                    fields = await self.copy_contents(plain, address, found.values())
+                    found[key] = CheckpointVersion(**fields, source=nodes[address])
                 except OSError:  # do not mistake an older one for the newest
                     found[key] = damaged(sandbox, key, f"its replica at {address} is damaged or unreachable")
         return list(found.values())

@@ -34,7 +34,7 @@ logger = logging.getLogger(__name__)
 _HEADER = struct.Struct(">QI")
 _STATE = ".state"
 _SEGMENTS = ".segments"
-_FIELDS = [field.name for field in fields(CheckpointVersion) if field.name != "segments"]
+_FIELDS = [field.name for field in fields(CheckpointVersion) if field.name not in ("segments", "source")]
 _VALUES = attrgetter(*_FIELDS)
 #: A write within one page is not torn by a signal.
 _PAGE = 4096

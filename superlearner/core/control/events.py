@@ -189,6 +189,8 @@ class InstanceStarted(ControlEvent):
     #: The (epoch, seq) of the checkpoint that it started from, if any, and when that was taken.
     restored: tuple[int, int] | None = None
     restored_at: float | None = None
+    #: Where it was read: a node, ``state directory`` or ``object store``.
+    restored_from: str | None = None
 
 
 @immutable
@@ -212,6 +214,8 @@ class InstanceRestarted(ControlEvent):
     #: The (epoch, seq) of the checkpoint that it started from, if any, and when that was taken.
     restored: tuple[int, int] | None = None
     restored_at: float | None = None
+    #: Where it was read: a node, ``state directory`` or ``object store``.
+    restored_from: str | None = None
 
 
 @immutable

@@ -15,6 +15,7 @@ class Started(NamedTuple):
     #: The (epoch, seq) of the checkpoint that it started from, if any.
     restored: tuple[int, int] | None
     restored_at: float | None
+    restored_from: str | None = None
 
 
 class FailedToStart(NamedTuple):
@@ -30,6 +31,7 @@ class HostRestarted(NamedTuple):
     reason: Any
     restored: tuple[int, int] | None
     restored_at: float | None
+    restored_from: str | None = None
 
 
 class OwnerExited(NamedTuple):

@@ -89,7 +89,9 @@ class Reports:
         if entry is not None and role is Role.AWAITED:
             early = entry.early
             entry.early = []
-            self._lifecycle.apply(entry, facts.Started(event.pid, event.restored, event.restored_at), event)
+            self._lifecycle.apply(
+                entry, facts.Started(event.pid, event.restored, event.restored_at, event.restored_from), event
+            )
             for report in early:
                 if isinstance(report, InstanceExited):
                     self.exited(report)
@@ -129,7 +131,9 @@ class Reports:
         if entry is not None:
             match role_of(entry, event.epoch):
                 case Role.OWNER:
-                    fact = facts.HostRestarted(event.pid, event.reason, event.restored, event.restored_at)
+                    fact = facts.HostRestarted(
+                        event.pid, event.reason, event.restored, event.restored_at, event.restored_from
+                    )
                     self._lifecycle.apply(entry, fact, event)
                 case Role.AWAITED:
                     _buffer(entry, event)

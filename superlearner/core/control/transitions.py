@@ -292,7 +292,8 @@ def _restored(fact: Started | HostRestarted) -> dict[str, Any]:
     """Return the checkpoint that an instance started from, as an event's detail."""
     if fact.restored is None:
         return {"restored": None}
-    return {"restored": list(fact.restored), "restored_at": fact.restored_at}
+    source = {"restored_from": fact.restored_from} if fact.restored_from else {}
+    return {"restored": list(fact.restored), "restored_at": fact.restored_at, **source}
 
 
 #: A method of `Lifecycle`.

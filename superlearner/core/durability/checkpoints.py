@@ -69,6 +69,8 @@ class CheckpointVersion:
     segments: tuple[Content, ...] = field(default=(), repr=False, compare=False)
     #: Describes earlier checkpoints among those segments; see `superlearner.core.durability.set_aside`.
     aside: str = field(default="", repr=False)
+    #: Where it was fetched from for a restore; empty for a node's own replica. It is neither stored nor sent.
+    source: str = field(default="", repr=False, compare=False, kw_only=True)
 
     @classmethod
     def of(
@@ -173,7 +175,9 @@ def _checksum(payload: bytes | LargeState) -> int:
 
 #: The fields that every version has in a file.
 _FIELDS = tuple(
-    field.name for field in fields(CheckpointVersion) if field.name not in ("manifest", "segments", "aside")
+    field.name
+    for field in fields(CheckpointVersion)
+    if field.name not in ("manifest", "segments", "aside", "source")
 )
 _VALUES = attrgetter(*_FIELDS)
 

@@ -96,6 +96,7 @@ def carried(version: CheckpointVersion) -> list[CheckpointVersion]:
                 next_serial,
                 b"".join(segments),
                 tuple(contents.get(id, b"") for id in segments),
+                source=version.source,
             )
         )
     return found

@@ -41,6 +41,8 @@ class HostCheckpoint:
     #: As in `CheckpointVersion`.
     manifest: bytes = b""
     segments: tuple[Content, ...] = ()
+    #: A summary of each state by process name; None unless the sandbox is traced or watched.
+    values: Mapping[str, str] | None = None
 
     @property
     def incomplete(self) -> str | None:
@@ -64,6 +66,9 @@ class StartedHost:
     converted: bool = False
     #: Which states of the checkpoint were not restored, and why; None if all were.
     dropped: str | None = None
+    #: The `HostCheckpoint.values` of the checkpoint, and where it was read.
+    values: Mapping[str, str] | None = None
+    source: str | None = None
 
 
 @immutable

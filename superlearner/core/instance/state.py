@@ -154,6 +154,7 @@ class InstanceState:
         restored: dict[str, Any] = {"restored": None, "restored_at": None}
         if version is not None:
             restored = {"restored": list(version.version), "restored_at": version.at}
+            restored |= {"restored_from": host.source} if host.source else {}
             if host.dropped is None:
                 self.checkpoints.aside.release(version)
             else:

@@ -30,6 +30,7 @@ from superlearner.core.scheduling.lease import safe_expiry
 from superlearner.core.scheduling.quorum import can_decide
 from superlearner.core.snapshot import trees
 from superlearner.core.snapshot.rows import ClusterRow, EventWithRows, Rows
+from superlearner.core.snapshot.saved_values import SavedValues
 from superlearner.core.snapshot.table import Table
 from superlearner.errors import MissedEvents, NoGroup, NoSandbox
 
@@ -68,6 +69,8 @@ class ClusterSnapshot:
     tree_rows: Table[trees.Tree] = field(default_factory=Table)
     #: The latest sample of each node, with ``heard_at``.
     measured: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+    #: The values in the checkpoints of sandboxes that are traced, or that a view has watched.
+    saved: Mapping[str, SavedValues] = field(default_factory=dict)
 
     @property
     def run(self) -> float:
@@ -123,7 +126,14 @@ class ClusterSnapshot:
                 }
             ),
             measured={**before.measured, **rows.measured} if rows.measured else before.measured,
+            saved=before._saved_after(rows),  # noqa: SLF001
         )
+
+    def _saved_after(self, rows: Rows) -> Mapping[str, SavedValues]:
+        destroyed = {id for id, row in rows.sandboxes.items() if row is None}
+        if not rows.saved and not destroyed:
+            return self.saved
+        return {id: values for id, values in {**self.saved, **rows.saved}.items() if id not in destroyed}
 
     def rows(self) -> Rows:
         """Return the rows that rebuild this snapshot from an empty one."""
@@ -155,6 +165,7 @@ class ClusterSnapshot:
                 alerts=self.alerts + other.alerts,
                 health=None,
                 measured=other.measured,
+                saved=other.saved,
             ),
             self.seq,
         )

@@ -13,6 +13,7 @@ from superlearner.core.health.thresholds import Thresholds
 from superlearner.core.history import FIELDS, Event
 from superlearner.core.info import GroupInfo, NodeInfo, Partition, SandboxInfo
 from superlearner.core.link_faults import FaultRecord
+from superlearner.core.snapshot.saved_values import SavedValues
 from superlearner.core.snapshot.trees import TreeRows
 
 #: The kind of the events that carry measurements. They are not logged and have no sequence number.
@@ -65,6 +66,8 @@ class Rows:
     measured: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     #: How many routine records directly precede the event. They changed no row, so a reader may lack them.
     skippable: int = 0
+    #: The values in the checkpoints of watched sandboxes. Only events that are not logged have them.
+    saved: Mapping[str, SavedValues] = field(default_factory=dict)
 
 
 @immutable

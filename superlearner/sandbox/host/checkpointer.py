@@ -7,15 +7,17 @@ does not fork for a state whose `DurableDict` has segments, except for an actor'
 from __future__ import annotations
 
 import functools
+import itertools
 import math
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from typing import Any
 
 from superlearner._util.os_compat.file_io import delete
 from superlearner.core.durability.checkpoint_pace import CheckpointPace
 from superlearner.core.durability.checkpoints import LARGE
-from superlearner.otp.lowlevel import Kernel, Saving, ServerProcess, all_small, snapshots
+from superlearner.core.snapshot.saved_values import WATCH_SECONDS
+from superlearner.otp.lowlevel import Kernel, Saving, ServerProcess, all_small, label, snapshots
 from superlearner.sandbox.host.background_work import passive
 from superlearner.sandbox.host.deduplication import OnceCalls
 from superlearner.sandbox.host.forked_task import ForkedTask
@@ -43,6 +45,8 @@ _FORK_TIMEOUT = 60.0
 _FORK_FROM_MEMORY = 2**26
 #: In place of a message count: a state has changed since the last checkpoint without a new message.
 _CHANGED = -1
+#: The maximum number of processes whose values a checkpoint has.
+_MAX_VALUES = 8
 
 
 class Checkpointer:
@@ -91,6 +95,12 @@ class Checkpointer:
         #: The actor's timers, and whether they have changed since the last checkpoint; any thread may change them.
         self._timers: Timers | None = None
         self._timers_changed = False
+        #: Until when checkpoints have values; see `superlearner.core.snapshot.saved_values`.
+        self._values_until = math.inf if config.get("traced") else None
+
+    def take_values(self) -> None:
+        """Take values with the checkpoints of the next `WATCH_SECONDS`."""
+        self._values_until = max(self._values_until or 0.0, self._loop.time() + WATCH_SECONDS)
 
     def watch_timers(self, timers: Timers) -> None:
         """Save the changes to an actor's timers, even those that no message has caused."""
@@ -351,7 +361,7 @@ class Checkpointer:
             self._forks = self._loop.time() - began >= _FORK_FROM
             self._pace.end(self._loop.time())
         if kind == "saved":
-            _handled, _next_serial, skipped = details
+            _handled, _next_serial, skipped, *_values = details
             self._unsaved.saved_by_child(dict(skipped))
         self._write(frame)
 
@@ -387,6 +397,8 @@ class Checkpointer:
         try:
             snapshot = snapshots.take(self._kernel, in_place=True, saving=saving)
             self._once_calls.save(snapshot)
+            if self._values_until is not None and self._loop.time() < self._values_until:
+                snapshot["values"] = _values(self._kernel, snapshot["states"])
             if self._background:
                 snapshot["background"] = self._background
             if self._fork_stalled:
@@ -398,9 +410,20 @@ class Checkpointer:
                 self._segments.send(saving)
             skipped = [[path_name(path), why] for path, why in snapshot["skipped"].items()]
             payload = _large_state(path, snapshot, self._once_calls.memory.size) or dumps_snapshot(snapshot)
-            return ["saved", number, payload, self._saved_at, snapshot["next_serial"], skipped]
+            values = [snapshot["values"]] if "values" in snapshot else []
+            return ["saved", number, payload, self._saved_at, snapshot["next_serial"], skipped, *values]
         except BaseException as error:  # pickling a value may raise SystemExit
             return ["not_saved", number, cut(f"{type(error).__name__}: {error}")]
+
+
+def _values(kernel: Kernel, saved: Container[Any]) -> dict[str, str]:
+    """Return a summary of the states whose paths are in `saved`, by process name."""
+    servers = (
+        one for one in kernel.processes.values() if isinstance(one, ServerProcess) and one.path in saved
+    )
+    return {
+        cut(label(server)): cut(server.shown_state()) for server in itertools.islice(servers, _MAX_VALUES)
+    }
 
 
 def _costs(frame: list[Any]) -> bool:

@@ -5,7 +5,7 @@
  ``["env", variables]``, before ``load`` | none |
  ``["load", title, limits, application]`` | ``["loaded"]``, also if it has failed, which ``start`` reports |
  ``["segment", id, content or path]``, before ``start``: a segment of the checkpoint to restore | none |
- ``["start", config]`` | ``["ready", converted, dropped]``, as in `StartedHost`, or ``["failed", reason]`` |
+ ``["start", config]`` | ``["ready", converted, dropped, values]`` as in `StartedHost`, or ``["failed", reason]`` |
  ``["own"]``: its instance is the sandbox's owner, not a migration's target | none |
  ``["call" or "command", number, target, payload, timeout]`` | ``[number, OK, value]`` or ``[number, ERROR, error]`` |
  ``["calls", first number, target, payloads, timeout]`` | as for calls, or ``[numbers, OK, values]`` |
@@ -17,6 +17,7 @@
  ``["unwatch", 0, key, payload, None]`` | ``[number of the watch, OK, nothing]`` |
  ``["in", number, status, payload]``: the response to an ``out`` | none |
  ``["save", number, settle]`` | ``["saved", number, payload, handled, next_serial, skipped]``, ``["not_saved", ...]`` |
+ ``["take_values"]``: for a while, append `HostCheckpoint.values` to each ``saved`` | none |
  ``["stored"]``: the checkpoint for durable responses was stored, or has failed | none |
  ``["copied"]``: the last large checkpoint was stored, or has failed | none |
  ``["rewrite"]``: the node has lost a segment | none |
@@ -291,7 +292,7 @@ class Host:
         if (
             self._trees is not None
             and self._trees.state_timer is None
-            and frame[0] not in ("ping", "own", "pause_timers")
+            and frame[0] not in ("ping", "own", "pause_timers", "take_values")
         ):
             self._trees.schedule_states()
         match frame:
@@ -320,6 +321,8 @@ class Host:
                 if self._started:
                     self._pong()
                     self._checkpointer.resume()
+            case ["take_values"] if self._started:
+                self._checkpointer.take_values()
             case ["copied"] if self._started:
                 self._checkpointer.copied()
             case ["save", number, _] if not self._started:
@@ -436,7 +439,8 @@ class Host:
         assert self._trees is not None
         self._trees.schedule()
         self._event_sender.pause = None
-        self.write(["ready", kernel.converted_on_restore, dropped])
+        values = None if restore is None or dropped else restore.get("values")
+        self.write(["ready", kernel.converted_on_restore, dropped, values])
         self._started = True
         self._spawn(self._wait())
         self._checkpointer.start(restore, data_before)

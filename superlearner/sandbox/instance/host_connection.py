@@ -333,7 +333,7 @@ class HostConnection:
                 self._requests.hold_covered(self.stream, number, status, payload)
             case ["timer", id, running]:
                 self._requests.note_timer(id, running=running)
-            case ["saved", number, payload, _, next_serial, skipped]:
+            case ["saved", number, payload, _, next_serial, skipped, *values]:
                 try:
                     state = self._adopt(payload)
                 except CheckpointFailed as error:
@@ -344,7 +344,9 @@ class HostConnection:
                     return
                 missing = tuple((a, b) for a, b in skipped)
                 mark = self._requests.mark()
-                self._on_saved(number, HostCheckpoint(state, next_serial, missing, mark, *self._manifest))
+                self._on_saved(
+                    number, HostCheckpoint(state, next_serial, missing, mark, *self._manifest, *values)
+                )
             case ["segment", id, content]:
                 with contextlib.suppress(CheckpointFailed):  # noticed with the manifest
                     self._segments[id] = self._adopt(content)
@@ -358,9 +360,9 @@ class HostConnection:
                 self._delay_timer = self._loop.call_later(seconds, self._report_delay)
             case ["stop_hook", pending]:
                 self._stop_hook_pending = pending
-            case ["ready", converted, dropped]:
+            case ["ready", converted, dropped, *values]:
                 self._watchdog.health()
-                self._set_started(StartedHost(self.pid, converted, dropped))
+                self._set_started(StartedHost(self.pid, converted, dropped, *values))
             case ["failed", reason]:
                 self._set_started(StartFailed(reason))
             case ["ended", reason]:

@@ -14,6 +14,7 @@ import contextlib
 import functools
 from collections import defaultdict
 from collections.abc import Coroutine, Mapping, Sequence
+from dataclasses import replace
 from typing import Any, TypeVar
 
 from superlearner import setting
@@ -32,6 +33,7 @@ from superlearner.sandbox.instance.host_connection import HostConnection
 from superlearner.sandbox.instance.output import OutputReporter, exit_output, join_output, with_exit_line
 from superlearner.sandbox.instance.request_queue import RequestQueue
 from superlearner.sandbox.instance.services import NodeServices, OutgoingMessages, Peer, ResponseCallback
+from superlearner.sandbox.instance.value_reports import ValueReports
 from superlearner.sandbox.pickling.payload import cut
 from superlearner.sandbox.protocol.frames import Request
 from superlearner.sandbox.state_files import StateFile
@@ -68,6 +70,8 @@ class Instance:
         self._stopping = asyncio.Event()
         self._tasks: set[asyncio.Task[Any]] = set()
         self._recovery: asyncio.Task[None] | None = None
+        self._traced = order.spec.labels.get(TRACED) == "yes"
+        self._values = ValueReports(self._report, traced=self._traced)
         self._last_cpu = (0.0, 0.0)
         #: When `traffic` was last read, and the number of completed calls at that time.
         self._last_traffic = (monotonic(), 0)
@@ -98,6 +102,7 @@ class Instance:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
         self._checkpoints.release()
+        self._values.cancel()
         return {"reason": self._state.reason, "turned_away": self._requests.turned_away}
 
     async def fence(self) -> None:
@@ -170,7 +175,11 @@ class Instance:
                 async with self._locks[name]:
                     return await self._run(steps)
             case decisions.ReplicateVersion(version, to, replies_wait, written):
-                return await services.replicate(version, to, replies_wait=replies_wait, written=written)
+                saved = self._values.of(version)  # first: a newer checkpoint may arrive meanwhile
+                copies = await services.replicate(version, to, replies_wait=replies_wait, written=written)
+                if saved is not None:
+                    self._values.stored(saved, (self.node, *copies.nodes))
+                return copies
             case decisions.StartHost(version, dirty, strict):
                 return await self._start_host(version, dirty=dirty, strict=strict)
             case decisions.StopHost(reason):
@@ -273,7 +282,7 @@ class Instance:
             "dirty": dirty,
             "strict": strict,
             "timer_deaths": self._requests.timer_deaths,
-            "traced": self.spec.labels.get(TRACED) == "yes",
+            "traced": self._traced,
         }
         segments = {} if version is None else version.contents()
         loop = asyncio.get_running_loop()
@@ -303,7 +312,11 @@ class Instance:
         started = await host.started(self.spec.start_timeout)
         if not self._checkpoints.tentative:
             host.write(["own"])
-        return started
+        if version is None:
+            return started
+        if started.values:
+            self._values.restored(version, started.values)
+        return replace(started, source=version.source or self.node)
 
     def _pause_timers(self, *, paused: bool) -> None:
         if self._host is not None:
@@ -328,11 +341,18 @@ class Instance:
 
     def store(self, saved: HostCheckpoint) -> CheckpointVersion:
         """Number and store a checkpoint from the host."""
+        self._values.taken(self._checkpoints.seq + 1, saved.values)
         return decisions.run_now(self._state.store(saved, unix_time()), self._execute_now)
 
     def on_checkpoint(self, saved: HostCheckpoint) -> None:
         """Handle a checkpoint that the host took by its policy, or for durable replies."""
+        self._values.taken(self._checkpoints.seq + 1, saved.values)
         decisions.run_now(self._state.host_saved(saved, unix_time()), self._execute_now)
+
+    async def take_values(self) -> None:
+        """Have the host take values with its checkpoints for a while: a view is watching."""
+        if self._host is not None and not self._host.ended.done():
+            self._host.write(["take_values"])
 
     def on_not_saved(self, reason: str, mark: int) -> None:
         """Record that a policy or durable checkpoint failed."""
