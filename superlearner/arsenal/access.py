@@ -5,6 +5,7 @@ from __future__ import annotations
 import hmac
 from collections import OrderedDict
 from collections.abc import Hashable, Iterable
+from contextvars import ContextVar
 from typing import Literal, get_args
 
 from superlearner._util.immutable import immutable
@@ -25,6 +26,10 @@ class Caller:
     access: Access
     #: The interface used: ``rest``, ``jupyter``, ``cli`` or ``python``.
     face: str = "python"
+
+
+#: The access level of the running operation's caller, for results that depend on it.
+caller_access: ContextVar[Access] = ContextVar("caller_access", default="read")
 
 
 def allows(held: Access, wanted: Access) -> bool:

@@ -71,6 +71,7 @@ _STATUSES: Mapping[type[SuperlearnerError], int] = {
     e.ReplyEvicted: 409,
     e.RequestExpired: 409,
     e.CallsItself: 409,
+    e.MethodRaised: 409,
     e.Unsupported: 409,
     # The request is valid but cannot be executed.
     e.InvalidSpec: 422,

@@ -9,6 +9,7 @@ from typing import Any
 from superlearner._util.immutable import immutable
 from superlearner.arsenal.error_responses import clean_text
 from superlearner.otp.messages import one_line
+from superlearner.sandbox.host.state_tree import object_attributes
 
 #: The only key of an object that stands for a tuple.
 TUPLE = "tuple"
@@ -45,21 +46,22 @@ class JsonValue:
     """A value converted to JSON."""
 
     value: Any
-    #: Places that became text, such as ``$.log[0]``; if there are none, `from_json_value` restores the value.
+    #: Places that became text or attributes, such as ``$.log[0]``; if there are none, `from_json_value` restores the value.
     in_words: list[str] = field(default_factory=list)
 
 
-def to_json_value(value: Any) -> JsonValue:
-    """Convert a value to JSON values.
+def to_json_value(value: Any, *, attributes: bool = False) -> JsonValue:
+    """Convert a value to JSON values. With `attributes`, an object becomes its attributes instead of text.
 
     >>> to_json_value({"pair": (1, 2), "set": {3}})
     JsonValue(value={'pair': {'tuple': [1, 2]}, 'set': '{3}'}, in_words=['$.set'])
     """
     words: list[str] = []
-    return JsonValue(_convert(value, "$", _DEEPEST, words), words[:_MOST])
+    return JsonValue(_convert(value, "$", _DEEPEST, words, set() if attributes else None), words[:_MOST])
 
 
-def _convert(value: Any, place: str, depth: int, words: list[str]) -> Any:
+def _convert(value: Any, place: str, depth: int, words: list[str], opened: set[int] | None) -> Any:
+    """Convert one value. `opened` has the ids of the objects shown so far, to end cycles; None: show none."""
     kind = type(value)
     if depth == 0:
         return _describe(value, place, words)
@@ -74,10 +76,16 @@ def _convert(value: Any, place: str, depth: int, words: list[str]) -> Any:
             return _describe(value, place, words)
         return value
     if kind is list or kind is tuple:
-        items = [_convert(item, f"{place}[{n}]", depth - 1, words) for n, item in enumerate(value)]
+        items = [_convert(item, f"{place}[{n}]", depth - 1, words, opened) for n, item in enumerate(value)]
         return items if kind is list else {TUPLE: items}
     if kind is dict and all(type(key) is str for key in value) and not _reads_as_tuple(value):
-        return {key: _convert(item, f"{place}.{key}", depth - 1, words) for key, item in value.items()}
+        return {
+            key: _convert(item, f"{place}.{key}", depth - 1, words, opened) for key, item in value.items()
+        }
+    if opened is not None and id(value) not in opened and (found := object_attributes(value)):
+        opened.add(id(value))
+        words.append(place[:200])
+        return _convert(found, place, depth, words, opened)
     return _describe(value, place, words)
 
 

@@ -15,7 +15,7 @@ from typing import Any
 from pydantic import BaseModel, ValidationError
 
 from superlearner.arsenal import audit
-from superlearner.arsenal.access import Caller, allows
+from superlearner.arsenal.access import Caller, allows, caller_access
 from superlearner.arsenal.arguments import validated
 from superlearner.arsenal.error_responses import known_error
 from superlearner.arsenal.errors import Forbidden, NotConfirmed, OperationTimeout
@@ -52,6 +52,7 @@ async def run_operation(
     began = time.perf_counter()
     parameters: dict[str, Any] = {}
     outcome = "ok"
+    outer_access = caller_access.set(caller.access)
     try:
         if not allows(caller.access, operation.access):
             raise Forbidden(  # noqa: TRY301 - a refusal is recorded like any failure
@@ -73,6 +74,7 @@ async def run_operation(
             raise
         raise known from None
     finally:
+        caller_access.reset(outer_access)
         await note_call(operation, cluster, caller, time.perf_counter() - began, outcome, parameters)
 
 

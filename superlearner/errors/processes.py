@@ -80,6 +80,23 @@ class CallTimeout(SuperlearnerError, TimeoutError):
 
 
 @with_fields
+class MethodRaised(SuperlearnerError):
+    """An actor's method that was called by its name raised an exception; a proxy raises that exception itself."""
+
+    code = "method_raised"
+    template = "{method}() raised {reason}."
+    definite = False
+    advice = (
+        "The actor keeps running, with any changes that the method made. Check the arguments and its state."
+    )
+
+    #: The name of the method.
+    method: str = "A method"
+    #: The exception's class and message.
+    reason: Any = None
+
+
+@with_fields
 class NoTrace(SuperlearnerError):
     """No trace has that id."""
 

@@ -27,6 +27,7 @@ from superlearner.otp._classes.reloads import reloading
 from superlearner.otp._classes.successors import find_definition
 from superlearner.otp._classes.variables import unpickling
 from superlearner.otp._pid import Pid
+from superlearner.otp._processes.brief import head
 from superlearner.otp._processes.class_host import ClassHost
 from superlearner.otp._processes.deadlines import Deadline, Deadlines
 from superlearner.otp._processes.gateway import Gateway, OnDown, SandboxAddress
@@ -43,6 +44,7 @@ from superlearner.otp._processes.process import (
     is_async,
     refuse_simulated_connection,
     this_process,
+    without_stamp,
 )
 from superlearner.otp._processes.server import ServerProcess
 from superlearner.otp._runtime.async_runtime import timed_out
@@ -56,7 +58,7 @@ from superlearner.otp._state.conversion import (
     converted_object,
     stored_functions,
 )
-from superlearner.otp._state.durable_dict import DurableDict, Saving, all_small, any_exist
+from superlearner.otp._state.durable_dict import DurableDict, Saving, all_small, any_exist, peek, peek_items
 from superlearner.otp._state.loadable import check_hooks
 from superlearner.otp._state.running_work import Predecessors, awaited_frames
 from superlearner.otp._state.snapshot import describe_failure, dumps, parts

@@ -8,12 +8,14 @@ import threading
 import time
 
 import pytest
+from arsenal_kit import fetch
 from examples_processes import opened
 from trees import Clerk, Stubborn
 
 import superlearner as sl
 from superlearner.arsenal.json_output import to_json
 from superlearner.errors import (
+    MethodRaised,
     NodeNotAvailable,
     NotEnded,
     NoTrace,
@@ -217,6 +219,46 @@ class TestStates:
         sandbox.cast("ann", 1)
         assert cluster.ops.get_process_state(sandbox.id, "ann").value == []
         assert cluster.ops.resume_process(sandbox.id, "ann").suspended is False
+
+
+class Tickets:
+    def __init__(self):
+        self.buyers = {"seat 1": "Ann"}
+        self.itself = self
+
+    def buyer(self, seat):
+        return self.buyers[seat]
+
+    def lock(self):
+        self.itself = threading.Lock()
+
+
+class TestActors:
+    @pytest.fixture
+    def tickets(self, world, cluster):
+        return cluster.actor(Tickets, name=world.fresh(), checkpoint=sl.Checkpoint(every=None)).key
+
+    def test_only_operate_sees_attributes(self, server, tickets):
+        url = f"{server.url}/api/v1/distributed/sandboxes/{tickets}/processes/actor/state"
+        state = fetch(url, token=server.tokens["operate"]).json
+        assert state["value"]["buyers"] == {"seat 1": "Ann"}
+        assert state["in_words"] == ["$", "$.itself"]
+        assert "Tickets object at" in fetch(url, token=server.tokens["read"]).json["value"]
+
+    def test_only_operate_gets_the_summary_of_an_unpicklable_actor(self, cluster, server, tickets):
+        cluster.ops.call_actor(tickets, method="lock")
+        url = f"{server.url}/api/v1/distributed/sandboxes/{tickets}/processes/actor/state"
+        summary = fetch(url, token=server.tokens["operate"]).json["value"]
+        assert summary == {"buyers": "dict, 1 item", "itself": "lock"}
+        assert fetch(url, token=server.tokens["read"]).code == "not_serializable"
+
+    @pytest.mark.parametrize("arguments", [{"args": ["between us"]}, {"kwargs": {"seat": "between us"}}])
+    def test_exception_reaches_the_caller_but_not_the_event_log(self, cluster, tickets, arguments):
+        with pytest.raises(MethodRaised, match="KeyError: 'between us'"):
+            cluster.ops.call_actor(tickets, method="buyer", **arguments)
+        record = cluster.events(kind="operation_called")[-1]
+        assert (record.name, record.detail["outcome"]) == ("call_actor", "method_raised")
+        assert "between us" not in json.dumps([event.as_dict() for event in cluster.events()])
 
 
 class TestTraces:

@@ -424,6 +424,13 @@ ERRORS = [
         ),
     ),
     (
+        errors.MethodRaised("add", "KeyError: 'plum'"),
+        "method_raised",
+        False,
+        "add() raised KeyError: 'plum'.",
+        "The actor keeps running, with any changes that the method made. Check the arguments and its state.",
+    ),
+    (
         errors.ReplyEvicted("r1", "counter"),
         "reply_evicted",
         False,

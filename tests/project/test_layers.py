@@ -26,7 +26,7 @@ PACKAGE = ROOT / "superlearner"
 #: of the highest layer that it exports from.
 LAYERS = (
     "_util.node_names", "_util.user_code", "errors", "_util", "setting", "config",
-    "core", "otp", "sandbox", "arsenal", "cluster", "superlearner", "testing", "views", "server", "examples",
+    "core", "otp", "sandbox", "arsenal", "cluster", "superlearner", "testing", "examples", "views", "server",
     "teaching", "cli", "__main__",
 )  # fmt: skip
 

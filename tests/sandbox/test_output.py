@@ -17,8 +17,8 @@ from superlearner.sandbox.instance.output import (
     OUTPUT_KEPT,
     PAST_KEPT,
     PAUSE,
+    exit_line,
     join_output,
-    with_exit_line,
 )
 
 
@@ -120,8 +120,8 @@ async def test_huge_exception_is_truncated_everywhere(node):
 def test_output_buffer_is_shared_between_old_and_current_hosts():
     past = b""
     for number in range(50):
-        past = with_exit_line(past, b"z" * 1000, number, "exit code 1")
-    assert len(past) == PAST_KEPT
+        past += b"z" * 1000 + exit_line(b"z", number, "exit code 1")
+    assert len(join_output(past, b"")) == PAST_KEPT
     text = join_output(past, b"\xff" * 100_000)
     assert len(text) == OUTPUT_KEPT
     assert text.startswith("z") or "--- OS process 49" in text

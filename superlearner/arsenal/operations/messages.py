@@ -1,14 +1,27 @@
-"""Messages and states: send messages to processes, read and replace their states, as JSON."""
+"""Messages and states: send messages to processes, call actors, read and replace states, as JSON."""
 
 from __future__ import annotations
 
 from typing import Annotated, Any, Literal
 
+from superlearner.arsenal.access import allows, caller_access
 from superlearner.arsenal.audit import Hidden
 from superlearner.arsenal.json_values import AS_JSON, SPELLING, from_json_value, to_json_value
 from superlearner.arsenal.operation import AwaitedCluster, Field, Result, operation
 from superlearner.arsenal.results.process_rows import PROCESS, PROCESS_ERRORS, OneProcess
-from superlearner.errors import MessageTooLarge, NotSerializable, Unsupported
+from superlearner.arsenal.results.rows import SANDBOX, OneSandbox
+from superlearner.errors import (
+    CallTimeout,
+    InvalidSpec,
+    MessageTooLarge,
+    MethodRaised,
+    NotDurable,
+    NotSerializable,
+    ReplyEvicted,
+    RequestExpired,
+    RequestIdTaken,
+    Unsupported,
+)
 
 #: Errors that any transfer of a user value may raise.
 _ERRORS = (*PROCESS_ERRORS, NotSerializable, MessageTooLarge)
@@ -68,6 +81,61 @@ async def send_message(cluster: AwaitedCluster, params: Message) -> Sent:
     return Sent(form=params.form, reply=None, in_words=[])
 
 
+class MethodCall(OneSandbox):
+    """A call of an actor's method."""
+
+    method: str = Field(description="The name of a public method.", min_length=1, max_length=200)
+    args: Annotated[list[Any], Hidden()] = Field(
+        default_factory=list, description=f"Its positional arguments. {SPELLING}"
+    )
+    kwargs: Annotated[dict[str, Any], Hidden()] = Field(
+        default_factory=dict, description="Its keyword arguments, with values like those of `args`."
+    )
+    timeout: float = Field(5.0, ge=0.01, le=60, description="Timeout in seconds.")
+    request_id: str | None = Field(
+        None,
+        min_length=1,
+        max_length=200,
+        description="A unique id that you choose. The call then takes effect once, however often it is sent, and is "
+        "retried if its node is lost.",
+    )
+
+
+class Returned(Result):
+    """The result of a method."""
+
+    reply: Any = Field(description=AS_JSON)
+    in_words: list[str] = Field(
+        description="Paths in the reply that have no JSON form, such as $.log[0]; $ is the whole reply."
+    )
+
+
+@operation(
+    "POST",
+    f"{SANDBOX}/calls",
+    access="operate",
+    timeout=90.0,
+    errors={
+        **dict.fromkeys([*_ERRORS, MethodRaised, NotDurable, RequestIdTaken, RequestExpired, ReplyEvicted]),
+        InvalidSpec: 409,  # the sandbox may not be an actor
+    },
+)
+async def call_actor(cluster: AwaitedCluster, params: MethodCall) -> Returned:
+    """Call a public method of an actor, and return its result.
+
+    If the method raises an exception, the error is `method_raised`, and the actor keeps running.
+    """
+    reply = await cluster.sandbox(params.id).call_method(
+        params.method,
+        from_json_value(params.args),
+        {name: from_json_value(value) for name, value in params.kwargs.items()},
+        timeout=params.timeout,
+        request_id=params.request_id,
+    )
+    converted = to_json_value(reply, attributes=True)
+    return Returned(reply=converted.value, in_words=converted.in_words)
+
+
 # -- States -----------------------------------------------------------------------------------------
 
 
@@ -76,18 +144,31 @@ class State(Result):
 
     value: Any = Field(description=AS_JSON)
     in_words: list[str] = Field(
-        description="Paths that were converted to strings, such as $.log[0]; if empty, the value can be sent back."
+        description="Paths that have no JSON form, such as $.log[0]; if empty, the value can be sent back."
     )
 
 
 @operation("GET", f"{PROCESS}/state", access="read", timeout=30.0, errors=[*_ERRORS, Unsupported])
 async def get_process_state(cluster: AwaitedCluster, params: OneProcess) -> State:
-    """Return a copy of a process's state, even while it is suspended."""
-    return _state(await cluster.sandbox(params.id).get_state(params.process))
+    """Return a copy of a process's state, even while it is suspended.
+
+    With `operate` access, an object such as an actor appears as its attributes; with `read` access, as a string. If an
+    actor cannot be copied, because it is stuck, too large or not picklable, `operate` gets a summary of each attribute.
+    """
+    sandbox = cluster.sandbox(params.id)
+    if not allows(caller_access.get(), "operate"):
+        return _state(await sandbox.get_state(params.process))
+    try:
+        return _state(await sandbox.get_state(params.process), attributes=True)
+    except (CallTimeout, MessageTooLarge, NotSerializable):
+        inspection = await sandbox.inspect(params.process)
+        if inspection.kind != "actor":
+            raise
+        return State(value={row.key: row.text for row in inspection.state}, in_words=["$"])
 
 
-def _state(value: Any) -> State:
-    converted = to_json_value(value)
+def _state(value: Any, *, attributes: bool = False) -> State:
+    converted = to_json_value(value, attributes=attributes)
     return State(value=converted.value, in_words=converted.in_words)
 
 

@@ -34,6 +34,7 @@ _VALUES: Mapping[str, Any] = {
 _OWN: Mapping[str, Mapping[str, Any]] = {
     "acknowledge_alert": {"id": "node_failure-1", "by": "ann"},
     "add_node": {"name": "delta"},
+    "call_actor": {"id": "cart", "method": "add", "args": ["pear"], "kwargs": {"n": 2}},
     "call_sandboxes": {"calls": [{"target": "shop/counter", "request": "increment"}]},
     "change_supervisor": {"strategy": "one_for_all"},
     "create_sandbox": {"id": "shop", "application": _APPLICATION},

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import difflib
+import itertools
 import threading
 from collections.abc import Callable, Coroutine, Generator, Mapping
 from contextlib import suppress
@@ -15,6 +16,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, Self, TypeVar, cast, get_args, 
 from superlearner import setting
 from superlearner._util.call_mode import Async, Blocking, HasMode, Mode, awaitable_if_async
 from superlearner._util.durations import in_seconds
+from superlearner._util.node_names import GREEK
 from superlearner._util.signatures import options_of, shows
 from superlearner.cluster.client import new_actor, validation
 from superlearner.cluster.client.actor import Actor
@@ -765,9 +767,12 @@ class Manager(HasMode[Mode]):
     # -- Nodes -------------------------------------------------------------------------------------------
 
     @awaitable_if_async
-    def add_node(self, name: str, labels: Mapping[str, str] | None = None) -> NodeInfo:
-        """Start another node of a local cluster, optionally with labels; return once it has joined."""
-        return self._session.ask("add_node", node=name, labels=labels)
+    def add_node(self, name: str | None = None, labels: Mapping[str, str] | None = None) -> NodeInfo:
+        """Start another node of a local cluster, optionally with labels; return once it has joined.
+
+        By default, it is named after the first free letter of the Greek alphabet.
+        """
+        return self._session.run(self._add_node(name, labels))
 
     @awaitable_if_async
     def remove_node(self, name: str) -> None:
@@ -814,6 +819,14 @@ class Manager(HasMode[Mode]):
         return self._session.ask("rebalance", dry_run=dry_run)
 
     # -- Implementation ---------------------------------------------------------------------------------
+
+    async def _add_node(self, name: str | None, labels: Mapping[str, str] | None) -> Any:
+        ask = self._session.transport.ask
+        if name is None:
+            taken = {node.name for node in await ask("nodes")}
+            numbered = (f"node-{number}" for number in itertools.count(len(GREEK) + 1))
+            name = next(free for free in itertools.chain(GREEK, numbered) if free not in taken)
+        return await ask("add_node", node=name, labels=labels)
 
     async def _create_sandbox(self, id: str, application: bytes, options: dict[str, Any]) -> Sandbox[Mode]:
         spec = _spec(id, application, options)

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Coroutine, Iterable
+import io
+import pickle
+from collections.abc import Callable, Coroutine, Iterable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn, NotRequired, TypedDict
 
@@ -28,12 +30,23 @@ from superlearner.core.info import (
     ProcessInfo,
     SandboxInfo,
 )
+from superlearner.core.inspection import Inspection
 from superlearner.core.timeouts import seconds
-from superlearner.errors import InvalidSpec, NotDurable, SuperlearnerError
+from superlearner.errors import (
+    CallTimeout,
+    InvalidSpec,
+    MethodRaised,
+    NoProcess,
+    NotDurable,
+    SuperlearnerError,
+)
 from superlearner.otp.application import to_send
 from superlearner.otp.lowlevel import warn_after_reload
+from superlearner.otp.messages import safe_repr
 from superlearner.otp.supervisor import is_behaviour
 from superlearner.sandbox.host.actor import with_class
+from superlearner.sandbox.host.actor_class import is_private
+from superlearner.sandbox.host.actor_messages import PROCESS, Invoke
 from superlearner.sandbox.pickling import payload
 from superlearner.sandbox.protocol.responses import unpack
 from superlearner.sandbox.protocol.statuses import was_executed
@@ -172,6 +185,48 @@ class SandboxHandle(HasMode[Mode]):
         return self._session.run(work)
 
     @awaitable_if_async
+    def call_method(
+        self,
+        method: str,
+        args: Iterable[Any] = (),
+        kwargs: Mapping[str, Any] | None = None,
+        *,
+        timeout: float | None = None,
+        request_id: str | None = None,
+    ) -> Any:
+        """Call a public method of the sandbox's actor by its name, and return its result.
+
+        Unlike a call through the proxy from `Cluster.actor`, it takes a request id that you choose.
+
+        Parameters
+        ----------
+        method
+            The name of the method.
+        args, kwargs
+            Its positional and keyword arguments.
+        timeout, request_id
+            As for `call`.
+
+        Raises
+        ------
+        MethodRaised
+            The method raised an exception, which is this error's ``__cause__``.
+        InvalidSpec
+            The method is private, or the sandbox is not an actor; nothing was called.
+
+        Examples
+        --------
+        >>> cluster.sandbox("cart").call_method("add", ["pear"], {"n": 2}, request_id="order-17")  # doctest: +SKIP
+        2
+        """
+        if not isinstance(method, str) or not method.isidentifier() or is_private(method):
+            raise InvalidSpec(f"{method!r} is not the name of a public method; nothing was called.")
+        limit = setting.get("call-timeout") if timeout is None else seconds(timeout)
+        id = None if request_id is None else validate_request_id(request_id)
+        arguments = _pickled_arguments((tuple(args), dict(kwargs or {})))
+        return self._session.run(self._invoke(Invoke(method, arguments), limit, id))
+
+    @awaitable_if_async
     def cast(self, target: Any, message: Any) -> None:
         """Send a message to a process's ``handle_cast``; no reply, and no error if there is no such process.
 
@@ -262,6 +317,41 @@ class SandboxHandle(HasMode[Mode]):
         1
         """
         return self._command("get_state", process_address(target))
+
+    @awaitable_if_async
+    def inspect(self, target: Any = None, expand: Iterable[str] = (), timeout: float = 2.0) -> Inspection:
+        """Describe a process: its state as rows of text, its queue, links, monitors, timers and running calls.
+
+        Unlike `get_state`, this copies no state and waits for no call. So it works for a state of any size, for one
+        that cannot be pickled, and while a method or handler blocks; it may show a change that is half done. It runs
+        none of the state's code, such as a property or ``__repr__``.
+
+        Parameters
+        ----------
+        target
+            A registered name, or a pid; by default the actor, or else the oldest GenServer.
+        expand
+            The ``path`` of each row to open. A level has 50 rows and one for the rest, which can be opened too; at
+            most 300 values are returned.
+        timeout
+            Seconds until `CallTimeout`.
+
+        Raises
+        ------
+        NoProcess, NoSandbox, SandboxDown, SandboxFailed
+            There is nothing to inspect.
+        CallTimeout
+            The sandbox is paused or unreachable, or is in native code that does not return to Python. On Windows and
+            in a simulation, a handler that blocks the event loop has the same effect.
+
+        Examples
+        --------
+        >>> [(row.key, row.text) for row in cluster.sandbox("cart").inspect(expand=["items"]).state]  # doctest: +SKIP
+        [('items', 'dict, 1 item'), ("'pear'", '2')]
+        """
+        address = None if target is None else process_address(target)
+        paths = frozenset([expand] if isinstance(expand, str) else map(str, expand))
+        return self._session.run(self._inspect(pickle.dumps((address, paths)), seconds(timeout)))
 
     @awaitable_if_async
     def events(self, since: int = 0, kind: str | None = None) -> list[Event]:
@@ -666,6 +756,38 @@ class SandboxHandle(HasMode[Mode]):
             verb, self.id, target, body, timeout=timeout, idempotent=idempotent
         )
 
+    async def _inspect(self, request: bytes, timeout: float) -> Any:
+        with contextlib.suppress(CallTimeout):
+            arguments = (request, timeout)
+            response = await self._request("instance", "inspect", (arguments, {}), timeout, idempotent=True)
+            if response is not None:
+                return unpack(*response)
+        error = CallTimeout(self.id, timeout)
+        error.definite = True
+        error.advice = (
+            "It may be paused, unreachable, or busy in native code. Check the active faults and its log."
+        )
+        raise error
+
+    async def _invoke(self, request: Invoke, timeout: float, id: str | None) -> Any:
+        try:
+            if id is None:
+                reply = await self._request("call", PROCESS, request, timeout)
+            else:
+                reply = await self._request("once", PROCESS, (None, id, request), timeout, idempotent=True)
+        except NoProcess as error:
+            if error.code != NoProcess.code:  # the whole sandbox is missing
+                raise
+            raise InvalidSpec(
+                f"{self.id!r} is not an actor; nothing was called. Send a message to one of its processes instead."
+            ) from None
+        kind, body, *_ = reply
+        result = payload.loads(body, "the result")
+        if kind == "error":
+            summary = f"{type(result).__name__}: {safe_repr(result, str)}".removesuffix(": ")
+            raise MethodRaised(request.method, summary) from result
+        return result
+
     async def _observed(
         self, work: Coroutine[Any, Any, Any], target: Any, request: Any, id: str | None
     ) -> Any:
@@ -735,6 +857,27 @@ class SandboxHandle(HasMode[Mode]):
                 if (actor := with_class(payload.loads(stored, "the application"), new_app)) is not None:
                     return actor
         return to_send(new_app)
+
+
+def _pickled_arguments(arguments: Any) -> bytes:
+    """Pickle a method's arguments. A request id is checked against these bytes, so equal literals must pickle alike."""
+    file = io.BytesIO()
+    try:
+        _LiteralPickler(file).dump(arguments)
+    except (pickle.PicklingError, ValueError, RecursionError):  # not literals, or they contain themselves
+        return payload.dumps(arguments, "the arguments")
+    return file.getvalue()
+
+
+class _LiteralPickler(pickle.Pickler):
+    """Pickles built-in values, without recording which of them are the same object."""
+
+    def __init__(self, file: io.BytesIO) -> None:
+        super().__init__(file, protocol=5)
+        self.fast = True
+
+    def reducer_override(self, obj: Any) -> NoReturn:
+        raise pickle.PicklingError
 
 
 def _notify_observers(operation: Operation) -> None:

@@ -127,7 +127,8 @@ class Kernel:
         #: Tasks of dead processes that have not finished yet.
         self.leftovers: dict[asyncio.Task[None], Process] = {}
         self._deadlines = Deadlines(loop)
-        self._timers: dict[Timer, asyncio.TimerHandle] = {}
+        #: The handle and the target of each pending timer.
+        self._timers: dict[Timer, tuple[asyncio.TimerHandle, Any]] = {}
         #: The message of each timer, which a reload converts.
         self.delayed: dict[Timer, Any] = {}
         self._signals: deque[Callable[[], None]] = deque()
@@ -459,7 +460,7 @@ class Kernel:
         owner = self.processes.get(target) if isinstance(target, Pid) else None
         if isinstance(target, Pid) and owner is None and self.remote_address(target) is None:
             return timer  # the process has already exited
-        self._timers[timer] = self.loop.call_later(delay, self._fire, timer, target)
+        self._timers[timer] = self.loop.call_later(delay, self._fire, timer, target), target
         self.delayed[timer] = message
         if owner is not None:
             owner.timers.add(timer)
@@ -468,19 +469,34 @@ class Kernel:
     def _fire(self, timer: Timer, target: Any) -> None:
         del self._timers[timer]
         message = self.delayed.pop(timer)
+        self._disown(timer, target)
+        self.send(target, message)
+
+    def _disown(self, timer: Timer, target: Any) -> None:
         owner = self.processes.get(target) if isinstance(target, Pid) else None
         if owner is not None:
             owner.timers.discard(timer)
-        self.send(target, message)
 
     def cancel_timer(self, timer: Timer) -> SecondsLeft | None:
         """Cancel a timer; return the seconds left, or None if it has fired or was cancelled."""
-        handle = self._timers.pop(timer, None)
-        if handle is None:
+        if timer not in self._timers:
             return None
+        handle, target = self._timers.pop(timer)
+        self._disown(timer, target)
         handle.cancel()
         del self.delayed[timer]
         return SecondsLeft(max(0.0, handle.when() - self.loop.time()))
+
+    def timers_for(self, process: Process, limit: int) -> list[tuple[Any, float]]:
+        """Return the message and the seconds left of up to `limit` timers for a process, soonest first."""
+        # Timers for a name have no index, so only the oldest are searched.
+        oldest = itertools.islice(self._timers.items(), 100 * limit)
+        named = (timer for timer, (_, target) in oldest if type(target) is str and target in process.names)
+        found = []
+        for timer in itertools.islice(itertools.chain(process.timers, named), limit):
+            handle, _ = self._timers[timer]
+            found.append((self.delayed[timer], max(0.0, handle.when() - self.loop.time())))
+        return sorted(found, key=lambda pending: pending[1])
 
     def queue_signal(self, signal: Callable[[], None]) -> None:
         """Queue an exit signal; without the queue, a long chain of links would cause deep recursion."""
@@ -506,7 +522,7 @@ class Kernel:
             for process in list(self.processes.values()):
                 process.die("killed")
                 self.remove(process)  # in case its `die` was interrupted
-        for handle in self._timers.values():
+        for handle, _ in self._timers.values():
             handle.cancel()
         self._timers.clear()
         self.delayed.clear()

@@ -141,6 +141,8 @@ class Process:
         self.outcome: tuple[str, Any] | None = None
         self._started: asyncio.Future[tuple[str, Any]] | None = None
         self.task: asyncio.Task[None] | None = None
+        #: When `task` was created, by the loop's clock.
+        self.task_began = 0.0
         self.receiver: asyncio.Future[None] | None = None
         #: Timers for its pid; cancelled when it exits.
         self.timers: set[Timer] = set()
@@ -245,6 +247,7 @@ class Process:
     def run_async(self, coro: Coroutine[Any, Any, Any], then: Callable[[Any], None]) -> None:
         """Run `coro` as this process, then call ``then(result)``."""
         self._coro = coro if coro.__class__ is CoroutineType else _awaiting(coro)
+        self.task_began = self.loop.time()
         self.task = self.loop.create_task(self._guard(self._coro, then), context=self.context)
 
     async def _guard(self, coro: Coroutine[Any, Any, Any], then: Callable[[Any], None]) -> None:

@@ -488,6 +488,16 @@ class Saving:
         return DurableDict, (), self._saved[id(mapping)][1]
 
 
+def peek(mapping: DurableDict[K, V], key: K) -> V:
+    """Return a value that the caller will neither change nor keep; the next checkpoint does not pickle it."""
+    return mapping._items[mapping._numbers[key]][1]  # noqa: SLF001
+
+
+def peek_items(mapping: DurableDict[K, V]) -> Iterable[tuple[K, V]]:
+    """Return a view of the items, under the same terms as `peek`."""
+    return mapping._items.values()  # noqa: SLF001
+
+
 def any_exist() -> bool:
     """Return whether this OS process has a `DurableDict`."""
     return bool(DurableDict._instances)  # noqa: SLF001

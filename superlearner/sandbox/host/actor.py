@@ -12,13 +12,16 @@ import contextvars
 import functools
 import inspect
 import os
+import sys
 import threading
 import uuid
 from collections.abc import Callable, Collection, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from types import FrameType
 from typing import Any, NamedTuple
 
+from superlearner._util.clocks import unix_time
 from superlearner._util.cpython_compat.event_loops import running_loop
 from superlearner._util.immutable import immutable
 from superlearner.core.childspec import ChildSpec, SupervisorSpec
@@ -59,6 +62,7 @@ from superlearner.sandbox.host.method_calls import (
 from superlearner.sandbox.host.quick_calls import NOT_RUN, QuickCalls
 from superlearner.sandbox.host.read_only_calls import ReadOnlyCalls
 from superlearner.sandbox.host.timers import TIMER_DUE, TimerCall, Timers
+from superlearner.sandbox.pickling.parcel import Payload
 from superlearner.sandbox.pickling.payload import dumps, dumps_error
 
 # Pickles and earlier releases look for the description and the messages in this module.
@@ -89,8 +93,8 @@ _HEAD_START = 0.1
 #: Seconds that a reload waits for concurrent calls.
 _DRAIN_TIMEOUT = 2.0
 _ONLY_METHODS = (
-    "An actor accepts only method calls, not messages; nothing was executed. Call it through cluster.actor(name). "
-    "To call it over REST, add an operation that does so."
+    "An actor accepts only method calls, not messages; nothing was executed. Call it through cluster.actor(name), "
+    "or with the operation call_actor."
 )
 
 
@@ -128,6 +132,9 @@ class ActorServer(ClassHost):
         #: Never set in a simulated cluster, which runs everything in one thread.
         self._has_thread = threading.Event()
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="actor", initializer=self._enter_thread)
+        self._thread_id = 0
+        #: The Unix time and the pickle of the last exception that a method has raised.
+        self.last_error: tuple[float, Payload] | None = None
         self._class_data = background_work.ClassData()
         self._process = _this_server()
         #: The context of all the object's code, so that context variables persist between calls.
@@ -309,6 +316,14 @@ class ActorServer(ClassHost):
             return f"of {calls.describe()}, the plain methods share one thread, and each caller's calls start in order"
         return ""
 
+    def thread_frame(self) -> FrameType | None:
+        """Return the innermost frame of the thread for plain methods; None if there is no such thread."""
+        return sys._current_frames().get(self._thread_id)  # noqa: SLF001 - documented, despite the underscore
+
+    def concurrent_calls(self) -> dict[asyncio.Task[Any], tuple[str, float]]:
+        """Return the method and the start time of each concurrent call."""
+        return {} if self._concurrent is None else self._concurrent.running
+
     def would_deadlock(self, method: str) -> bool:
         """Return whether the calling code is a method that a call of `method` would have to wait for."""
         loop = running_loop()
@@ -382,7 +397,7 @@ class ActorServer(ClassHost):
             self._reads.note(request, sender, state)
         outcome = self._quick.take(request, sender)
         if type(outcome) is tuple:
-            return Reply(outcome, state)
+            return Reply(self._noted(request, outcome), state)
         return self._handle_call(request, sender, state, outcome)
 
     async def _handle_call(self, request: Any, sender: Sender, state: Any, begun: Any) -> Any:
@@ -408,9 +423,16 @@ class ActorServer(ClassHost):
                 sender.fail(Unsupported(_ONLY_METHODS))
                 return NoReply(state)
         try:
-            return Reply(await self._answer(request, state, begun), state)
+            outcome = await self._answer(request, state, begun)
         except Exception as error:
-            return Reply(failure(error, state), state)
+            outcome = failure(error, state)
+        return Reply(self._noted(request, outcome), state)
+
+    def _noted(self, request: Any, outcome: MethodResult) -> MethodResult:
+        """Return the reply to a request, and remember it if it is a method's exception."""
+        if outcome[0] == "error" and type(request) is Invoke:
+            self.last_error = unix_time(), outcome[1]
+        return outcome
 
     def _start(self, calls: ConcurrentCalls, request: Invoke | Read, sender: Sender, state: Any) -> None:
         """Run a call concurrently."""
@@ -432,7 +454,8 @@ class ActorServer(ClassHost):
 
         def reply(task: asyncio.Task[MethodResult]) -> None:
             error = asyncio.CancelledError() if task.cancelled() else task.exception()
-            self._process.kernel.reply(sender, task.result() if error is None else failure(error, state))
+            outcome = task.result() if error is None else failure(error, state)
+            self._process.kernel.reply(sender, self._noted(request, outcome))
 
         interruptible = on_loop and getattr(type(state), CHECKPOINT_AT_AWAIT, False)
         ordered = calls.in_order(request.ticket >> _TICKET_BITS, call, on_loop=on_loop)
@@ -499,6 +522,7 @@ class ActorServer(ClassHost):
 
     def _enter_thread(self) -> None:
         _actor_thread.server = self
+        self._thread_id = threading.get_ident()
         self._has_thread.set()
 
 

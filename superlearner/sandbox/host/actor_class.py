@@ -20,6 +20,7 @@ from typing import Any
 from superlearner._util.immutable import immutable
 from superlearner._util.moved_modules import pickled_in
 from superlearner._util.signatures import signature_of
+from superlearner.core.inspection import Method
 
 #: The types of default values that every client can unpickle.
 _PLAIN = (bool, bytes, float, int, str, type(None))
@@ -66,6 +67,20 @@ class ActorClass:
         attributes += [name for name in ("key", "result") if name in own and name not in attributes]
         doc = inspect.getdoc(described)
         return cls(described.__name__, doc, methods, tuple(attributes), durable, made, _is_dynamic(described))
+
+
+def public_methods(cls: type) -> tuple[Method, ...]:
+    """Return a class's public methods in the order of their definition, without running any of its descriptors."""
+    methods = []
+    for name in dict.fromkeys(name for base in cls.__mro__ for name in vars(base) if not is_private(name)):
+        member = inspect.getattr_static(cls, name)
+        function = member.__func__ if type(member) in (staticmethod, classmethod) else member
+        if callable(function) and not inspect.isclass(function):
+            signature = _signature(function, bound=type(member) is staticmethod)
+            parameters = "(...)" if signature is None else str(signature).replace("=Ellipsis", "=...")
+            doc, _, _ = (inspect.getdoc(function) or "").partition("\n")
+            methods.append(Method(name, name + parameters, doc))
+    return tuple(methods)
 
 
 def is_private(name: str) -> bool:

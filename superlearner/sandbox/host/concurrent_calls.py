@@ -15,8 +15,8 @@ class ConcurrentCalls:
     def __init__(self, process: Process, limit: int) -> None:
         self._process = process
         self.limit = limit
-        #: The name of the method that each task runs, oldest first.
-        self.running: dict[asyncio.Task[Any], str] = {}
+        #: The name of the method that each task runs and its start time, oldest first.
+        self.running: dict[asyncio.Task[Any], tuple[str, float]] = {}
         #: Held by the call that uses the actor's thread.
         self.thread = asyncio.Lock()
         #: By caller: set when its latest call starts, and then removed.
@@ -95,7 +95,7 @@ class ConcurrentCalls:
                 self.waiting.set_result(None)
 
         task = self._process.loop.create_task(call)
-        self.running[task] = name
+        self.running[task] = name, self._process.loop.time()
         task.add_done_callback(finish)
 
     def cancel(self) -> None:
@@ -111,4 +111,4 @@ class ConcurrentCalls:
 
     def describe(self) -> str:
         """Return the names of the running methods."""
-        return ", ".join(f"{name}()" for name in dict.fromkeys(self.running.values()))
+        return ", ".join(dict.fromkeys(f"{name}()" for name, _ in self.running.values()))

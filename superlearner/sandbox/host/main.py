@@ -22,6 +22,7 @@
  ``["copied"]``: the last large checkpoint was stored, or has failed | none |
  ``["rewrite"]``: the node has lost a segment | none |
  ``["ping"]`` | ``["pong", handled, mailbox, processes, delay]`` once it runs |
+ ``["inspect", number, payload]`` | ``["inspected", number, status, payload]``; see also `inspection_files` |
  ``["stop", reason, timeout]`` | ``["ended", reason]``, then the end of file |
 
 The host also sends, without a request:
@@ -78,11 +79,13 @@ from superlearner.sandbox.host.dask_client import dask_clients
 from superlearner.sandbox.host.deduplication import OnceCalls
 from superlearner.sandbox.host.event_sender import EventSender
 from superlearner.sandbox.host.held_actors import held_actors
+from superlearner.sandbox.host.inspector import Inspector
 from superlearner.sandbox.host.message_reporter import MessageReporter
 from superlearner.sandbox.host.response_encoder import ResponseEncoder
 from superlearner.sandbox.host.state_losses import actor_of, check_restore, report_dropped, report_reset
 from superlearner.sandbox.host.tree_reports import TreeReports
 from superlearner.sandbox.pickling.payload import cut, loads
+from superlearner.sandbox.protocol import inspection_files
 from superlearner.sandbox.protocol.frames import FrameStream
 from superlearner.sandbox.protocol.statuses import OK
 from superlearner.sandbox.spawn.limits import (
@@ -116,8 +119,6 @@ def main(sock: socket.socket) -> int:
     # The inherited streams still refer to the fork server's files.
     sys.stdout = _open_output(1)
     sys.stderr = _open_output(2)
-    if hasattr(signal, "SIGUSR2"):
-        signal.signal(SHOW_BLOCKING, _show_blocking)
     if hasattr(os, "register_at_fork"):
         os.register_at_fork(after_in_child=functools.partial(_detach_stream, sock.fileno()))
     dask_clients.install()
@@ -143,7 +144,12 @@ def main(sock: socket.socket) -> int:
 
 
 async def _serve(sock: socket.socket) -> int:
-    return await Host(_configure).run(sock)
+    host = Host(_configure)
+    if hasattr(signal, "SIGUSR2"):
+        # Read now: the sandbox's ``env`` or its application may change the variable.
+        directory = os.environ.get("TMPDIR", os.devnull)
+        signal.signal(SHOW_BLOCKING, functools.partial(_show_blocking, host, directory))
+    return await host.run(sock)
 
 
 def _configure(title: str, limits: Mapping[str, Any]) -> None:
@@ -172,9 +178,14 @@ def write_output(text: str) -> None:
         os.write(2, text.encode(errors="replace"))
 
 
-def _show_blocking(_number: int, frame: FrameType | None) -> None:
-    """Print the stack of the call that blocks the event loop."""
-    if (blocking := blocking_at(frame)) is not None:
+def _show_blocking(host: Host, directory: str, _number: int, frame: FrameType | None) -> None:
+    """Respond to an inspection if one is waiting; otherwise print the stack of the call that blocks the event loop."""
+    if (waiting := inspection_files.take(directory, inspection_files.REQUEST)) is not None:
+        number, request = waiting
+        inspection_files.put(
+            directory, inspection_files.RESPONSE, [number, *host.inspector.respond(request, frame)]
+        )
+    elif (blocking := blocking_at(frame)) is not None:
         write_output(f"This sandbox does not respond until {blocking} returns:\n{blocking.stack}")
 
 
@@ -215,6 +226,7 @@ class Host:
         self._checkpointed: CheckpointedResponses | None = None
         self._calls: CallDispatcher
         self._commands: CommandRunner
+        self.inspector: Inspector
         self._gateway = ClusterGateway(self._loop, self.write)
         self._rt: Runtime
         self._kernel: Kernel
@@ -292,7 +304,7 @@ class Host:
         if (
             self._trees is not None
             and self._trees.state_timer is None
-            and frame[0] not in ("ping", "own", "pause_timers", "take_values")
+            and frame[0] not in ("ping", "own", "pause_timers", "take_values", "inspect")
         ):
             self._trees.schedule_states()
         match frame:
@@ -317,6 +329,8 @@ class Host:
                 self._gateway.remove_monitor(key)
             case ["command", number, verb, payload, _]:
                 self._spawn(self._commands.run(number, verb, payload))
+            case ["inspect", number, request]:
+                self.write(["inspected", number, *self.inspector.respond(request)])
             case ["ping"]:
                 if self._started:
                     self._pong()
@@ -468,6 +482,7 @@ class Host:
             kernel.save_then = self._checkpointed.save_then
             once_calls.all_confirmed = self._checkpointed.all_confirmed
 
+        self.inspector = Inspector(kernel)
         self._commands = CommandRunner(
             self._rt, once_calls.memory, encoder, self.write, write_durable, self._checkpointer.save_reloaded
         )

@@ -25,7 +25,16 @@ from superlearner._util.immutable import immutable
 from superlearner._util.signatures import signature_of
 from superlearner.core.retry import MAX_DEATHS
 from superlearner.errors import InvalidSpec, NotInProcess
-from superlearner.otp.lowlevel import INFO, Conversion, DurableDict, Process, Sender, ServerProcess, current
+from superlearner.otp.lowlevel import (
+    INFO,
+    Conversion,
+    DurableDict,
+    Process,
+    Sender,
+    ServerProcess,
+    current,
+    peek,
+)
 from superlearner.otp.messages import one_line
 from superlearner.sandbox.pickling.payload import dumps, loads
 
@@ -266,6 +275,14 @@ class Timers:
         """Start timers only while this instance owns and serves the sandbox; others would run again after a restore."""
         self._paused = paused
         self._arm()
+
+    def pending(self, limit: int) -> list[tuple[str, float]]:
+        """Return the method and the seconds left of up to `limit` timers from the top of the heap, soonest first."""
+        table = self.table
+        if not isinstance(table, DurableDict):
+            return []
+        keys = sorted(key for key in self._heap[: 50 * limit] if key in self._keys and key in table)
+        return [(peek(table, key)[0], max(0.0, key[0] - self._now())) for key in keys[:limit]]
 
     def take_due(self) -> TimerCall | None:
         """Handle `TIMER_DUE`: return the call to run, if there still is one."""

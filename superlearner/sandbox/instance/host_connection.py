@@ -17,6 +17,7 @@ from superlearner.core.instance.decisions import HostCheckpoint, Interrupted, St
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import CheckpointFailed, StaleEpoch, StartFailed
 from superlearner.sandbox.instance.durable_replies import DurableRequestQueue
+from superlearner.sandbox.instance.inspections import Inspections
 from superlearner.sandbox.instance.output import Output
 from superlearner.sandbox.instance.request_queue import RequestQueue
 from superlearner.sandbox.instance.services import NodeServices, OutgoingMessages
@@ -112,6 +113,8 @@ class HostConnection:
         self._manifest: tuple[bytes, tuple[Content, ...]] | None = b"", ()
         #: Sends the host's messages to other sandboxes; None until the first one.
         self.outgoing: OutgoingMessages | None = None
+        #: None until the application runs.
+        self.inspections: Inspections | None = None
         self._cause: str | None = None
         self._lingered = False
         self._reported_reason: Any = None
@@ -360,7 +363,10 @@ class HostConnection:
                 self._delay_timer = self._loop.call_later(seconds, self._report_delay)
             case ["stop_hook", pending]:
                 self._stop_hook_pending = pending
+            case ["inspected", number, status, payload] if self.inspections is not None:
+                self.inspections.on_response(number, status, payload)
             case ["ready", converted, dropped, *values]:
+                self.inspections = Inspections(self._process, self.write)
                 self._watchdog.health()
                 self._set_started(StartedHost(self.pid, converted, dropped, *values))
             case ["failed", reason]:
@@ -490,6 +496,11 @@ class HostConnection:
         """Pass the host's output to `write`: see `Output.copy_to`."""
         if self._output is not None:
             self._output.copy_to(write)
+
+    @property
+    def output_size(self) -> int:
+        """The number of bytes that the host has ever printed."""
+        return 0 if self._output is None else self._output.total
 
     @property
     def output(self) -> bytes:

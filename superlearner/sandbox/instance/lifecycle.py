@@ -27,10 +27,16 @@ from superlearner.core.instance.decisions import Decision, HostCheckpoint, Inter
 from superlearner.core.instance.state import InstanceState
 from superlearner.core.message_reports import MESSAGE, TRACED, MessageReport
 from superlearner.core.supervision.restart import RESTART
-from superlearner.errors import CheckpointFailed, StartFailed, in_words
+from superlearner.errors import CheckpointFailed, SandboxDown, StartFailed, in_words
 from superlearner.sandbox.instance.durable_replies import DurableRequestQueue
 from superlearner.sandbox.instance.host_connection import HostConnection
-from superlearner.sandbox.instance.output import OutputReporter, exit_output, join_output, with_exit_line
+from superlearner.sandbox.instance.output import (
+    PAST_KEPT,
+    OutputReporter,
+    exit_line,
+    exit_output,
+    join_output,
+)
 from superlearner.sandbox.instance.request_queue import RequestQueue
 from superlearner.sandbox.instance.services import NodeServices, OutgoingMessages, Peer, ResponseCallback
 from superlearner.sandbox.instance.value_reports import ValueReports
@@ -64,6 +70,8 @@ class Instance:
         self._host: HostConnection | None = None
         #: The tail of the output of earlier hosts, including those on the node that it migrated from.
         self._earlier_output = order.output
+        #: The size of that output before it was cut.
+        self._earlier_size = len(order.output)
         self._serial = order.first_serial
         #: A lock for each name of `RunExclusively`.
         self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
@@ -431,6 +439,30 @@ class Instance:
         present = b"" if self._host is None or self._host.ended.done() else self._host.output
         return join_output(self._earlier_output, present)
 
+    async def output_after(self, epoch: int, offset: int) -> tuple[int, int, bytes]:
+        """Return this epoch, the offset at which the output ends, and what is left of it after `offset`.
+
+        An offset from another epoch counts as 0.
+        """
+        start = offset if epoch == self.epoch else 0
+        kept = self._earlier_output
+        end = self._earlier_size
+        if self._host is not None and not self._host.ended.done():
+            present = self._host.output
+            kept = kept + present if len(present) == self._host.output_size else present
+            end += self._host.output_size
+        return (self.epoch, end, kept[start - end :]) if end > start else (self.epoch, start, b"")
+
+    async def inspect(self, request: bytes, timeout: float) -> tuple[int, bytes] | None:
+        """Return the host's response to an inspection; None after `timeout` seconds."""
+        host = self._host
+        if host is None or host.inspections is None or host.ended.done():
+            raise SandboxDown(self.spec.id, self.status)
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(timeout):
+                return await host.inspections.ask(request)
+        return None
+
     def _report_output(self, at: float, text: str) -> None:
         report = MessageReport("printed", at, "", text, target=f"{self.spec.id}/")
         self.on_events([Event(MESSAGE, sandbox=self.spec.id, detail=report._asdict()).as_dict()], None)
@@ -439,7 +471,10 @@ class Instance:
         if (states := self._services.states) is not None:
             states.forget_host(host.pid)
         if not ended.cancelled():
-            self._earlier_output = with_exit_line(self._earlier_output, host.output, host.pid, ended.result())
+            text = self._earlier_output + host.output
+            line = exit_line(text, host.pid, ended.result())
+            self._earlier_output = (text + line)[-PAST_KEPT:]
+            self._earlier_size += host.output_size + len(line)
 
     def on_events(self, events: list[dict[str, Any]], tree: dict[str, Any] | None) -> None:
         """Report the host's events and changes of its process tree; track the highest serial used in a pid."""

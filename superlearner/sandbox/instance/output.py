@@ -49,6 +49,8 @@ class Output(asyncio.Protocol):
         self._loop = asyncio.get_running_loop()
         self._kept: deque[bytes] = deque()
         self._size = 0
+        #: The number of bytes read, including those that are no longer kept.
+        self.total = 0
         self._burst = 0
         self._transport: asyncio.ReadTransport | None = None
         self._timer: asyncio.TimerHandle | None = None
@@ -104,6 +106,7 @@ class Output(asyncio.Protocol):
             self._copy(data)
         self._kept.append(data)
         self._size += len(data)
+        self.total += len(data)
         while self._size - len(self._kept[0]) >= OUTPUT_KEPT:
             self._size -= len(self._kept.popleft())
 
@@ -219,12 +222,11 @@ def before_migration(output: str, node: str) -> bytes:
     return f"{lines}\n--- migrated from {node} ---\n".encode()[-PAST_KEPT:] if output else b""
 
 
-def with_exit_line(past: bytes, output: bytes, pid: int, reason: object) -> bytes:
-    r"""Append a host's output and a line with its exit reason to the earlier output; return the tail.
+def exit_line(text: bytes, pid: int, reason: object) -> bytes:
+    r"""Return the line with a host's exit reason, to be appended to the output `text`.
 
-    >>> with_exit_line(b"", b"good bye", 77, "exit code 3")
-    b'good bye\n--- OS process 77 exited: exit code 3 ---\n'
+    >>> exit_line(b"good bye", 77, "exit code 3")
+    b'\n--- OS process 77 exited: exit code 3 ---\n'
     """
-    text = past + output
     newline = b"" if not text or text.endswith(b"\n") else b"\n"
-    return (text + newline + f"--- OS process {pid} exited: {reason} ---\n".encode())[-PAST_KEPT:]
+    return newline + f"--- OS process {pid} exited: {reason} ---\n".encode()

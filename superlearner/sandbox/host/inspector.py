@@ -1,0 +1,218 @@
+"""Describes a process for `Sandbox.inspect`, without sending it a message or waiting for it.
+
+This may run in a signal handler, in the middle of any other code. So it only reads, and takes no lock.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import pickle
+import traceback
+from collections.abc import Container, Iterable, Iterator
+from dataclasses import replace
+from itertools import dropwhile, islice
+from types import FrameType
+from typing import Any
+
+from superlearner._util.user_code import is_runtime_file, without_solution_source
+from superlearner.core.inspection import (
+    Inspection,
+    LastException,
+    Method,
+    PendingTimer,
+    ProcessKind,
+    RunningCall,
+)
+from superlearner.errors import NoProcess
+from superlearner.otp.lowlevel import (
+    CALL,
+    CAST,
+    INFO,
+    Entry,
+    Kernel,
+    Process,
+    ServerProcess,
+    blocking_at,
+    head,
+    label,
+    without_stamp,
+)
+from superlearner.otp.messages import safe_repr
+from superlearner.sandbox.host.actor import ActorServer
+from superlearner.sandbox.host.actor_class import public_methods
+from superlearner.sandbox.host.actor_messages import Invoke, Read
+from superlearner.sandbox.host.method_calls import stepped
+from superlearner.sandbox.host.state_tree import shortened, state_rows
+from superlearner.sandbox.pickling.payload import dumps_error, loads
+from superlearner.sandbox.protocol.statuses import ERROR, OK
+
+#: Maximum number of messages, links, monitors, timers and running calls, and of the frames of a stack.
+MAX_LISTED = 20
+#: Maximum characters of an exception's message, and bytes of an exception that is unpickled.
+_MAX_MESSAGE = 500
+_MAX_ERROR = 2**18
+
+
+class Inspector:
+    """Inspects the processes of one kernel."""
+
+    def __init__(self, kernel: Kernel) -> None:
+        self._kernel = kernel
+        #: The actor's methods, and the child spec that they were found under; a reload replaces that.
+        self._methods: tuple[Method, ...] = ()
+        self._methods_spec: object = None
+
+    def respond(self, request: bytes, interrupted: FrameType | None = None) -> tuple[int, bytes]:
+        """Return the status and the payload of a response; a signal handler passes the frame that it `interrupted`."""
+        try:
+            target, expand = pickle.loads(request)
+            return OK, pickle.dumps(self._inspect(self._find(target), expand, interrupted))
+        except Exception as error:
+            return ERROR, dumps_error(error)
+
+    def _find(self, target: Any) -> Process:
+        if target is not None:
+            return self._kernel.find(target)
+        servers = (one for one in self._kernel.processes.values() if isinstance(one, ServerProcess))
+        found = next(servers, self._kernel.root)
+        if found is None:
+            raise NoProcess("root")
+        return found
+
+    def _inspect(self, process: Process, expand: Container[str], interrupted: FrameType | None) -> Inspection:
+        timers = self._kernel.timers_for(process, MAX_LISTED)
+        found = Inspection(
+            pid=str(process.pid),
+            name=next(iter(process.names), str(process.pid)),
+            behaviour=process.behaviour,
+            kind=_kind(process),
+            queued=len(process.mailbox),
+            queue=tuple(map(_message, islice(process.mailbox, MAX_LISTED))),
+            links=_names(process.links),
+            monitors=_names(process.monitors.values()),
+            monitored_by=_names(process.watchers.values()),
+            timers=tuple(PendingTimer(head(message), seconds) for message, seconds in timers),
+            running=tuple(islice(_running(process, interrupted), MAX_LISTED)),
+        )
+        if not isinstance(process, ServerProcess):
+            return found
+        actor = _actor_of(process)
+        if actor is None:
+            return replace(found, state=state_rows(process.state, expand))
+
+        state = actor.format_status(process.state)
+        if state is None:  # ``__init__`` has not returned
+            return found
+        if self._methods_spec is not process.spec:
+            self._methods = public_methods(type(state))
+            self._methods_spec = process.spec
+        return replace(
+            found,
+            state=state_rows(state, expand),
+            timers=tuple(PendingTimer(f"{name}()", due) for name, due in actor.timers.pending(MAX_LISTED)),
+            methods=self._methods,
+            error=None if actor.last_error is None else _exception(*actor.last_error),
+        )
+
+
+def _actor_of(process: Process) -> ActorServer | None:
+    server = getattr(process, "server", None)
+    return server if type(server) is ActorServer else None
+
+
+def _kind(process: Process) -> ProcessKind:
+    if isinstance(process, ServerProcess):
+        return "server" if _actor_of(process) is None else "actor"
+    return "supervisor" if process.type == "supervisor" else "task"
+
+
+def _names(others: Iterable[Any]) -> tuple[str, ...]:
+    return tuple(
+        label(other) if isinstance(other, Process) else str(getattr(other, "pid", "another sandbox"))
+        for other in islice(others, MAX_LISTED)
+    )
+
+
+def _message(entry: Entry) -> str:
+    kind, payload = without_stamp(entry)
+    if kind == CALL:
+        request = payload.request
+        if type(request) is Invoke:
+            return f"{shortened(request.method)}()"
+        return f"read {shortened(request.attribute)}" if type(request) is Read else f"call {head(request)}"
+    if kind == CAST:
+        return f"cast {head(payload)}"
+    return f"info {head(payload)}" if kind == INFO else "a system message"
+
+
+def _exception(at: float, pickled: Any) -> LastException:
+    """Describe the exception in a reply, which has its traceback as a note."""
+    if len(pickled) > _MAX_ERROR:
+        return LastException(at, f"An exception of {len(pickled):,} bytes, which is too large to show")
+    error = loads(pickled, "the error")
+    lines = []
+    for one in (error.__cause__, error):
+        if one is not None:
+            lines += map(str, getattr(one, "__notes__", ()))
+            lines.append(shortened(f"{type(one).__name__}: {safe_repr(one, str)}".rstrip(": "), _MAX_MESSAGE))
+    return LastException.of(at, lines[-1], without_solution_source("\n".join(lines)))
+
+
+# -- Running calls
+
+
+def _running(process: Process, interrupted: FrameType | None) -> Iterator[RunningCall]:
+    """Yield what a process is running, and any other code that keeps it from running."""
+    blocking = blocking_at(interrupted)
+    blocking_stack = "" if blocking is None else _stack(_callers(interrupted, until=blocking.callback))
+    blocking_task = None if blocking is None else asyncio.current_task(process.loop)
+    calls = _calls(process)
+    if blocking is not None and blocking_stack and blocking_task not in calls:
+        name = process.current if blocking.process is process else None
+        yield RunningCall(name or f"blocked by {blocking}", None, blocking_stack)
+
+    actor = _actor_of(process)
+    thread_stack = "" if actor is None else _stack(_callers(actor.thread_frame()))
+    for task, (name, began) in calls.items():
+        stack = blocking_stack if task is blocking_task else _stack(_awaited(task.get_coro()))
+        if not stack:  # a plain method: the oldest has the thread, and the others wait for it
+            stack = thread_stack
+            thread_stack = ""
+        yield RunningCall(name, process.loop.time() - began, stack)
+
+
+def _calls(process: Process) -> dict[asyncio.Task[Any], tuple[str, float]]:
+    """Return the name and the start time of each task of a process, oldest first."""
+    actor = _actor_of(process)
+    if actor is not None and (concurrent := actor.concurrent_calls()):
+        return concurrent
+    if process.task is None or process.type == "supervisor":
+        return {}
+    return {process.task: (process.current or process.behaviour, process.task_began)}
+
+
+def _callers(frame: FrameType | None, until: FrameType | None = None) -> list[FrameType]:
+    """Return a frame and its callers, outermost first."""
+    frames = []
+    while frame is not None and frame is not until:
+        frames.append(frame)
+        frame = frame.f_back
+    return frames[::-1]
+
+
+def _awaited(coroutine: Any) -> Iterator[FrameType]:
+    """Yield the frames of a suspended coroutine and of those that it awaits, also through `stepped`."""
+    while True:
+        if getattr(coroutine, "gi_code", None) is stepped.__code__:
+            coroutine = coroutine.gi_frame.f_locals["coroutine"]
+        if (frame := getattr(coroutine, "cr_frame", None)) is None:
+            return
+        yield frame
+        coroutine = coroutine.cr_await
+
+
+def _stack(frames: Iterable[FrameType]) -> str:
+    """Format frames from the application's outermost one on; return an empty string if none is the application's."""
+    own = list(dropwhile(lambda frame: is_runtime_file(frame.f_code.co_filename), frames))
+    summary = traceback.StackSummary.extract((frame, frame.f_lineno) for frame in own[-MAX_LISTED:])
+    return without_solution_source("".join(summary.format()))
