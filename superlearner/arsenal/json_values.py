@@ -46,7 +46,7 @@ class JsonValue:
     """A value converted to JSON."""
 
     value: Any
-    #: Places that became text or attributes, such as ``$.log[0]``; if there are none, `from_json_value` restores the value.
+    #: Places without a JSON form, such as ``$.log[0]``; if there are none, `from_json_value` restores the value.
     in_words: list[str] = field(default_factory=list)
 
 

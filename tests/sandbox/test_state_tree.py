@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import datetime
+import datetime as dt
 import enum
 import os
 import threading
@@ -55,7 +55,7 @@ def shown(state, expand=()):
         ({("a", 1): None, Point(1, 2): True}, [("('a', 1)", "None"), ("Point(1, 2)", "True")]),
         (defaultdict(list, a=[1]), [("'a'", "list, 1 item")]),
         ([Colour.RED, Decimal("1.5")], [("0", "Colour.RED"), ("1", "Decimal('1.5')")]),
-        ([datetime.date(2030, 1, 2)], [("0", "2030-01-02")]),
+        ([dt.date(2030, 1, 2)], [("0", "2030-01-02")]),
         ([np.zeros((500, 3)), np.int64(7)], [("0", "ndarray (500, 3) float64"), ("1", "7")]),
         ([os, Point, shown], [("0", "module"), ("1", "class Point"), ("2", "function shown")]),
         ([1 << 100_000], [("0", "int, 100,001 bits")]),

@@ -10,6 +10,8 @@ from typing import Any
 LENGTH = 40
 #: How many attributes of an object are shown.
 _MAX_ATTRIBUTES = 3
+#: How many keys of a dict or a set are considered: `reprlib` sorts all that it is given.
+_MAX_SORTED = 1000
 
 
 class _Brief(reprlib.Repr):
@@ -23,6 +25,8 @@ class _Brief(reprlib.Repr):
         self.maxstring = self.maxlong = LENGTH // 2
 
     def repr1(self, x: Any, level: int) -> str:
+        if type(x) in {set, frozenset, dict} and len(x) > _MAX_SORTED:
+            x = type(x)(islice(x.items() if type(x) is dict else x, _MAX_SORTED))
         known = type(x) in {int, str, list, tuple, set, frozenset, dict}
         if known:
             return super().repr1(x, level)
