@@ -122,7 +122,10 @@ def test_top_candidates_match_full_ranking(cluster, placement, memory, selector,
     assert sorted(row.node for row in table.rows) == sorted(load.node for load in loads)
     assert len(rows) == len(fit)
     keys = [(round(row.total, 1), 0 if placement == "uniform" else -fit[row.node].sandboxes) for row in rows]
-    assert keys == sorted(keys, reverse=True)
+    assert keys[1:] == sorted(keys[1:], reverse=True)
+    if len(keys) > 1 and keys[0] < keys[1]:  # only rounding has separated them
+        assert keys[1][0] - keys[0][0] == pytest.approx(0.1)
+        assert fit[rows[0].node].sandboxes < fit[rows[1].node].sandboxes
     if not fit and node is None:
         assert quick.refusals == table.refusals, "each node's reason is reported"
 

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left, insort
+from bisect import bisect_left, bisect_right, insort
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import field, replace
+from operator import attrgetter
 from typing import NamedTuple
 
 from superlearner._util.immutable import immutable
@@ -15,6 +16,8 @@ from superlearner.core.spec import SandboxSpec
 WEIGHTS = {"memory": 0.5, "cpu": 0.3, "network": 0.2}
 #: The cores that a starting sandbox is assumed to use, until the next measurement.
 STARTING = 0.5
+#: Scores that differ by less than this are equal within the noise of their measurements.
+NOISE = 0.05
 #: A node offers a Dask worker resource as a label with this prefix, such as ``{"resource:GPU": "2"}``.
 RESOURCE_LABEL = "resource:"
 
@@ -159,7 +162,23 @@ class Ranking:
         self._order = sorted(self._ranks.values())
 
     def __iter__(self) -> Iterator[NodeLoad]:
-        return (self._loads[rank.node] for rank in self._order)
+        if self._order:
+            best = self._best()
+            yield best
+            yield from (self._loads[rank.node] for rank in self._order if rank.node != best.node)
+
+    def _best(self) -> NodeLoad:
+        """Return the first node, or an emptier one that only rounding has put behind it.
+
+        A sandbox hardly changes the score of a large machine, so dozens would otherwise go to the same node.
+        """
+        first = self._loads[self._order[0].node]
+        place = bisect_right(self._order, self._order[0].used, key=attrgetter("used"))
+        if place == len(self._order):
+            return first
+        rival = self._loads[self._order[place].node]
+        emptier = rival.sandboxes < first.sandboxes and rival.fresh_cpu <= first.fresh_cpu
+        return rival if emptier and Shares.of(first).total - Shares.of(rival).total < NOISE else first
 
     def only(self, node: str) -> list[NodeLoad]:
         """Return the load of one node in a list, which is empty for an unknown node."""

@@ -7,11 +7,13 @@ that it changes, so planning ends; and it ends only when no sandbox can migrate,
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_left, insort
 from collections import defaultdict
-from collections.abc import Generator, Hashable, Iterable, Iterator
+from collections.abc import Collection, Generator, Hashable, Iterable, Iterator
 from functools import partial
 from heapq import heapify, heappop, heappush
+from itertools import islice
 from typing import TYPE_CHECKING, NamedTuple
 
 from superlearner.core.control.labels import Labels
@@ -46,6 +48,11 @@ class _Gauge(NamedTuple):
     @classmethod
     def of(cls, spec: SandboxSpec) -> _Gauge:
         return cls(bool(spec.resources.memory), bool(spec.resources.cpu))
+
+    @property
+    def parts(self) -> tuple[_Gauge, ...]:
+        """A gauge for each of its resources."""
+        return (_Gauge(memory=True, cpu=False), _Gauge(memory=False, cpu=True)) if all(self) else (self,)
 
     def level(self, load: NodeLoad) -> float:
         """Return how full a node is."""
@@ -118,13 +125,32 @@ class _Layout:
         self._labels.add(target, spec)
 
 
+class _Emptiest:
+    """The nodes in the order of one resource, so that a search skips those that are too full."""
+
+    def __init__(self, gauge: _Gauge, loads: Collection[NodeLoad]) -> None:
+        self._gauge = gauge
+        self.order = sorted((gauge.level(load), load.node) for load in loads)
+        self._largest = max(loads, key=lambda load: (load.memory or math.inf) if gauge.memory else load.cpus)
+
+    def reach(self, spec: SandboxSpec, limit: float) -> tuple[int, float]:
+        """Return how many nodes may stay below `limit` with one more sandbox, and the room on the first."""
+        highest = limit - self._gauge.size(self._largest, spec)
+        lowest, _ = self.order[0]
+        return bisect_left(self.order, (highest, "")), highest - lowest
+
+    def update(self, before: NodeLoad, after: NodeLoad) -> None:
+        del self.order[bisect_left(self.order, (self._gauge.level(before), before.node))]
+        insort(self.order, (self._gauge.level(after), after.node))
+
+
 class _Sweep:
     """Offers each sandbox of one gauge a migration: always the largest that is left on the fullest node."""
 
     def __init__(self, layout: _Layout, gauge: _Gauge) -> None:
         self._layout = layout
         self._gauge = gauge
-        self._emptiest = sorted((self._level(node), node) for node in layout.loads)
+        self._emptiest = [_Emptiest(part, layout.loads.values()) for part in gauge.parts]
         #: By requirements: the level below which no node had room, so that equal sandboxes skip the search.
         self._no_room: defaultdict[Hashable, float] = defaultdict(float)
 
@@ -154,8 +180,9 @@ class _Sweep:
         needs = requirements(spec)
         if limit <= self._no_room[needs]:
             return None
-        for place in range(bisect_left(self._emptiest, (limit, ""))):
-            _, node = self._emptiest[place]
+        scarcest = min(self._emptiest, key=lambda nodes: nodes.reach(spec, limit))
+        count, _ = scarcest.reach(spec, limit)
+        for _, node in islice(scarcest.order, count):
             worthwhile = self._gauge.level_with(self._layout.loads[node], spec) < limit
             if worthwhile and self._layout.accepts(node, spec):
                 return node
@@ -164,11 +191,12 @@ class _Sweep:
         return None
 
     def _move(self, spec: SandboxSpec, source: str, target: str) -> None:
-        for node in (source, target):
-            del self._emptiest[bisect_left(self._emptiest, (self._level(node), node))]
+        loads = self._layout.loads
+        changing = loads[source], loads[target]
         self._layout.move(spec, target)
-        for node in (source, target):
-            insort(self._emptiest, (self._level(node), node))
+        for nodes in self._emptiest:
+            for before in changing:
+                nodes.update(before, loads[before.node])
 
     def _level(self, node: str) -> float:
         return self._gauge.level(self._layout.loads[node])
