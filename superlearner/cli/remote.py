@@ -75,8 +75,9 @@ def _with_keys(address: str, tls: dict[str, str]) -> SchedulerAddress:
     """Return an address with the keys in `tls`, or else with those of Dask's configuration."""
     from distributed import Security
 
-    from superlearner.cluster.control.install import check_address, is_encrypted
+    from superlearner.cluster.control.install import check_address
     from superlearner.cluster.storage.connection_file import SchedulerAddress
+    from superlearner.cluster.wire.certificates import is_encrypted
 
     if tls and not is_encrypted(address):
         raise click.UsageError(

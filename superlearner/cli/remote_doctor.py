@@ -14,6 +14,7 @@ from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.control import install, store_check, versions
 from superlearner.cluster.storage import probe
 from superlearner.cluster.storage.connection_file import SchedulerAddress
+from superlearner.cluster.wire.certificates import RENEW, why_expired
 from superlearner.core.info import NodeInfo
 from superlearner.errors import SuperlearnerError
 
@@ -43,16 +44,24 @@ async def examine_cluster(scheduler: SchedulerAddress) -> list[Check]:
         advice = (
             "look for a blocked worker in Dask's logs" if checks else "check the address and the TLS options"
         )
+        if expired := why_expired(error, scheduler.address, scheduler.security):
+            reason = expired
+            advice = RENEW
         checks.append(Check("cluster" if checks else "scheduler", ok=False, found=reason, advice=advice))
     return checks
 
 
 async def _checks(client: Client, scheduler: SchedulerAddress) -> AsyncIterator[Check]:
     own = await versions.of_scheduler(client)
-    yield Check("scheduler version", own.compatible, str(own), versions.advice())
+    yield Check("scheduler version", own.compatible, str(own), versions.advice([own]))
     workers = await versions.of_workers(client)
     others = versions.listed(one for one in workers.values() if not one.compatible)
-    yield Check("worker versions", not others, others or f"{len(workers)} compatible", versions.advice())
+    yield Check(
+        "worker versions",
+        not others,
+        others or f"{len(workers)} compatible",
+        versions.advice([own, *workers.values()]),
+    )
     if not own.compatible:
         return
     installed, state_dir = await client.run_on_scheduler(install.plane_state)
@@ -103,6 +112,8 @@ async def _nodes(scheduler: SchedulerAddress) -> AsyncIterator[Check]:
             async with asyncio.timeout(timeout):
                 (await routes.open(node.address, timeout, **args)).abort()
         except OSError as error:
+            if expired := why_expired(error, node.address, peer="worker"):
+                return Check(f"node {node.name}", ok=False, found=expired, advice=RENEW)
             advice = f"let the scheduler connect to {node.address}"
             return Check(f"node {node.name}", ok=False, found=str(error) or "no response", advice=advice)
         route = "through the scheduler" if node.address in routes.relayed else "directly"

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from superlearner import setting
 from superlearner.cluster.wire.addresses import can_break, is_gateway, location
+from superlearner.cluster.wire.certificates import why_expired
 from superlearner.cluster.wire.channel import open_comm
 from superlearner.cluster.wire.relay import CLUSTER_ID_OP, open_relayed
 from superlearner.cluster.wire.unix_socket import note_nearby
@@ -48,7 +49,7 @@ class NodeRoutes:
         try:
             comm = await self._open(address, timeout, connection_args)
         except OSError as error:
-            self.failures[address] = str(error)
+            self.failures[address] = why_expired(error, address, peer="worker") or str(error)
             raise
         del self.failures[address]
         return comm
@@ -94,6 +95,9 @@ class NodeRoutes:
                     await asyncio.wait([relayed])
                     await asyncio.wait([direct], timeout=_GRACE)
                     winner = direct if _succeeded(direct) else relayed
+                    refused = direct.exception() if direct.done() else None
+                    if refused is not None and not _succeeded(relayed) and why_expired(refused, address):
+                        winner = direct  # only its error has the reason
             chosen = winner.result()
             if winner is not direct and address not in self.relayed:
                 self.relayed.add(address)

@@ -25,6 +25,7 @@ from superlearner.cluster.client.offer_handlers import OfferHandler, OfferHandle
 from superlearner.cluster.client.routes import NodeRoutes
 from superlearner.cluster.client.send_order import Lane, OncePosition, Position, queued_in_client
 from superlearner.cluster.wire.addresses import EXEMPT, can_break
+from superlearner.cluster.wire.certificates import raise_if_expired, why_expired
 from superlearner.cluster.wire.channel import (
     CHANNEL_OP,
     CONTROL_OP,
@@ -183,6 +184,7 @@ class ClusterTransport:
                 break
             except (OSError, TimeoutError) as error:
                 if self._ended or not self._persistent:
+                    raise_if_expired(self.address, error)
                     raise ClusterNotFound(
                         f"No superlearner cluster responds at {self.address} ({error}). "
                         "Check the address, and that the cluster is running."
@@ -211,10 +213,13 @@ class ClusterTransport:
                 f"The cluster at {self.address} runs superlearner {hello.get('version')}, whose protocol is "
                 "incompatible with this client's; nothing was changed."
             )
-            error.advice = (
-                "Restart the cluster with this client's version: for the local cluster, run "
-                "`superlearner stop --keep`, then `superlearner start`."
-            )
+            if hello.get("protocol", 0) > PROTOCOL_VERSION:
+                error.advice = f"Upgrade this client to superlearner {hello.get('version')}, then restart it."
+            else:
+                error.advice = (
+                    "Restart the cluster with this client's version: for the local cluster, run "
+                    "`superlearner stop --keep`, then `superlearner start`."
+                )
             raise error
         if self.cluster_id not in {None, hello.get("cluster")}:
             # Before the id changes, so that the requests in flight notice the change.
@@ -271,6 +276,7 @@ class ClusterTransport:
         deadline = math.inf if self._persistent else loop.time() + 2 * timeout
         guarded_deadline = loop.time() + setting.get("start-timeout")
         pause = _RETRY
+        expired = None
         while not self._ended:
             if loop.time() >= deadline and (loop.time() >= guarded_deadline or not self._is_guarded()):
                 break
@@ -280,8 +286,10 @@ class ClusterTransport:
                     await self._connect(timeout)
                     return True
                 pause = min(2 * pause, _MAX_RETRY)
-            except (OSError, TimeoutError):
+            except (OSError, TimeoutError) as error:
                 pause = _RETRY
+                if expired is None and (expired := why_expired(error, self.address)):
+                    logger.warning("superlearner: cannot reconnect to %s: %s", self.address, expired)
             except Unsupported as error:  # the cluster was upgraded
                 logger.warning("superlearner: %s", error)
                 return False

@@ -22,6 +22,7 @@ from superlearner.cluster.storage import probe
 from superlearner.cluster.storage.bucket import Bucket, state_location
 from superlearner.cluster.storage.connection_file import SchedulerAddress
 from superlearner.cluster.wire.addresses import is_gateway
+from superlearner.cluster.wire.certificates import is_encrypted, raise_if_expired
 from superlearner.errors import ClusterNotFound, InvalidSpec, Unsupported
 from superlearner.sandbox.pickling.parcel import Deferred
 
@@ -52,12 +53,6 @@ def check_address(address: Any, security: Security) -> str:
     if is_encrypted(address) and security.get_connection_args("client").get("ssl_context") is None:
         raise InvalidSpec(f"{address} is encrypted: pass its keys with security=distributed.Security(...).")
     return address
-
-
-def is_encrypted(address: str) -> bool:
-    """Return whether connections to `address` need TLS keys."""
-    scheme, _ = parse_address(address)
-    return "tls" in scheme or scheme in {"wss", "gateway"}
 
 
 async def install(
@@ -119,6 +114,7 @@ async def install(
             await client.run_on_scheduler(_wait_for_agents, timeout=timeout)
             dashboard = _dashboard(client)
     except (OSError, TimeoutError) as error:
+        raise_if_expired(address, error, security)
         reason = str(error) or f"timed out after {timeout:g} s"
         raise ClusterNotFound(f"No Dask scheduler is responding at {address} ({reason}).") from None
     return SchedulerAddress(address, security, dashboard)
@@ -133,6 +129,7 @@ async def uninstall(address: str, security: Security) -> None:
         ) as client:
             refusal = await client.run_on_scheduler(_uninstall)
     except OSError as error:
+        raise_if_expired(address, error, security)
         raise ClusterNotFound(f"No Dask scheduler is responding at {address} ({error}).") from None
     if refusal is not None:
         raise Unsupported(refusal)
@@ -227,7 +224,9 @@ def _make_directory(state_dir: str) -> str | None:
 async def _check_scheduler(client: Client) -> None:
     installed = await versions.of_scheduler(client)
     if not installed.compatible:
-        raise Unsupported(f"{versions.listed([installed])}; nothing was changed there. {versions.advice()}")
+        raise Unsupported(
+            f"{versions.listed([installed])}; nothing was changed there. {versions.advice([installed])}"
+        )
 
 
 async def _check_dask(client: Client, workers: list[str]) -> None:
@@ -269,6 +268,6 @@ async def _usable_workers(client: Client) -> list[str]:
     usable = [address for address, installed in found.items() if installed.compatible]
     if others := versions.listed(installed for installed in found.values() if not installed.compatible):
         if not usable:
-            raise Unsupported(f"{others}; nothing was changed there. {versions.advice()}")
+            raise Unsupported(f"{others}; nothing was changed there. {versions.advice(found.values())}")
         logger.warning("superlearner: %s; such workers run Dask tasks, but no sandboxes.", others)
     return usable

@@ -73,7 +73,13 @@ def listed(found: Iterable[Installed]) -> str:
     return text[:1].upper() + text[1:]
 
 
-def advice() -> str:
-    """Return what to do about incompatible versions."""
+def advice(found: Iterable[Installed]) -> str:
+    """Return what to do about incompatible versions: upgrade the older side, as stored state cannot be downgraded."""
     own = resolve_name("superlearner:__version__")
+    newest = max(found, key=lambda one: one.protocol or 0, default=None)
+    if newest is not None and (newest.protocol or 0) > PROTOCOL_VERSION:
+        return (
+            f"Upgrade this client from superlearner {own} to {newest.version}, then restart it. "
+            "The scheduler and all workers need that version too."
+        )
     return f"Install superlearner {own} (this client's version) on the scheduler and all workers, then connect again."

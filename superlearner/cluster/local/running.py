@@ -8,6 +8,7 @@ from superlearner.cluster.client.session import Session
 from superlearner.cluster.local.cluster import Cluster
 from superlearner.cluster.local.not_found import not_found
 from superlearner.cluster.storage.connection_file import ConnectionInfo, SchedulerAddress, find_connection
+from superlearner.cluster.wire.certificates import raise_if_expired
 from superlearner.cluster.wire.channel import has_control_plane
 from superlearner.errors import ClusterNotFound
 
@@ -44,6 +45,7 @@ async def _require_control_plane(scheduler: SchedulerAddress) -> None:
         )
         error.advice = "Install it by calling superlearner.connect() with that address."
     except OSError as cause:
+        raise_if_expired(scheduler.address, cause, scheduler.security)
         reason = str(cause) or f"timed out after {timeout:g} s"
         error = ClusterNotFound(f"No Dask scheduler is responding at {scheduler.address} ({reason}).")
         error.advice = "Check the address and the TLS keys."

@@ -61,7 +61,8 @@ def _classify(text: str) -> OSError:
     if re.search(r"timed ?out", text, re.IGNORECASE):
         return NoResponse("the store did not respond in time")
     if "certificate" in text.lower():
-        return OSError("the store's TLS certificate was not accepted")
+        problem = "has expired" if "expired" in text.lower() else "was not accepted"
+        return OSError(f"the store's TLS certificate {problem}")
     if re.search(r"ConnectionReset|BrokenPipe|Incomplete|UnexpectedEof", text):
         return Overloaded("the connection to the store broke")
     return Unavailable("the store could not be reached")
