@@ -108,8 +108,10 @@ def warn_other_size(wanted: list[str] | None) -> None:
 
 @click.command()
 @nodes_option
+# For `binder/start`: stop with this Jupyter server, or with the user's last one.
+@click.option("--with-server", "server", type=click.IntRange(min=1), hidden=True)
 @json_option
-def start(nodes: list[str] | None, *, as_json: bool) -> None:
+def start(nodes: list[str] | None, server: int | None, *, as_json: bool) -> None:
     """Start the local cluster in the background and wait until it is ready.
 
     If a cluster is already running, it is left unchanged. Sandboxes from a cluster that was killed, or stopped with
@@ -121,7 +123,7 @@ def start(nodes: list[str] | None, *, as_json: bool) -> None:
     running = find_connection()
     report = RestoreReport()
     try:
-        connection = running or start_daemon(nodes, detached=True)
+        connection = running or start_daemon(nodes, detached=True, server=server)
     except AlreadyRuns:  # another process has started it meanwhile
         connection = running = running_cluster()
     if running is None:

@@ -74,7 +74,7 @@ def lab(
         with (
             stops_cleanly(),
             jupyterlab(root, port=port, browser=not no_browser, simulated=simulated) as server,
-            nullcontext() if simulated else local_cluster(nodes),
+            nullcontext() if simulated else local_cluster(nodes, owned=True),
         ):
             serve(server, root)
     except KeyboardInterrupt:
@@ -118,28 +118,32 @@ def notebooks(folder: Path | None) -> Path:
             raise
         click.echo(error.what(), err=True)  # the existing copies are still usable
         return root
-    new = ", ".join(path.name for path in copies.new if path.suffix == ".ipynb")
-    click.echo(
-        "\n".join([f"Your notebooks are in {root}{f' (new: {new})' if new else ''}.", *copies.notices()])
-    )
+    click.echo(copies.summary(root))
     return root
 
 
 @contextmanager
-def local_cluster(nodes: list[str] | None, *, quiet: bool = False) -> Iterator[None]:
-    """Ensure that the shared local cluster runs; if it is started here, stop it afterwards, keeping its sandboxes."""
-    from superlearner.cluster.local.launch import start_daemon
+def local_cluster(nodes: list[str] | None, *, quiet: bool = False, owned: bool = False) -> Iterator[None]:
+    """Ensure that the shared local cluster runs; if it is started here, stop it afterwards, keeping its sandboxes.
+
+    An `owned` cluster also stops if this process is killed, as Windows does when its terminal is closed.
+    """
+    from superlearner.cluster.local.launch import AlreadyRuns, start_daemon
     from superlearner.cluster.storage.connection_file import find_connection
 
     running = find_connection()
+    if running is None:
+        report = RestoreReport()
+        try:
+            started = start_daemon(nodes, detached=True, owned=owned)
+        except AlreadyRuns:  # another process has started it meanwhile
+            running = cluster.running_cluster()
     if running is not None:
         if not quiet:
             click.echo(f"Using the running cluster: nodes {', '.join(running.nodes)}.")
         warn_other_size(nodes)
         yield
         return
-    report = RestoreReport()
-    started = start_daemon(nodes, detached=True)
     try:
         if not quiet:
             click.echo(

@@ -68,6 +68,22 @@ def list_lessons(*, as_json: bool) -> None:
     click.echo(fmt.table(header, [tuple(str(row[column]) for column in header) for row in rows]))
 
 
+@lessons.command("copy")
+@click.argument("folder", metavar="[DIR]", required=False, type=click.Path(file_okay=False, path_type=Path))
+def copy_lessons(folder: Path | None) -> None:
+    """Copy or update your notebooks as `lab` does, without starting anything.
+
+    The copies go into DIR, by default ~/superlearner. Missing notebooks are copied again and untouched ones are
+    updated. A notebook that you have edited or run is kept, and its new version is saved next to it.
+
+    On JupyterHub, run this as the student each time that their server starts.
+    """
+    from superlearner.teaching.learner.notebook_copies import copy_notebooks, home_folder
+
+    root = local_path(folder or home_folder(), "DIR").resolve()
+    click.echo(copy_notebooks(root).summary(root))
+
+
 @lessons.command("new")
 @click.argument("topic")
 @click.option(

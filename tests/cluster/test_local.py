@@ -78,7 +78,7 @@ def test_stopping_dead_cluster_spares_its_successor(own_folders):
             ConnectionInfo(
                 "tls://x",
                 it.pid,
-                0.0,
+                psutil.Process(it.pid).create_time(),
                 ("a",),
                 {},
                 path=str(path),
@@ -89,7 +89,7 @@ def test_stopping_dead_cluster_spares_its_successor(own_folders):
         )
         new.save(path)
         stop_daemon(old)
-        assert identity(first.pid) is None
+        assert first.poll() is not None
         assert find_connection() == new
         assert kept.exists()
         stop_daemon(new)

@@ -265,7 +265,7 @@ def test_a_cluster_that_stops_with_its_command_keeps_its_sandboxes(own_folders, 
             Event("checkpoint_incomplete", sandbox="gone", seq=4, detail=lacks[1]),
         )
 
-    def start(nodes: list[str], *, detached: bool) -> ConnectionInfo:
+    def start(nodes: list[str], **options) -> ConnectionInfo:
         began, path, state = psutil.Process(cluster.pid).create_time(), connection_path(), str(state_path())
         started = ConnectionInfo(NOWHERE, cluster.pid, began, tuple(nodes), {}, path=str(path), state=state)
         started.save(path)
@@ -552,7 +552,7 @@ def served(monkeypatch, tmp_path) -> list[Path]:
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
     monkeypatch.setenv("USERPROFILE", str(tmp_path / "home"))
     monkeypatch.setattr(lab.self_test, "is_needed", lambda: False)
-    monkeypatch.setattr(lab, "local_cluster", lambda _nodes: nullcontext())
+    monkeypatch.setattr(lab, "local_cluster", lambda _nodes, **_: nullcontext())
     monkeypatch.setattr(lab, "jupyterlab", lambda _root, **_: nullcontext())
     monkeypatch.setattr(lab, "serve", lambda _server, root: folders.append(root))
     return folders
@@ -561,7 +561,9 @@ def served(monkeypatch, tmp_path) -> list[Path]:
 def test_lab_serves_persistent_copies(run, served, tmp_path):
     first = run("lab")
     lesson = tmp_path / "home" / "superlearner" / "00_start_here.ipynb"
-    assert first.output.startswith(f"Your notebooks are in {lesson.parent} (new: {lesson.name}, ")
+    assert first.output.startswith(
+        f"Your notebooks are in {lesson.parent} (new: {len(list(lesson.parent.glob('*.ipynb')))} files).\n"
+    )
     lesson.write_text("my answers")
     assert run("lab").output == f"Your notebooks are in {lesson.parent}.\n"
     assert lesson.read_text("utf-8") == "my answers"
@@ -572,8 +574,17 @@ def test_lab_serves_existing_folder_or_creates_it(run, served, tmp_path):
     (tmp_path / "mine").mkdir()
     assert run("lab", str(tmp_path / "mine")).output == ""
     assert list((tmp_path / "mine").iterdir()) == []
-    assert "(new: 00_start_here.ipynb, " in run("lab", str(tmp_path / "new")).output
+    assert "(new: " in run("lab", str(tmp_path / "new")).output
     assert served == [tmp_path / "mine", tmp_path / "new"]
+
+
+def test_lessons_copy_fills_a_folder_and_keeps_work(run, tmp_path):
+    assert "(new: " in run("lessons", "copy", str(tmp_path)).output
+    (tmp_path / "00_start_here.ipynb").write_text("my answers")
+    (tmp_path / "playground.ipynb").unlink()
+    again = run("lessons", "copy", str(tmp_path))
+    assert again.output == f"Your notebooks are in {tmp_path} (new: playground.ipynb).\n"
+    assert (tmp_path / "00_start_here.ipynb").read_text("utf-8") == "my answers"
 
 
 def test_lab_without_a_place_for_the_copies_says_what_to_do(run, served, tmp_path):

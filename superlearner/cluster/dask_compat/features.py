@@ -218,6 +218,11 @@ QUIET_SCHEDULER = Feature(
     ),
     "an idle cluster uses more CPU",
 )
+SLEEP_GRACE = Feature(
+    "a grace period for overdue workers",
+    ("distributed:Scheduler.check_worker_ttl", *_of("distributed:Scheduler#", "worker_ttl last_seen")),
+    "the nodes of a local cluster may restart after the machine has slept",
+)
 FAST_NANNY = Feature(
     "starting workers sooner",
     ("distributed.nanny:WorkerProcess._init_msg_interval", *_of("distributed:Nanny#", "rpc scheduler")),
@@ -233,7 +238,7 @@ FEATURES: dict[Role, tuple[Feature, ...]] = {
     "client": (HELPERS, TRANSPORT, FAST_FRAMES, QUIET_CLOSE, STOP_SENDER, DASHBOARD_LINK),
     "scheduler": (SCHEDULER, RETIREMENT, JOBS, WORKER_TTL, STREAM_FLUSH, TASK_SUBMITTERS),
     "worker": (WORKER, WORKER_MEMORY, WORKER_RESOURCES, STREAM_FLUSH, TASK_INPUTS),
-    "daemon": (DAEMON, QUIET_SCHEDULER, FAST_NANNY, SHARED_IMPORTS),
+    "daemon": (DAEMON, QUIET_SCHEDULER, SLEEP_GRACE, FAST_NANNY, SHARED_IMPORTS),
 }
 
 

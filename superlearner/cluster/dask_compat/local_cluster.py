@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import time
 from typing import Any
 
 from distributed import Nanny, Scheduler, Status, nanny, utils, versions
 
-from superlearner.cluster.dask_compat.features import FAST_NANNY, QUIET_SCHEDULER, SHARED_IMPORTS
+from superlearner.cluster.dask_compat.features import FAST_NANNY, QUIET_SCHEDULER, SHARED_IMPORTS, SLEEP_GRACE
 
 #: Seconds between a worker's reports of its memory and tasks; Dask uses 0.5 s.
 _HEARTBEAT = 5.0
+#: Seconds in which an overdue worker can still send a heartbeat.
+_GRACE = 30
 #: Seconds between a nanny's checks whether its worker has started. Dask's 50 ms would delay each start.
 _POLL_INTERVAL = 0.01
 
@@ -45,6 +48,19 @@ class QuietScheduler(Scheduler):
         self.http_server.stop()
         self.http_server.add_sockets([self._pages])
         self.http_server.address, self.http_server.port = self._pages.getsockname()
+
+    async def check_worker_ttl(self) -> None:
+        """Restart silent workers, but first give them time for a heartbeat.
+
+        Dask measures silence by the wall clock, so every worker is overdue when a laptop wakes up.
+        """
+        for _ in range(
+            _GRACE if SLEEP_GRACE.available else 0
+        ):  # in steps, so that another sleep counts only as one
+            if all(time.time() - worker.last_seen <= self.worker_ttl for worker in self.workers.values()):
+                return
+            await asyncio.sleep(1)
+        await super().check_worker_ttl()
 
     def heartbeat_worker(self, **measured: Any) -> dict[str, Any]:
         """Handle a worker's heartbeat; the response says when to send the next."""

@@ -9,6 +9,7 @@ from contextvars import copy_context
 from functools import partial
 
 from superlearner.cluster.client.actor_future import register_with_dask
+from superlearner.cluster.local.hub_servers import server_of_kernel
 from superlearner.cluster.local.launch import AlreadyRuns, start_daemon, stop_daemon
 from superlearner.cluster.storage.connection_file import ConnectionInfo, find_connection
 
@@ -29,6 +30,7 @@ async def start(
         start_daemon,
         nodes,
         detached=detached,
+        server=server_of_kernel() if detached else None,
         dashboard=dashboard,
         labels=labels,
         abort=readable.fileno(),
@@ -49,7 +51,7 @@ async def start(
     if not cancelled:
         return starting.result()
     if starting.exception() is None:  # the start finished before the abort arrived
-        stop_daemon(starting.result())
+        stop_daemon(starting.result(), keep=True)
     raise asyncio.CancelledError
 
 

@@ -7,10 +7,15 @@ import tempfile
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
-from superlearner._util.os_compat.file_io import delete, delete_folder
 from superlearner._util.os_compat.files import held
+from superlearner._util.os_compat.liveness import showing_liveness
+from superlearner.cluster.local.hub_servers import HubServers
+from superlearner.cluster.storage.connection_file import GUARDIAN_LOCK, remove_files
+from superlearner.errors import ClusterNotFound
 
 #: Restart intensity: after more restarts than this within `MOST_SECONDS`, the cluster is given up.
 MOST_RESTARTS = 5
@@ -45,6 +50,9 @@ class BaseGuardian(ABC):
         self._settings = settings
         #: The pipe on which the launching process waits for the connection info; None once that is sent.
         self._starter: int | None = settings["ready"]
+        #: Whether the cluster stops when its standard input closes. Clients of earlier releases do not say.
+        self._is_owned: bool = settings.get("owned", settings["path"] is None)
+        self._servers = HubServers(settings["server"]) if settings.get("server") else None
         self._directory = tempfile.mkdtemp(prefix="superlearner-")
         held(self._directory)  # until this process exits
         #: Connection info reported by the first daemon; later daemons reuse its address and keys.
@@ -55,18 +63,23 @@ class BaseGuardian(ABC):
     def run(self) -> int:
         """Run daemons until one exits normally or the owner exits; return the exit code."""
         try:
-            while True:
-                code = self._run_daemon()
-                if self._stopping or code == 0 or self._connection is None or not self._may_restart():
-                    return code
+            with showing_liveness(Path(self._directory, GUARDIAN_LOCK)):
+                while True:
+                    code = self._run_daemon()
+                    if self._stopping or code == 0 or self._connection is None or not self._may_restart():
+                        return code
         finally:
-            delete_folder(self._directory)
-            if self._settings["path"]:
-                delete(self._settings["path"])
+            with suppress(ClusterNotFound, OSError):  # an unreadable connection file is not ours
+                remove_files(self._settings["path"], os.getpid(), self._directory)
 
     @abstractmethod
     def _run_daemon(self) -> int:
         """Run one daemon, and kill what it leaves behind; return its exit code."""
+
+    def _check_servers(self) -> None:
+        """Stop if the cluster was started for Jupyter servers that have all exited."""
+        if self._servers is not None and self._servers.have_exited():
+            self._stopping = True
 
     def _daemon_settings(self) -> dict[str, Any]:
         takes_over = self._connection is not None  # a previous daemon was killed
@@ -82,6 +95,7 @@ class BaseGuardian(ABC):
         if connection and self._connection is None:
             assert self._starter is not None
             self._connection = connection
-            with os.fdopen(self._starter, "w", encoding="utf-8") as out:
+            # That process may have exited, as when its kernel was restarted.
+            with suppress(OSError), os.fdopen(self._starter, "w", encoding="utf-8") as out:
                 out.write(f"{REPORT}{connection}\n")
             self._starter = None

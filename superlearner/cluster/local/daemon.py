@@ -57,7 +57,14 @@ _DASK_SETTINGS = {
     # Dask's default of 100 ms accounts for a third of an idle cluster's CPU time.
     "distributed.worker.memory.monitor-interval": "500ms",
 }
-#: Without the dashboard, slow down the sampling for it (up to 100 Hz per process), which dominates idle CPU use.
+#: Dask samples each process up to 100 times a second for its dashboard, even if nobody has that open. That would
+#: dominate an idle cluster's CPU use. With the dashboard, the user's own configuration overrides these.
+_WITH_DASHBOARD = {
+    "distributed.admin.tick.interval": "2s",
+    "distributed.admin.tick.cycle": "10s",
+    "distributed.admin.system-monitor.interval": "5s",
+    "distributed.worker.profile.enabled": False,
+}
 _WITHOUT_DASHBOARD = {
     "distributed.admin.tick.interval": "10s",
     "distributed.admin.tick.cycle": "1 minute",
@@ -414,11 +421,18 @@ def complete(settings: dict[str, Any]) -> None:
         sys.exit(f"{REFUSED}{error}")
 
 
+def _dashboard_settings(*, served: bool) -> dict[str, object]:
+    if not served:
+        return _WITHOUT_DASHBOARD
+    configured = dask.config.collect()  # from files and the environment, without Dask's defaults
+    return {key: dask.config.get(key, value, config=configured) for key, value in _WITH_DASHBOARD.items()}
+
+
 def main(settings: dict[str, Any]) -> None:
     """Run the daemon."""
     logging.getLogger("distributed").setLevel(logging.ERROR)
     try:
-        dask_settings = _DASK_SETTINGS | ({} if settings["dashboard"] else _WITHOUT_DASHBOARD)
+        dask_settings = _DASK_SETTINGS | _dashboard_settings(served=bool(settings["dashboard"]))
         dask_settings["distributed.worker.multiprocessing-method"] = (
             "spawn" if settings["spawns"] else "forkserver"
         )

@@ -33,6 +33,7 @@ from typing import Any
 from superlearner.cluster.dask_compat import features
 from superlearner.cluster.local.base_guardian import STOP_TIMEOUT, BaseGuardian, read_report
 from superlearner.cluster.wire.keys import new_keys
+from superlearner.cluster.wire.processes import pin_machine_id
 from superlearner.errors import Unsupported
 from superlearner.sandbox.spawn import template
 from superlearner.sandbox.spawn.parent_pipe import take_descriptor
@@ -40,6 +41,8 @@ from superlearner.sandbox.spawn.start_method import spawns
 
 #: The listen backlog; the same as ``distributed.comm.socket-backlog``.
 _BACKLOG = 2048
+#: Seconds between checks whether the Jupyter servers that a cluster was started for still run.
+_SERVER_POLL = 0.5
 
 
 class Guardian(BaseGuardian):
@@ -101,15 +104,16 @@ class Guardian(BaseGuardian):
         """Wait for the daemon to exit; meanwhile report that it is ready, and pass on requests to stop."""
         received = b""
         deadline: float | None = None
+        idle = None if self._servers is None else _SERVER_POLL
         with selectors.DefaultSelector() as selector:
             selector.register(self._wakeup, selectors.EVENT_READ)
             selector.register(ready, selectors.EVENT_READ)
-            if self._settings["path"] is None:
+            if self._is_owned:
                 # Nothing is ever written there: readable means that the owner has exited.
                 selector.register(0, selectors.EVENT_READ)
             while daemon.exitcode is None:
                 for key, _ in selector.select(
-                    None if deadline is None else max(0.0, deadline - time.monotonic())
+                    idle if deadline is None else max(0.0, deadline - time.monotonic())
                 ):
                     if key.fileobj == ready:
                         chunk = os.read(ready, 65536)
@@ -122,6 +126,7 @@ class Guardian(BaseGuardian):
                         self._stopping = True
                     elif self._stop_requested():
                         self._stopping = True
+                self._check_servers()
                 if self._stopping and deadline is None:
                     daemon.terminate()
                     # Until it is ready it has nothing to save, and Dask may hang on closing a nanny that is starting.
@@ -142,6 +147,7 @@ def main() -> None:
     """Run the guardian; the command line has the settings as JSON."""
     warnings.simplefilter("ignore")
     settings = json.loads(sys.argv[1]) | {"ready": take_descriptor(1)}
+    pin_machine_id()
     gc.disable()  # collecting during imports adds 10% and finds little
     settings["spawns"] = spawns((settings["config"] or {}).get("start-method"))
     if settings["spawns"]:

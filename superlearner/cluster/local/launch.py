@@ -28,6 +28,7 @@ from superlearner._util.simulated_mode import SIMULATED_VARIABLE
 from superlearner.cluster.local.base_guardian import STOP_FILE, read_report
 from superlearner.cluster.local.locks import STARTING, locked
 from superlearner.cluster.storage.connection_file import (
+    GUARDIAN,
     ConnectionInfo,
     connection_path,
     daemon_process,
@@ -87,6 +88,8 @@ def start_daemon(
     nodes: Sequence[str] | None,
     *,
     detached: bool,
+    owned: bool = False,
+    server: int | None = None,
     dashboard: bool | int | None = None,
     labels: Mapping[str, Mapping[str, str]] | None = None,
     timeout: float | None = None,
@@ -96,11 +99,15 @@ def start_daemon(
     """Start a local cluster and wait until all its nodes are ready.
 
     A `detached` cluster is the shared one, which has a connection file and runs until it is stopped; any other exits
-    with this process. `nodes`, `dashboard`, `timeout` (``start-timeout``) and each node's `labels` default to the
-    settings. The start is aborted if the socket `abort` becomes readable, and `meanwhile` is called during it.
+    with this process. The shared one also stops, keeping its state, with this process if it is `owned`, or once the
+    Jupyter server with the pid `server` and the user's other servers have exited.
+
+    `nodes`, `dashboard`, `timeout` (``start-timeout``) and each node's `labels` default to the settings.
+    The start is aborted if the socket `abort` becomes readable, and `meanwhile` is called during it.
 
     On failure no process is left, and the message of `DaemonFailed` ends with the daemon's output.
     """
+    owned = owned or not detached
     with (
         _starting_shared(abort) if detached else contextlib.nullcontext(),
         tempfile.TemporaryFile() as log,  # the daemon's stderr, for its lifetime
@@ -109,6 +116,8 @@ def start_daemon(
             "nodes": nodes if nodes is None else list(nodes),
             "labels": {name: dict(own) for name, own in (labels or {}).items()},
             "path": str(connection_path()) if detached else None,
+            "owned": owned,
+            "server": server,
             "dashboard": dashboard,
             "journal": str(journal_path()) if detached else None,
             "state": str(state_path()) if detached else None,
@@ -116,12 +125,12 @@ def start_daemon(
             "config": setting.everything() if setting.is_loaded() else None,
         }
         relay = (
-            ["-m", "superlearner.cluster.local.relay_main"] if detached and _KERNELS_KILL_DESCENDANTS else []
+            ["-m", "superlearner.cluster.local.relay_main"] if not owned and _KERNELS_KILL_DESCENDANTS else []
         )
         daemon = start_python(
-            [*relay, "-m", "superlearner.cluster.local.guardian", json.dumps(settings)],
+            [*relay, "-m", GUARDIAN, json.dumps(settings)],
             # An owned daemon stops when its standard input closes, which happens however the owner exits.
-            stdin=subprocess.DEVNULL if detached else subprocess.PIPE,
+            stdin=subprocess.PIPE if owned else subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=log,
             env=_ENVIRONMENT | os.environ,
@@ -169,7 +178,8 @@ def stop_daemon(connection: ConnectionInfo, timeout: float = 20.0, *, keep: bool
     daemon = _daemons.pop(connection.pid, None)
     process = daemon_process(connection)
     if process is not None:
-        _stop_tree(process, timeout, connection.directory)
+        with contextlib.suppress(psutil.NoSuchProcess):  # it was already stopping
+            _stop_tree(process, timeout, connection.directory)
     if daemon is not None:
         if daemon.stdin:
             daemon.stdin.close()

@@ -35,7 +35,7 @@ class SpawningGuardian(BaseGuardian):
         """Run daemons until one exits normally or the owner exits; return the exit code."""
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, self._stop)
-        if self._settings["path"] is None:
+        if self._is_owned:
             when_closed(self._stop)
         return super().run()
 
@@ -59,6 +59,7 @@ class SpawningGuardian(BaseGuardian):
             send_settings(daemon.process.stdin, json.dumps(self._next_settings()))
             while watching.is_alive() and not self._stopping:
                 self._check_stop_file()
+                self._check_servers()
                 watching.join(_POLL)
             daemon.process.stdin.close()
             # Until it is ready it has nothing to save, and Dask may hang on closing a nanny that is starting.
@@ -76,8 +77,7 @@ class SpawningGuardian(BaseGuardian):
         assert daemon.process.stdout is not None
         with daemon.process.stdout:
             connection = read_report(map(self._note_ports, daemon.process.stdout))
-        with suppress(OSError):  # the launching process may have exited
-            self._report_ready(connection)
+        self._report_ready(connection)
         daemon.wait()
 
     def _note_ports(self, line: bytes) -> bytes:

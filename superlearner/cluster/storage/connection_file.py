@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from superlearner._util.os_compat.file_io import delete_folder, when_free
 from superlearner._util.os_compat.files import is_own
+from superlearner._util.os_compat.liveness import is_alive
 from superlearner._util.paths import runtime_dir, state_dir, write_private
 from superlearner.cluster.wire.addresses import plain_address
 from superlearner.cluster.wire.processes import identity
@@ -25,6 +26,9 @@ if TYPE_CHECKING:
 
 #: Appended to a corrupt journal's name, followed by the Unix time of the rename.
 DAMAGED = ".damaged-"
+#: The module that a local cluster's first process runs, and the file in its directory that it keeps locked.
+GUARDIAN = "superlearner.cluster.local.guardian"
+GUARDIAN_LOCK = "guardian.lock"
 
 
 @dataclass(frozen=True)
@@ -80,13 +84,7 @@ class ConnectionInfo:
 
     def forget(self) -> None:
         """Remove the files of a cluster that has exited, but never its successor's."""
-        if self.path:
-            path = Path(self.path)
-            left = read_connection(path)
-            if left is not None and (left.pid, left.identity) == (self.pid, self.identity):
-                when_free(lambda: path.unlink(missing_ok=True))
-        if self.directory and Path(self.directory).name.startswith("superlearner-"):  # a safety check
-            delete_folder(self.directory)
+        remove_files(self.path, self.pid, self.directory)
 
     @classmethod
     def parse(cls, text: str) -> ConnectionInfo:
@@ -99,6 +97,16 @@ class ConnectionInfo:
         if read.pid <= 0:
             raise ValueError("the process id is not positive")
         return read
+
+
+def remove_files(path: str | None, pid: int, directory: str | None) -> None:
+    """Remove a cluster's temporary directory, and the connection file at `path` if that is still its own."""
+    if directory and Path(directory).name.startswith("superlearner-"):  # a safety check
+        delete_folder(directory)
+    if path:
+        left = read_connection(Path(path))
+        if left is not None and (left.pid, left.directory) == (pid, directory):
+            when_free(lambda: Path(path).unlink(missing_ok=True))
 
 
 def security_from(tls: dict[str, str]) -> Security:
@@ -169,17 +177,24 @@ def daemon_process(connection: ConnectionInfo) -> psutil.Process | None:
     """Return the daemon's process; None if it has exited, even if its pid was reused."""
     import psutil
 
-    if connection.identity is not None and connection.identity != identity(connection.pid):
-        return None
     try:
+        # The handle comes first: if the guardian runs afterwards, the pid was its own, and psutil detects later reuse.
         process = psutil.Process(connection.pid)
-        if connection.identity is None and abs(process.create_time() - connection.started) > 1:
-            return None  # the file of an older version
-        if is_zombie(process):
-            return None
-    except psutil.NoSuchProcess:
+        return process if _is_guardian(process, connection) and not is_zombie(process) else None
+    except (psutil.NoSuchProcess, psutil.AccessDenied):
         return None
-    return process
+
+
+def _is_guardian(process: psutil.Process, connection: ConnectionInfo) -> bool:
+    if connection.identity is not None and connection.identity != identity(connection.pid):
+        return False  # even if the lock is held: that guardian runs in another container
+    if connection.directory and (alive := is_alive(Path(connection.directory, GUARDIAN_LOCK))) is not None:
+        return alive
+    # There is no lock before release 0.6.0, or after the system has cleaned its temporary files.
+    if connection.identity is not None or abs(process.create_time() - connection.started) <= 1:
+        return True
+    command = process.cmdline()  # the clock may have been corrected
+    return command[-2:-1] == [GUARDIAN] and json.loads(command[-1])["path"] == connection.path
 
 
 def is_zombie(process: psutil.Process) -> bool:

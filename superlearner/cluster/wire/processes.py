@@ -2,8 +2,16 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from pathlib import Path
+
+_PINNED = "_SUPERLEARNER_MACHINE_ID"
+
+
+def pin_machine_id() -> None:
+    """Give all descendants this process's id, even if the host's name or the clock changes before they start."""
+    os.environ[_PINNED] = machine_id() or ""
 
 
 def machine_id() -> str | None:
@@ -14,7 +22,7 @@ def machine_id() -> str | None:
         import psutil
 
         # In minutes, as it drifts with the clock. If two processes disagree, only leases reveal an exit.
-        return f"{psutil.boot_time() // 60:.0f} {socket.gethostname()}"
+        return os.environ.get(_PINNED) or f"{psutil.boot_time() // 60:.0f} {socket.gethostname()}"
     try:
         boot = Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii").strip()
         return f"{boot} {Path('/proc/self/ns/pid').readlink()}"

@@ -21,6 +21,8 @@ from superlearner.teaching.learner.copy_versions import RELEASED, fingerprint, h
 
 #: In a folder of copies: the fingerprints of the versions that each file was delivered in, oldest first.
 MANIFEST = ".superlearner-copies.json"
+#: How many files a message names.
+_MAX_LISTED = 3
 
 
 class CopyFailed(SuperlearnerError):
@@ -41,10 +43,21 @@ class NotebookCopies:
 
     def notices(self) -> list[str]:
         """Return what the learner should know about newer versions."""
-        updated = [f"Updated: {', '.join(path.name for path in self.updated)}."] if self.updated else []
+        updated = [f"Updated: {_listed(self.updated)}."] if self.updated else []
         return updated + [
             f"Kept your {kept.name}; the new version is {offer.name}." for kept, offer in self.offered.items()
         ]
+
+    def summary(self, folder: Path) -> str:
+        """Return where the copies are, and what has changed."""
+        notebooks = [path for path in self.new if path.suffix == ".ipynb"]
+        new = f" (new: {_listed(notebooks)})" if notebooks else ""
+        return "\n".join([f"Your notebooks are in {folder}{new}.", *self.notices()])
+
+
+def _listed(paths: list[Path]) -> str:
+    """Name a few files, or count many."""
+    return ", ".join(path.name for path in paths) if len(paths) <= _MAX_LISTED else f"{len(paths)} files"
 
 
 def home_folder() -> Path:

@@ -1,0 +1,56 @@
+"""Watches the Jupyter servers of a JupyterHub user, so that their cluster can stop with the last one.
+
+A hub may kill a server outright, and the server need not have superlearner installed. So the cluster's guardian
+watches from outside, and finds further servers as ``jupyter server list`` does.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+from pathlib import Path
+
+import psutil
+
+from superlearner.cluster.storage.connection_file import is_zombie
+
+
+def server_of_kernel() -> int | None:
+    """Return the pid of the server that started this kernel; None outside a kernel, or without JupyterHub."""
+    pid = os.environ.get("JPY_PARENT_PID", "")
+    return int(pid) if pid.isdecimal() and os.environ.get("JUPYTERHUB_USER") else None
+
+
+class HubServers:
+    """The user's Jupyter servers, beginning with the process `first`, which may still be starting."""
+
+    def __init__(self, first: int) -> None:
+        # Imported now, because the environment may have been upgraded by the time that the server exits.
+        from jupyter_core.paths import jupyter_runtime_dir
+
+        self._folder = Path(jupyter_runtime_dir())
+        self._watched: psutil.Process | None = None
+        with contextlib.suppress(psutil.NoSuchProcess):
+            self._watched = psutil.Process(first)
+
+    def have_exited(self) -> bool:
+        """Return whether no server is left."""
+        if self._watched is None or not self._watched.is_running() or is_zombie(self._watched):
+            servers = map(_running_server, self._folder.glob("jpserver-*.json"))
+            self._watched = next(filter(None, servers), None)
+        return self._watched is None
+
+
+def _running_server(file: Path) -> psutil.Process | None:
+    """Return the server that wrote this file. A killed server leaves it behind, and its pid may have been reused."""
+    with contextlib.suppress(OSError, ValueError, KeyError, TypeError, psutil.Error):
+        server = json.loads(file.read_bytes())
+        process = psutil.Process(server["pid"])
+        if path := server.get("sock"):
+            listens = any(socket.laddr == path for socket in process.net_connections("unix"))
+        else:
+            listens = any(socket.laddr.port == server["port"] for socket in process.net_connections("tcp"))
+        if listens:
+            return process
+    return None
