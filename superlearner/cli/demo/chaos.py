@@ -50,13 +50,22 @@ SHOWN = frozenset(
 )  # fmt: skip
 
 
+async def _nodes_up(cluster: Any, wanted: int) -> list[str]:
+    """Like `superlearner.cli.demo.recovery.nodes_up`, for an asynchronous cluster."""
+    deadline = time.monotonic() + STEP_TIMEOUT
+    while True:
+        names = [node.name for node in await cluster.nodes() if node.status == "up"]
+        if len(names) == wanted or time.monotonic() >= deadline:
+            return names
+        await asyncio.sleep(0.05)
+
+
 async def perform(log: DemoLog, nodes: int) -> None:
     """Run all steps on a temporary cluster."""
     began = log.begin(f"starting {nodes} nodes")
     with dask.config.set({"superlearner.lease": LEASE, "superlearner.partition": "quorum"}):
         async with Cluster(nodes, asynchronous=True) as cluster:
-            asked: Any = cluster  # its methods are typed as those of a cluster that is not awaited
-            names = [node.name for node in await asked.nodes() if node.status == "up"]
+            names = await _nodes_up(cluster, nodes)
             got = f"{', '.join(names)}; the lease is {LEASE:g} s, the policy is quorum"
             log.verify(
                 "the nodes are ready", began, f"{nodes} nodes up", got, ok=len(names) == nodes, timing="start"

@@ -45,13 +45,23 @@ def first_reply(sandbox: Sandbox, wanted: Callable[[dict[str, Any]], bool]) -> d
     return last
 
 
+def nodes_up(cluster: Cluster, wanted: int) -> list[str]:
+    """Return the nodes that are up, once all are or after `STEP_TIMEOUT`. A busy machine can delay their heartbeats."""
+    deadline = time.monotonic() + STEP_TIMEOUT
+    while True:
+        names = [node.name for node in cluster.nodes() if node.status == "up"]
+        if len(names) == wanted or time.monotonic() >= deadline:
+            return names
+        time.sleep(0.05)
+
+
 def perform(log: DemoLog, nodes: int) -> None:
     """Run all steps on a temporary cluster."""
     import superlearner as sl
 
     began = time.monotonic()
     with sl.Cluster(nodes=nodes) as cluster:
-        names = [node.name for node in cluster.nodes() if node.status == "up"]
+        names = nodes_up(cluster, nodes)
         log.verify(
             "the nodes are ready",
             began,
