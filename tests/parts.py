@@ -17,6 +17,7 @@ PARTS = {
         "tests/cluster/test_soak.py",
         "tests/cluster/test_unreachable_workers.py",
     ],
+    "jupyterhub": ["tests/project/test_jupyterhub.py"],
     "simulator": ["tests/testing/", "tests/core/", "tests/otp/"],
     "released": ["tests/released/"],
     "released-solutions": ["tests/released/test_released_notebooks.py::test_released_notebook_passes"],
