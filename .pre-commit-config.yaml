@@ -1,5 +1,5 @@
 # The hooks call what is installed in the project's environment, so they need no network:
-#   .venv/bin/pip install -e ".[lab,test]" pre-commit && .venv/bin/pre-commit install
+#   test-venv/bin/pip install pre-commit && test-venv/bin/pre-commit install
 repos:
   - repo: local
     hooks:

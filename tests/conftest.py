@@ -25,7 +25,9 @@ from superlearner._util.garbage import gc_paused
 
 # Set at import, before any test module is loaded: the tests' sockets and connection files must not collide with
 # those of a cluster that the developer is running. The path is short because Unix sockets allow 107 bytes.
-SESSION_DIR = Path(tempfile.mkdtemp(prefix="sl-"))
+# On macOS, the default temporary directory alone takes 48 of them.
+_IS_TOO_LONG = os.name == "posix" and len(tempfile.gettempdir()) > 30
+SESSION_DIR = Path(tempfile.mkdtemp(prefix="sl-", dir="/tmp" if _IS_TOO_LONG else None))
 RUNTIME_DIR = SESSION_DIR / "run"
 # Journals outlive their cluster by design, so they have their own directory, which the leak check ignores.
 STATE_DIR = SESSION_DIR / "state"

@@ -22,7 +22,7 @@ concurrency:
 
 jobs:
   plan:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     outputs:
       parts: ${{ steps.list.outputs.parts }}
     steps:
@@ -44,7 +44,7 @@ jobs:
       fail-fast: false
       matrix:
         part: ${{ fromJSON(needs.plan.outputs.parts) }}
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
@@ -68,10 +68,12 @@ jobs:
           esac
 
   other-systems:
+    # These have never run, so a failure does not stop the publication of the site.
+    continue-on-error: true
     strategy:
       fail-fast: false
       matrix:
-        system: [macos-latest, windows-latest]
+        system: [macos-15, windows-2025]
     runs-on: ${{ matrix.system }}
     timeout-minutes: 90
     steps:
@@ -81,7 +83,8 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.13"
-      - run: python -m pip install -e ".[lab,test]"
+      - run: |
+          python -m pip install --only-binary :all: -e ".[lab,test]"
       - run: superlearner demo
       - run: pytest -n 0 -m "not full" tests/cluster/test_guarantees.py
         if: ${{ !cancelled() }}

@@ -85,8 +85,17 @@ def test_the_parameter_server_survives_a_killed_worker(tmp_path: Path):
 
 def test_the_first_two_commands_are_the_lab_and_the_tests():
     lab, tests, *_ = blocks(README, "bash")
-    assert lab == 'python3 -m venv .venv && .venv/bin/pip install -e ".[lab]" && .venv/bin/superlearner lab\n'
-    assert tests == 'python3 -m venv .venv && .venv/bin/pip install -e ".[lab,test]" && .venv/bin/pytest\n'
+    assert lab.split(" && ") == [
+        "python3 -m venv --clear .venv",  # an existing environment would keep its older Python
+        # Some laptops have no wheel of a newest version. Below a dotted folder, iCloud hides an editable installation.
+        '.venv/bin/pip install --only-binary :all: ".[lab]"',
+        ".venv/bin/superlearner lab\n",
+    ]
+    assert tests.split(" && ") == [
+        "python3 -m venv --clear test-venv",
+        'test-venv/bin/pip install --only-binary :all: -e ".[lab,test]"',
+        "test-venv/bin/pytest\n",
+    ]
 
 
 @pytest.mark.slow
