@@ -1,4 +1,6 @@
 // An extension of JupyterLab. This is the container that JupyterLab loads (webpack's module federation).
+import { followExecution } from "../shared/keep_in_view.js";
+
 (globalThis._JUPYTERLAB ??= {}).superlearner = (() => {
   const COMMAND = "superlearner:dashboard";
   const ICON = `<svg xmlns="http://www.w3.org/2000/svg" width="16" viewBox="0 0 22 22"><g class="jp-icon3" fill="#616161">
@@ -83,6 +85,17 @@
     };
   }
 
+  /** Leave a note in place of a live view that closes, as by a notebook's last cell after Run All. */
+  function explainClosing(renderer) {
+    const view = renderer.widgets?.at(-1);
+    view?.disposed.connect(() => {
+      if (renderer.isDisposed || !view.node.matches(".sl-panel, .sl-board")) return;
+      const textContent = "This view has been closed. Run its cell again to use it.";
+      renderer.node.append(Object.assign(document.createElement("p"), { textContent }));
+      renderer.show();
+    });
+  }
+
   /** Where the kernel of a widget has gone, show what was saved with it instead of "model not found". */
   async function savedOutputs() {
     const { IRenderMimeRegistry } = await module("@jupyterlab/rendermime");
@@ -99,6 +112,7 @@
         // A copy, because JupyterLab erases the id of a widget that closes, and then hides its output for good.
         const copy = { ...model.data, [WIDGET]: { ...model.data[WIDGET] } };
         await render.call(this, { data: copy, metadata: model.metadata, trusted: model.trusted });
+        explainClosing(this);
         if (!this.node.textContent.startsWith("Error displaying widget")) return;
         this.node.textContent = "";
         const note = document.createElement("p");
@@ -128,6 +142,7 @@
     const failed = new WeakMap(); // the number of the last cell, as long as all have failed
     const execute = async options => {
       const { cell, sessionContext } = options;
+      const finished = cell.model.type === "code" ? followExecution(cell.node) : undefined;
       if (cell.model.type === "code" && sessionContext && !sessionContext.isReady) {
         cell.setPrompt("*");
         await sessionContext.ready;
@@ -142,6 +157,8 @@
           if (error.errorName === "NameError") cell.model.outputs.add({ output_type: "stream", name: "stderr", text: NOTHING_RUN });
         }
         throw error;
+      } finally {
+        finished?.();
       }
     };
     return {
