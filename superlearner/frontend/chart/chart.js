@@ -191,7 +191,7 @@ class Figure {
   /** Wrap the legend to the width of the figure. */
   fitLegend() {
     const sources = this.properties.band_legend?.visible ? ["entries", "bands"] : ["entries"];
-    const labels = new Set(sources.flatMap((name) => this.properties[name]?.data.label));
+    const labels = new Set(sources.flatMap((name) => this.properties[name]?.data.label ?? []));
     const widths = [...labels].map((label) => 36 + 6 * label.length).sort((a, b) => b - a);
     let room = this.element.clientWidth - 60;
     const fitting = widths.filter((width) => {
@@ -211,6 +211,7 @@ class Figure {
     this.isDark = Boolean(this.element.closest("[data-jp-theme-light=false]"));
     this.plot.setv({ background_fill_color: backgroundColor, border_fill_color: backgroundColor });
     this.named.get("cursor")?.setv({ line_color: color });
+    this.named.get("seat_numbers")?.glyph.setv({ text_color: color });
     for (const model of this.plot.references()) {
       if (model.type === "Title") model.setv({ text_color: color });
       if (model.type === "Legend")

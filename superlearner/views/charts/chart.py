@@ -24,6 +24,7 @@ from IPython import get_ipython
 from superlearner._util.assets import asset
 from superlearner._util.install_command import install_command
 from superlearner.errors import Unsupported
+from superlearner.views.charts.hall_plots import SEAT_AXES
 from superlearner.views.charts.plot import Plot, Properties
 from superlearner.views.display import exportable
 from superlearner.views.live.audience import WatchedWidget
@@ -58,6 +59,7 @@ def _template(axes: str) -> Any:
 def prebuilt_figures() -> bytes:
     """Return the content of `PREBUILT`."""
     axes = [f"{x} {y}" for x in ("linear", "log", "time", "category") for y in ("linear", "category")]
+    axes.append(" ".join(SEAT_AXES))
     return json.dumps({each: _template(each) for each in axes}).encode()
 
 

@@ -23,6 +23,7 @@ from bokeh.resources import INLINE
 from superlearner._util.assets import asset
 from superlearner._util.install_command import install_command
 from superlearner.errors import Unsupported
+from superlearner.views.charts.hall_plots import SEAT_AXES, SEAT_COLUMNS, SEATS_PER_ROW
 from superlearner.views.charts.plot import COLUMNS, Properties
 
 if tuple(map(int, bokeh.__version__.split(".")[:2])) < (3, 8):
@@ -36,6 +37,8 @@ _TIP = '<div style="max-width: 280px; white-space: pre-line"><b style="display: 
 
 def empty_figure(x_axis: str, y_axis: str) -> Any:
     """Return a figure without data for plots with these types of axes."""
+    if (x_axis, y_axis) == SEAT_AXES:
+        return _empty_seat_map()
     ranges = {"category": models.FactorRange, "time": models.Range1d}
     fig = figure(
         title=models.Title(name="title", text_font_size="13px"),
@@ -68,6 +71,30 @@ def empty_figure(x_axis: str, y_axis: str) -> Any:
     if x_axis in {"linear", "log"}:
         fig.x_range.range_padding = 0.14
     _add_glyphs(fig, x_axis)
+    return fig
+
+
+def _empty_seat_map() -> Any:
+    fig = figure(
+        title=models.Title(name="title", text_font_size="13px"),
+        x_range=models.Range1d(-0.5, SEATS_PER_ROW - 0.5),
+        y_range=models.Range1d(name="y_range"),
+        x_axis_type=None,
+        y_axis_type=None,
+        tools="",
+        toolbar_location=None,
+        sizing_mode="stretch_width",
+        outline_line_color=None,
+        min_border=1,
+        name="figure",
+    )
+    source = models.ColumnDataSource({column: [] for column in SEAT_COLUMNS}, name="seats")
+    shape = {"width": 0.86, "height": 0.84, "border_radius": (8, 8, 3, 3)}
+    seats = fig.rect("x", "y", **shape, color="color", fill_alpha="fill", line_alpha="outline", source=source)
+    label = {"text_align": "center", "text_baseline": "middle", "text_font_size": "11px", "source": source}
+    fig.text("x", "y", "number", **label, name="seat_numbers")
+    fig.text("x", "y", "owners", **label, text_color="white", text_font_style="bold")
+    fig.add_tools(models.HoverTool(renderers=[seats], tooltips="@tip"))
     return fig
 
 

@@ -8,6 +8,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from itertools import groupby
 
+from superlearner.views.text.numbers import count
+
 _TICKET = re.compile(r"seat ([1-9][0-9]{0,8})")
 
 
@@ -39,13 +41,13 @@ class SeatMap:
     @property
     def oversold(self) -> list[int]:
         """The seats with more than one owner, in order."""
-        return sorted(seat for seat, count in self.tickets.items() if count > 1)
+        return sorted(seat for seat, owners in self.tickets.items() if owners > 1)
 
     def summary(self) -> str:
         """Return the numbers of tickets and seats."""
         if not self.tickets:
             return "No tickets yet"
-        return f"{_counted(sum(self.tickets.values()), 'ticket')} for {_counted(len(self.tickets), 'seat')}"
+        return f"{count(sum(self.tickets.values()), 'ticket')} for {count(len(self.tickets), 'seat')}"
 
     def verdict(self) -> str:
         """Return a sentence that names the oversold seats."""
@@ -59,10 +61,6 @@ class SeatMap:
     def text(self) -> str:
         """Return the text version of a picture of the seats."""
         return f"{self.summary()}. {self.verdict()}"
-
-
-def _counted(count: int, noun: str) -> str:
-    return f"{count} {noun}{'' if count == 1 else 's'}"
 
 
 def _ranges(seats: list[int]) -> str:
