@@ -8,7 +8,7 @@ from superlearner.teaching import ChartQuestion, Exercise, Mismatch, Mistake, Pr
 
 LARGEST = Recall(
     id="largest",
-    question="In the tour you killed a process, its sandbox and its node. Which failure affects the most?",
+    question="In the tour, the hall was a process in a sandbox on a node. Whose failure affects the most?",
     choices={"process": "The process.", "program": "The sandbox.", "node": "The node."},
     right="node",
     why="A node runs sandboxes, and a sandbox runs processes.",

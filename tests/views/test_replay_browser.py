@@ -70,6 +70,8 @@ def test_experiment_is_shown_live_then_replayed(tmp_path, request):
         replay.get_by_role("button", name="Text").click()
         sentences, sentence = replay.get_by_role("listitem").all_inner_texts(), replay.locator(".sentence")
         assert any("<b>Bob</b>" in text for text in sentences)
+        assert "fenced" in replay.locator(".step.current .mark").text_content()
+        replay.press("End")
         replay.get_by_role("button", name="Previous").click()
         expect(sentence).to_have_text(sentences[-2])
         for keys, step in ((["Home"], 0), (["ArrowRight"], 1), (["Tab", "Enter"], 2), (["Space"], 3)):

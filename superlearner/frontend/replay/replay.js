@@ -5,6 +5,7 @@ import { Scene } from "../stage/draw.js";
 import { places } from "../stage/places.js";
 import { merged } from "../stage/run.js";
 import { drawScheduler, SCHEDULER_HEIGHT } from "./scheduler.js";
+import { seatMaps } from "./seats.js";
 import { Sequence } from "./sequence.js";
 
 /**
@@ -38,9 +39,17 @@ const NO_SAMPLES = { figure: () => null };
  * The last step in which a sandbox or a caller takes part. Later ones only tidy up, as when a killed node rejoins.
  * @param {View} view
  */
-export function outcomeOf({ steps, lanes }) {
+function outcomeOf({ steps, lanes }) {
   const last = steps.findLastIndex(({ marks }) => marks.some(({ lane }) => lanes[lane] !== "cluster"));
   return last < 0 ? Math.max(0, steps.length - 1) : last;
+}
+
+/**
+ * The step that answers the replay's question. Experiments begin alike, so one that names none rests on its outcome.
+ * @param {View} view
+ */
+export function restingStep(view) {
+  return view.opened || (view.follow ? outcomeOf(view) : 0);
 }
 
 export class Replay {
@@ -77,6 +86,7 @@ export class Replay {
     this.scene = new Scene(canvas, uniqueId());
     this.nodes = html("div", { class: "nodes", inert: "" }, canvas);
     this.sequence = new Sequence((index) => this.stepper.go(index));
+    this.seats = html("div", { class: "seat-maps" });
     const controls = [
       ...this.stepper.buttons,
       this.stepper.position,
@@ -92,6 +102,7 @@ export class Replay {
       this.scheduler,
       this.nodes,
       this.sequence.element,
+      this.seats,
       this.note,
       this.transcript,
     );
@@ -110,7 +121,12 @@ export class Replay {
   }
 
   get isAtEnd() {
-    return this.index === this.last;
+    return this.index >= this.destination;
+  }
+
+  /** Following a finished experiment stops at its resting step. */
+  get destination() {
+    return this.mode === "follow" && !this.isGrowing ? restingStep(this.view) : this.last;
   }
 
   get isGrowing() {
@@ -126,14 +142,13 @@ export class Replay {
   update(view) {
     if (view.steps.at(-1)?.at !== this.view.steps.at(-1)?.at) this.grewAt = performance.now();
     this.view = view;
-    this.index = Math.min(this.index, this.last);
+    this.index = Math.min(this.index, this.destination);
     let state = view.start;
     this.states = view.steps.map((step) => {
       state = merged(state, step);
       return state;
     });
     this.scheduler.toggleAttribute("hidden", !view.scheduler);
-    this.sequence.draw(view.lanes, view.steps, view.violation ? view.opened : -1);
     this.transcript.replaceChildren(...view.steps.map(({ text }) => html("li", {}, text)));
     this.layOut();
   }
@@ -142,6 +157,8 @@ export class Replay {
   layOut() {
     this.width = this.nodes.clientWidth;
     if (!this.width) return;
+    const { lanes, steps, violation, opened } = this.view;
+    this.sequence.draw(lanes, steps, violation ? opened : -1, this.isGrowing ? 0 : restingStep(this.view));
     const heights = [this.view.start, ...this.states].map(
       (state) => places(state, this.width, "", 0, "", true).height,
     );
@@ -165,8 +182,9 @@ export class Replay {
 
   beginPlaying() {
     this.follows = this.isGrowing;
+    const isAtRest = this.index > 0 && this.index === restingStep(this.view);
     if (this.follows) this.draw();
-    else this.select(this.index >= outcomeOf(this.view) ? 0 : this.index + 1);
+    else this.select(isAtRest || this.index >= outcomeOf(this.view) ? 0 : this.index + 1);
   }
 
   toggleText() {
@@ -196,7 +214,7 @@ export class Replay {
     const state = this.states[index] ?? view.start;
     const waiting = view.live && view.real && mode === "follow" && index === this.last;
     const now = (step?.at ?? 0) + (waiting ? (performance.now() - this.grewAt) / 1000 : 0);
-    const marks = index >= (view.follow ? outcomeOf(view) : view.opened) ? view.predicted : undefined;
+    const marks = index >= restingStep(view) ? view.predicted : undefined;
     this.scene.draw(state, {
       width,
       now,
@@ -210,6 +228,7 @@ export class Replay {
     this.nodes.style.height = `${Math.max(this.reserved, height)}px`;
     if (view.scheduler) this.scheduler.replaceChildren(drawScheduler(state, nodes, width));
     this.sequence.select(index);
+    this.seats.replaceChildren(...seatMaps(step?.seats ?? []));
 
     const elapsed = (step?.at ?? 0) - (view.steps[0]?.at ?? 0);
     const violated = Boolean(view.violation) && index === view.opened;

@@ -1,5 +1,6 @@
 // The sequence diagram of a replay: a lane for each participant, and steps from left to right.
 import { crossAt, headAt, html, svg } from "../shared/elements.js";
+import { copiesOf, GAP, layOut, SLANT } from "./layout.js";
 
 /**
  * @typedef {object} Mark An arrow from `lane` to `to`, or an event on `lane`.
@@ -12,24 +13,28 @@ import { crossAt, headAt, html, svg } from "../shared/elements.js";
  * @property {boolean} repeated
  * @property {string} call
  * @property {number} count
- * @typedef {{at: number, text: string, marks: Mark[], rows: object}} Step
+ * @property {string} [note]
+ * @typedef {object} Step
+ * @property {number} at
+ * @property {string} text
+ * @property {Mark[]} marks
+ * @property {object} rows
+ * @property {"routine" | "ordinary" | "cause"} [weight]
+ * @property {import("./seats.js").Hall[]} [seats]
  */
 
-const LETTER_WIDTH = 6.1;
-const MAX_LETTERS = 22;
-/** How far an arrow advances, in pixels. */
-const SLANT = 10;
-/** A folded step draws at most this many copies of a mark. */
-const MAX_COPIES = 30;
-const LOST = { call: "undelivered", cast: "undelivered", reply: "lost", event: "" };
+/** The distance between two lanes, in pixels. */
+const SPACING = 36;
+const LINE_HEIGHT = 11.5;
 
-/** @param {Mark} mark */
-function caption({ kind, label, bad, repeated, count }) {
-  const short = label.length > MAX_LETTERS ? `${label.slice(0, MAX_LETTERS - 1)}…` : label;
-  const notes = [repeated && (kind === "reply" ? "stored" : "again"), bad && LOST[kind]];
-  // The replies of a folded step may differ, so only the last is named.
-  if (count > 1 && kind === "reply" && !bad) return `… ${short}`;
-  return [short, ...notes, count > 1 && `×${count}`].filter(Boolean).join(" ");
+/**
+ * @param {string[]} lines
+ * @param {number} x
+ * @param {number} y
+ */
+function label(lines, x, y) {
+  const spans = lines.map((line, row) => svg("tspan", { x, y: y + row * LINE_HEIGHT }, `${line} `));
+  return svg("text", { class: "small" }, ...spans);
 }
 
 export class Sequence {
@@ -42,51 +47,58 @@ export class Sequence {
     this.element = html("div", { class: "sequence", "aria-hidden": "true" }, this.names, this.scroller);
     /** @type {{group: SVGElement, left: number, right: number}[]} */
     this.columns = [];
-    this.spacing = 0;
   }
 
   /** @param {number} lane */
   y(lane) {
-    return 10 + lane * this.spacing;
+    return 10 + lane * SPACING;
   }
 
   /**
    * @param {string[]} lanes
    * @param {Step[]} steps
    * @param {number} violation The step at which a check failed, or -1.
+   * @param {number} rest The step that should be in view together with its causes.
    */
-  draw(lanes, steps, violation) {
-    this.spacing = lanes.length > 4 ? 25 : 34;
-    const height = this.y(Math.max(1, lanes.length - 1)) + 22;
+  draw(lanes, steps, violation, rest) {
+    const ruler = /** @type {CanvasRenderingContext2D} */ (document.createElement("canvas").getContext("2d"));
+    ruler.font = `11px ${getComputedStyle(this.element).fontFamily}`;
+    const placed = layOut(steps, rest, this.scroller.clientWidth, (line) => ruler.measureText(line).width);
+    const height = this.y(Math.max(1, lanes.length - 1)) + 33;
     this.names.replaceChildren(
       ...lanes.map((name, lane) => html("span", { title: name, style: `top:${this.y(lane) - 9}px` }, name)),
     );
     /** @type {Map<string, {x: number, lane: number}>} Where each caller began to wait. */
     const waiting = new Map();
-    let x = 0;
     this.columns = steps.map((step, index) => {
-      const left = x;
+      const marks = placed[index] ?? [];
+      const left = Math.min(...marks.map(({ x }) => x)) - GAP + 1;
+      const right = Math.max(...marks.map(({ right }) => right)) + GAP - 1;
+      const top = Math.min(...step.marks.map(({ lane, to }) => this.y(Math.min(lane, to)))) - 7;
+      const bottom = Math.max(
+        ...step.marks.map(({ lane, to }) => this.y(Math.max(lane, to)) + (lane === to ? 31 : 5)),
+      );
       const group = svg(
         "g",
         { class: `step ${index === violation ? "violation" : ""}` },
         svg("title", {}, step.text),
       );
-      x += 6;
-      for (const mark of step.marks) {
+      for (const { mark, lines, x } of marks) {
         const since = waiting.get(mark.call);
         const end = x + (mark.kind === "reply" ? SLANT : 0);
         if (since)
           group.append(svg("path", { class: "wait", d: `M${since.x} ${this.y(since.lane)}H${end}` }));
         if (mark.kind === "call" && mark.call) waiting.set(mark.call, { x, lane: mark.lane });
-        x = this.drawMark(group, mark, x) + 6;
+        this.drawMark(group, mark, lines, x);
       }
       group.prepend(
-        svg("rect", { class: "column", x: left, y: 0.5, width: x - left, height: height - 1, rx: 3 }),
+        svg("rect", { class: "column", x: left, y: top, width: right - left, height: bottom - top, rx: 3 }),
       );
       group.addEventListener("click", () => this.onSelect(index));
-      return { group, left, right: x };
+      return { group, left, right };
     });
-    this.canvas.setAttribute("style", `width:max(100%, ${x + 1}px);height:${height}px`);
+    const width = Math.max(0, ...this.columns.map(({ right }) => right));
+    this.canvas.setAttribute("style", `width:max(100%, ${width + 1}px);height:${height}px`);
     this.canvas.replaceChildren(
       ...lanes.map((_, lane) =>
         svg("line", { class: "lane", x2: "100%", y1: this.y(lane), y2: this.y(lane) }),
@@ -96,40 +108,40 @@ export class Sequence {
   }
 
   /**
-   * Draw a mark from `x` on, and return where it ends.
+   * Draw a mark from `x` on.
    * @param {SVGElement} parent
    * @param {Mark} mark
+   * @param {string[]} lines Its label.
    * @param {number} x
    */
-  drawMark(parent, mark, x) {
-    const text = caption(mark);
-    const textWidth = text.length * LETTER_WIDTH;
+  drawMark(parent, mark, lines, x) {
     const group = svg("g", {
       class: `mark ${mark.kind} ${mark.bad ? "bad" : ""} ${mark.repeated ? "repeated" : ""}`,
     });
     parent.append(group);
-    const copies = mark.kind === "reply" && !mark.bad ? 1 : Math.min(mark.count, MAX_COPIES);
-    const pitch = Math.min(8, 100 / copies);
-    const offsets = Array.from({ length: copies }, (_, copy) => x + copy * pitch);
-    const last = x + (copies - 1) * pitch;
+    const offsets = copiesOf(mark).map((offset) => x + offset);
+    const last = offsets.at(-1) ?? x;
     const y = this.y(mark.lane);
     if (mark.lane === mark.to) {
       const symbol = mark.symbol || (mark.kind === "reply" ? "←" : "→");
       group.append(
         ...offsets.slice(0, -1).map((left) => svg("path", { d: `M${left} ${y - 5}v10` })),
         svg("text", { class: "symbol strong", x: last, y: y + 4.5 }, symbol),
-        svg("text", { class: "small", x, y: y + 17 }, text),
+        label(lines, x, y + 16),
       );
-      return Math.max(last + 14, x + textWidth);
+      return;
     }
     const direction = Math.sign(mark.to - mark.lane);
     const tip = this.y(mark.to) - direction * (mark.bad ? 11 : 2);
     group.append(
       ...offsets.map((left) => svg("path", { class: "shaft", d: `M${left} ${y}L${left + SLANT} ${tip}` })),
       mark.bad ? crossAt(last + SLANT, tip) : headAt(last + SLANT, tip, SLANT, tip - y),
-      svg("text", { class: "small", x: last + SLANT + 6, y: y + (direction * this.spacing) / 2 + 4 }, text),
+      label(
+        lines,
+        last + SLANT + GAP + 2,
+        y + (direction * SPACING - (lines.length - 1) * LINE_HEIGHT) / 2 + 4,
+      ),
     );
-    return last + SLANT + 6 + textWidth;
   }
 
   /**
@@ -143,8 +155,9 @@ export class Sequence {
     }
     const column = this.columns[current];
     const { scrollLeft, clientWidth } = this.scroller;
-    if (column && (column.left < scrollLeft || column.right > scrollLeft + clientWidth)) {
-      this.scroller.scrollLeft = Math.min(column.left, column.right + 40 - clientWidth);
+    if (column && column.right <= clientWidth) this.scroller.scrollLeft = 0;
+    else if (column && (column.left < scrollLeft || column.right > scrollLeft + clientWidth)) {
+      this.scroller.scrollLeft = Math.min(column.left, column.right + GAP - clientWidth);
     }
   }
 }

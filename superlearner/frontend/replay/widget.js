@@ -10,7 +10,7 @@ export default function replayWidget() {
     /** @param {{model: any, el: HTMLElement}} context */
     render({ model, el }) {
       const view = model.get("view");
-      const replay = new Replay(view, newest?.index ?? view.opened);
+      const replay = new Replay(view, newest?.index ?? (view.follow ? 0 : view.opened));
       if (newest ? newest.stepper.isPlaying : view.follow) {
         replay.follows = newest?.follows ?? true;
         replay.stepper.play(newest?.stepper.since);

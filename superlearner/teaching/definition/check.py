@@ -72,6 +72,10 @@ class RecordedRun:
     id: str
     #: Unix time at which the clean-up began.
     until: float = inf
+    #: For each call by its ``number``, the ``seq`` of the newest event that had arrived when it ended.
+    preceding: dict[int, int] = field(default_factory=dict, compare=False)
+    #: What the stage says about the options of sandboxes and processes, by their keys.
+    notes: dict[str, str] = field(default_factory=dict, compare=False)
 
     @property
     def real(self) -> bool:
@@ -292,7 +296,7 @@ class Prediction:
 
     ``happened`` reads the record and returns ``(choice, evidence)``, None when it has not happened yet, or a sentence
     that says why the record does not show it for certain. The newest evidence is the moment from which the result
-    could be known.
+    could be known. The replay rests on the last piece of evidence, and keeps the others in view.
     ``why`` is shown after the result.
     """
 

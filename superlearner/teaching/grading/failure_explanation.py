@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import partial
+from math import inf
 from typing import Any
 
 from superlearner.core.checking.operations import Operation
@@ -37,7 +38,7 @@ def explained(exercise: Exercise, seen: Observation) -> Verdict:
         verdict,
         message=" ".join([verdict.message, *warnings]),
         traces=traces,
-        evidence=story(seen, verdict.evidence) if failed else verdict.evidence,
+        evidence=story(seen, verdict.evidence) if failed else in_causal_order(seen, verdict.evidence),
     )
 
 
@@ -54,11 +55,23 @@ def story(seen: Observation, evidence: Evidence) -> tuple[Event | Operation, ...
     found = list(evidence) or [*(event for event in seen.events if event.kind in _FAILURE_KINDS), *seen.calls]
     restarts = [_restart_after(seen, step) for step in found]
     found += [restart for restart in restarts if restart and restart not in found]
-    steps = sorted(found, key=lambda step: known_at([step]))
+    steps = list(in_causal_order(seen, found))
     while _lines(steps) > STEPS:
         steps.remove(next((step for step in steps[:-1] if _succeeded(step)), steps[0]))
     homes: dict[str, Any] = {}
     return tuple([_placed(seen, step, homes) for step in steps])
+
+
+def in_causal_order(seen: Observation, evidence: Evidence) -> tuple[Event | Operation, ...]:
+    """Sort by time, and within one instant of simulated time by the order in which things were observed."""
+    preceding = seen.run.preceding if seen.run else {}
+
+    def position(step: Event | Operation) -> tuple[float, float, int]:
+        if isinstance(step, Event):
+            return step.at, step.seq, 0
+        return known_at([step]), preceding.get(step.number, inf), step.number
+
+    return tuple(sorted(evidence, key=position))
 
 
 def _restart_after(seen: Observation, step: Event | Operation) -> Event | None:

@@ -208,7 +208,9 @@ class ClusterRecorder:
             subject = process if name == MAIN else f"{name}/{process}"
             # For its caller, a call without a reply has also ended.
             ended = call.completed or unix_time()
-            self._calls.append(replace(call, subject=subject, completed=ended))
+            number = len(self._calls) + 1
+            self.run.preceding[number] = self._events[-1].seq if self._events else 0
+            self._calls.append(replace(call, subject=subject, completed=ended, number=number))
             self._changed.set()
 
     def _name(self, sandbox: str | None) -> str | None:

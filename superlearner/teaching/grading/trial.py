@@ -21,6 +21,7 @@ from superlearner.teaching.grading.comparable import comparable, short
 from superlearner.teaching.grading.kernel_history import own_labels
 from superlearner.teaching.grading.learner_traceback import line_of_error, line_of_event
 from superlearner.teaching.grading.recorder import EVENTS_TIMEOUT, MAIN, ClusterRecorder, traced
+from superlearner.views.stage.option_notes import option_notes
 
 #: Seconds that one step may take before it times out.
 STEP_TIMEOUT = 5.0
@@ -99,6 +100,7 @@ class Trial:
         self._started.append(id)
         self._own = own_processes(app, self.given)
         self._before = len(self._record.events)
+        self._record.run.notes.update(option_notes(id, app, options))
         options = {"start_timeout": STEP_TIMEOUT, "shutdown": SHUTDOWN} | own_labels(options, self._id)
         if self._record.replayable:
             options = traced(options)

@@ -11,6 +11,7 @@ from typing import Any
 from superlearner.errors import ClusterClosed
 from superlearner.teaching.definition.check import Observation, Prediction, Verdict, read
 from superlearner.teaching.grading.comparable import short
+from superlearner.teaching.grading.failure_explanation import in_causal_order
 from superlearner.teaching.grading.kernel_history import NOTEBOOK, Choice, interruptible, own_name
 from superlearner.teaching.grading.recorder import cluster_time, with_recorded_events
 from superlearner.teaching.grading.verdicts import as_sentence, compare
@@ -21,6 +22,7 @@ from superlearner.teaching.questions.multiple_choice import invalid_choice
 from superlearner.teaching.ui.choices import SURE, arranged, choice_buttons, stacked
 from superlearner.teaching.ui.experiment import Experiment
 from superlearner.teaching.ui.feedback import Shown, show_note, show_question
+from superlearner.teaching.ui.stage_layers import layers_of
 from superlearner.views.stage.predictions import MARKS
 
 
@@ -111,7 +113,11 @@ def experiment(context: LessonContext, about: str) -> Experiment:
     """See `Questions.experiment`."""
     prediction = _prediction(context, about)
     context.experiment = Experiment(
-        prediction, context.connect(), context.sandbox, partial(conclude, context, prediction)
+        prediction,
+        context.connect(),
+        context.sandbox,
+        partial(conclude, context, prediction),
+        layers_of(context.lesson.name, about),
     )
     return context.experiment
 
@@ -135,6 +141,7 @@ def show_comparison(context: LessonContext, prediction: Prediction, seen: Observ
     ]
     if certain and verdict.outcome == "wrong":
         notes.insert(0, "You were certain. Surprises like this are the ones you remember.")
+    verdict = replace(verdict, evidence=in_causal_order(seen, verdict.evidence))
     return results.show(context, verdict, prediction, notes, real=context.real)
 
 

@@ -13,6 +13,7 @@ from superlearner.teaching.questions.context import LessonContext
 from superlearner.teaching.ui.choices import stacked, with_actions
 from superlearner.teaching.ui.feedback import Shown, debugger_verdict, show_note, show_verdict
 from superlearner.teaching.ui.replay import ProtocolReplay, replace_widget, replay_of
+from superlearner.teaching.ui.stage_layers import layers_of
 from superlearner.views.stage.predictions import MARKS
 
 HINT = "q.hint() gives a hint."
@@ -40,7 +41,13 @@ def keep_run(context: LessonContext, seen: Observation, verdict: Verdict) -> str
     """Keep a run that shows the evidence for `replay`, and say so."""
     context.memory.replays.pop(verdict.about, None)
     checked = isinstance(context.question(verdict.about), Exercise)
-    found = replay_of(seen, verdict, checked=checked, marks=None if checked else MARKS.get(context.sandbox))
+    found = replay_of(
+        seen,
+        verdict,
+        checked=checked,
+        marks=None if checked else MARKS.get(context.sandbox),
+        layers=layers_of(context.lesson.name, verdict.about),
+    )
     if found is None:
         return None
     context.memory.replays[verdict.about] = found

@@ -18,6 +18,7 @@ from superlearner.teaching.housekeeping.leftovers import left_by_others, sibling
 from superlearner.teaching.questions.context import LessonContext
 from superlearner.teaching.ui.choices import with_actions
 from superlearner.teaching.ui.feedback import Shown, show_note
+from superlearner.views.stage.option_notes import option_notes
 from superlearner.views.stage.predictions import MARKS
 from superlearner.views.text.story import story as story_text
 
@@ -28,7 +29,7 @@ def start(context: LessonContext, app: Any, name: str = "", **options: Any) -> A
     id = f"{context.sandbox}-{name}" if name else context.sandbox
     _destroy(cluster, [id])
     if context.experiment is not None:
-        context.experiment.begin_again(id)
+        context.experiment.begin_again(id, option_notes(id, app, options))
     return cluster.create_sandbox(id, app, **traced(own_labels(options, context.sandbox)))
 
 

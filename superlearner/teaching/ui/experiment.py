@@ -5,7 +5,7 @@ Neither earlier cells nor the notebook's variables count, so the verdict holds i
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from types import TracebackType
@@ -13,7 +13,7 @@ from typing import Any, Self
 
 from superlearner.cluster.client.observer import Observer, observed_by
 from superlearner.errors import SuperlearnerError
-from superlearner.teaching.definition.check import Observation, Prediction, read
+from superlearner.teaching.definition.check import Evidence, Observation, Prediction, read
 from superlearner.teaching.grading.kernel_history import interruptible
 from superlearner.teaching.grading.printed import printed_by_members
 from superlearner.teaching.grading.recorder import MAIN, ClusterRecorder
@@ -29,13 +29,20 @@ class Experiment(Observer):
     """Records the block of a ``with`` statement, shows it on a live stage, and then judges the prediction."""
 
     def __init__(
-        self, prediction: Prediction, cluster: Any, sandbox: str, compare: Callable[[Observation], Shown]
+        self,
+        prediction: Prediction,
+        cluster: Any,
+        sandbox: str,
+        compare: Callable[[Observation], Shown],
+        layers: Sequence[str] | None = None,
     ) -> None:
         self._prediction = prediction
         self._compare = compare
         self._cluster = cluster
+        self._layers = layers
         self._record = ClusterRecorder(cluster, sandbox)
         self._started = 0
+        self._is_running = False
         self._other_nodes: str | None = None
         self._runs: list[Any] = []
 
@@ -44,16 +51,18 @@ class Experiment(Observer):
         self._record.left_over = {info.id for info in self._cluster.sandboxes()}
         with ExitStack() as cleanup:
             cleanup.enter_context(self._record)
-            self._stage = LiveStage(self._prediction.id, self._record.run)
-            cleanup.callback(self._stage.finish)
+            self._stage = LiveStage(self._prediction.id, self._record.run, self._layers)
+            cleanup.callback(lambda: self._stage.finish(self._evidence()))
             cleanup.enter_context(observed_by(self))
             self._cleanup = cleanup.pop_all()
+        self._is_running = True
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> bool:
         """Judge the prediction. A cluster error is a valid result: it is printed, not raised."""
+        self._is_running = False
         expected = error is None or isinstance(error, SuperlearnerError)
         try:
             with interruptible():
@@ -91,8 +100,10 @@ class Experiment(Observer):
         """Make room for the chart: the stage would show only the calls that fetch its data."""
         self._stage.remove()
 
-    def begin_again(self, sandbox: str) -> None:
-        """Note that this sandbox is about to be started."""
+    def begin_again(self, sandbox: str, notes: Mapping[str, str] | None = None) -> None:
+        """Note that this sandbox is about to be started, and what the stage says about its options."""
+        if self._is_running:
+            self._record.run.notes.update(notes or {})
         self._record.left_over.discard(sandbox)
         self._started = len(self._record.events)
 
@@ -108,6 +119,11 @@ class Experiment(Observer):
         """
         event = self._record.wait(kind, name, since=self._started, timeout=within)
         return f"No {kind} within {within:g} s." if event is None else describe(event).text
+
+    def _evidence(self) -> Evidence:
+        """Return what answers the question, with the deciding moment last; nothing if the record does not."""
+        happened = read(self._prediction.happened, self._seen())
+        return happened[1] if isinstance(happened, tuple) else ()
 
     def _seen(self) -> Observation:
         """Return the record since the sandbox was created, without the shutdown of its predecessor."""

@@ -222,11 +222,12 @@ def _trace_lines(steps: Iterable[tuple[float | None, str, str]]) -> list[tuple[s
 def still_image(view: Mapping[str, Any]) -> str:
     """Return the step at which a replay opens as an image, for pages without widgets."""
     state = opened_state(view)
+    halls = view["steps"][view["opened"]].get("seats", ()) if view["steps"] else ()
     drawn = b64encode(still(state, real=view["real"]).encode()).decode()
     return (
         f'<img alt="{escape(text(state))}" src="data:image/svg+xml;base64,{drawn}" '
         'style="display:block;max-width:100%;margin:.5em 0"/>'
-    )
+    ) + "".join(f"<p>{escape(hall['text'])}</p>" for hall in halls)
 
 
 def show_note(title: str, text: str, *, code: str | None = None, items: Sequence[str] = ()) -> Shown:
@@ -251,7 +252,7 @@ def show_question(verb: str, question: Prediction | Recall | ChartQuestion, text
 def evidence_lines(
     evidence: Evidence, caller: str = "Your cell", began: float | None = None
 ) -> list[tuple[str, str, str]]:
-    """Return the time, symbol and sentence of each piece of evidence, oldest first.
+    """Return the time, symbol and sentence of each piece of evidence, oldest first; ties keep their order.
 
     `caller` names who made the calls. Times count from `began`, or else from the first line.
 
@@ -259,19 +260,17 @@ def evidence_lines(
     ...                 Operation("client", "call", "value", 5.1, 5.2, value=0, subject="shop/counter")])
     [('+0.000 s', '✕', 'counter died (killed).'), ('+0.200 s', '?', "Your cell asked shop/counter 'value' and got 0.")]
     """
-    # The new pid of a named process adds nothing.
-    events = [
-        replace(item, pid=None) if item.kind == "process_restarted" and item.name else item
-        for item in evidence
-        if isinstance(item, Event)
-    ]
+    events = (item for item in evidence if isinstance(item, Event))
+    restarts = {id(event): restart for event, restart in joined(events)}
     lines = []
-    for event, restart in joined(events):
-        said = describe(event, restart)
-        lines.append((event.at, said.symbol, said.text + _carried(event)))
-    lines += [
-        (known_at([item]), "?", _asked(item, caller)) for item in evidence if isinstance(item, Operation)
-    ]
+    for item in evidence:
+        if isinstance(item, Operation):
+            lines.append((known_at([item]), "?", _asked(item, caller)))
+        elif id(item) in restarts:  # otherwise it is part of its exit's sentence
+            # The new pid of a named process adds nothing.
+            event = replace(item, pid=None) if item.kind == "process_restarted" and item.name else item
+            said = describe(event, restarts[id(item)])
+            lines.append((event.at, said.symbol, said.text + _carried(event)))
     lines.sort(key=itemgetter(0))
     return [
         (after(began or lines[0][0], at), symbol, text.replace(_MODULE, "")) for at, symbol, text in lines

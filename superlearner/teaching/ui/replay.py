@@ -9,7 +9,7 @@ from typing import Any
 
 from superlearner._util.immutable import immutable
 from superlearner.errors import Unsupported
-from superlearner.teaching.definition.check import Observation, RecordedRun, Verdict
+from superlearner.teaching.definition.check import Evidence, Observation, RecordedRun, Verdict
 from superlearner.teaching.grading.kernel_history import Replayable
 from superlearner.teaching.grading.recorder import MAIN
 from superlearner.teaching.grading.verdicts import CRASHED
@@ -97,7 +97,12 @@ class ProtocolReplay:
 
 
 def replay_of(
-    seen: Observation, verdict: Verdict, *, checked: bool = True, marks: Any = None
+    seen: Observation,
+    verdict: Verdict,
+    *,
+    checked: bool = True,
+    marks: Any = None,
+    layers: Sequence[str] | None = None,
 ) -> Replayable | None:
     """Return what shows the moment that decided the verdict of a check, or else of an experiment with its `marks`."""
     for trace in verdict.traces:
@@ -115,14 +120,23 @@ def replay_of(
     failed = checked and verdict.outcome in ("wrong", "crashed")
     headline = (verdict.message.removeprefix(CRASHED) or CRASHED).partition(". ")[0].strip() if failed else ""
     notes = {"predicted": {MAIN: marks} if marks else {}, "violation": headline}
+    caller = "the check" if checked else "your cell"
     return Replay(
-        lambda: storyboard(run, "the check" if checked else "your cell").view(verdict.evidence[-1]) | notes
+        lambda: _at_rest(storyboard(run, caller, layers), verdict.evidence, felt=not checked) | notes
     )
 
 
-def storyboard(run: RecordedRun, caller: str) -> Storyboard:
+def _at_rest(board: Storyboard, evidence: Evidence, *, felt: bool) -> dict[str, Any]:
+    """Return the view that opens at the last piece of evidence, with the others in view."""
+    return board.view(evidence[-1] if evidence else None, causes=evidence, felt=felt)
+
+
+def storyboard(run: RecordedRun, caller: str, layers: Sequence[str] | None = None) -> Storyboard:
     """Return the storyboard of a run's own sandboxes."""
-    return Storyboard(run.recording, prefix=run.id, caller=caller, until=run.until)
+    stage: dict[str, Any] = {"notes": run.notes}
+    if layers is not None:
+        stage["layers"] = layers
+    return Storyboard(run.recording, prefix=run.id, caller=caller, until=run.until, stage=stage, seats=True)
 
 
 def replay_widget(view: dict[str, Any]) -> Any | None:
@@ -156,15 +170,15 @@ def _close(widget: Any | None) -> None:
 class LiveStage:
     """Displays a run in the current cell while it is being recorded. Does nothing outside a notebook."""
 
-    def __init__(self, about: str, run: RecordedRun) -> None:
+    def __init__(self, about: str, run: RecordedRun, layers: Sequence[str] | None) -> None:
         self._widget = None
         self._next_draw = 0.0
         if kernel_shell() is None:
             return
         from IPython.display import display
 
-        self._storyboard = storyboard(run, "your cell")
-        self._widget = replace_widget(f"experiment {about}", replay_widget(self._view(running=True)))
+        self._storyboard = storyboard(run, "your cell", layers)
+        self._widget = replace_widget(f"experiment {about}", replay_widget(self._live_view()))
         if self._widget is None:
             return
         self._output = display(self._widget, display_id=True)
@@ -173,8 +187,8 @@ class LiveStage:
         run.recording.on_change = self._updater.draw
         self._updater.start()
 
-    def _view(self, *, running: bool) -> dict[str, Any]:
-        return self._storyboard.view(live=running) | {"follow": True}
+    def _live_view(self) -> dict[str, Any]:
+        return self._storyboard.view(live=True) | {"follow": True}
 
     def _draw(self) -> None:
         assert self._widget is not None
@@ -182,11 +196,11 @@ class LiveStage:
         if began < self._next_draw:
             self._updater.draw()
             return
-        self._widget.view = self._view(running=True)
+        self._widget.view = self._live_view()
         self._next_draw = began + (time.monotonic() - began) / DRAW_SHARE
 
     def mark(self, predicted: dict[str, str] | None) -> None:
-        """Show the outcome of the prediction beside its process, at the last step."""
+        """Show the outcome of the prediction beside its process, from the resting step on."""
         if self._widget is not None and predicted:
             self._widget.view = self._widget.view | {"predicted": {MAIN: predicted}}
 
@@ -198,9 +212,9 @@ class LiveStage:
             _close(self._widget)
             self._widget = None
 
-    def finish(self) -> None:
-        """Stop the updates, and leave a replay with its text version in the output."""
+    def finish(self, evidence: Evidence) -> None:
+        """Stop the updates, and leave a replay in the output, which rests on what `evidence` shows."""
         if self._widget is not None:
             self._updater.close()
-            self._widget.view = self._view(running=False)
+            self._widget.view = _at_rest(self._storyboard, evidence, felt=True) | {"follow": True}
             self._output.update(self._widget)

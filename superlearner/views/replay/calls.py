@@ -166,7 +166,9 @@ def _request(
     label = fmt.shorten(request.text, 60)
     resent = attempt is not call.attempts[0]
     id = f" (request id {request.request_id!r})" if request.request_id else ""
+    note = f"id {request.request_id!r}" if request.request_id else ""
     if request.target.endswith(">"):
+        note = f"{request.verb} by pid"
         target = f"{target} by pid"
     if request.verb == "signal":
         summary = f"{target} is notified"
@@ -190,6 +192,7 @@ def _request(
         repeated=again or resent,
         call=request.id,
         summary=summary,
+        note=note,
     )
     return ReplayStep(attempt.sent, attempt.sent, text, (mark,))
 
@@ -229,7 +232,21 @@ def _outcome(call: Call, outcome: Observation, name: Callable[[str], str]) -> Re
         if stored:
             text = f"The request id is known, so {source} gets the stored reply {label}{after}."
         mark = DiagramMark("reply", call.target, label, call.source, repeated=stored, call=call.request.id)
-    return ReplayStep(outcome.order, outcome.order, text, (mark,))
+    return ReplayStep(outcome.order, outcome.order, text, (replace(mark, note=after.strip()),))
+
+
+def waiting_at(calls: Iterable[Call], position: Position) -> dict[str, dict[str, float]]:
+    """Return, by sandbox, how many calls from outside it have no outcome yet, and when the oldest was sent."""
+    callers: dict[str, dict[str, float]] = {}
+    for call in calls:
+        sent = call.attempts[0].sent
+        target = sandbox_of(call.target)
+        # A process that dies reports no outcome, so only this client is known to be still waiting.
+        is_open = position < call.outcome.order if call.outcome else call.source == CLIENT
+        is_measured = (call.request.verb, call.request.phase) == ("call", "sent")
+        if is_measured and is_open and sent <= position and sandbox_of(call.source) != target:
+            callers.setdefault(target, {"waiting": 0, "since": sent.at})["waiting"] += 1
+    return callers
 
 
 def join_round_trips(steps: Iterable[ReplayStep]) -> list[ReplayStep]:

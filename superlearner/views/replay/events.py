@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
 from superlearner.core.history import Event
+from superlearner.views.replay.reasons import reason_of
 from superlearner.views.replay.steps import CLUSTER, DiagramMark, Position, ReplayStep
 from superlearner.views.text import sentences
 
@@ -28,8 +29,15 @@ _LABELS = {
     "supervisor_gave_up": "gives up",
     "checkpoint_stored": "checkpoint",
     "node_suspected": "silent",
-    "fault_reverted": "fault reverted",
     "alert_firing": "alert",
+}
+_CAUSES = {"fault_injected", "supervisor_gave_up", "checkpoint_incomplete", "node_draining"}
+_ROUTINE = {"host_exited", "node_suspected", "node_suspended"}
+_REVERTED = {
+    "pause_node": "wakes up",
+    "pause_sandbox": "wakes up",
+    "partition": "healed",
+    "drop": "loss ends",
 }
 _SYMBOLS = {"checkpoint_stored": "◆", "node_suspended": "‖"}
 _FAULTS = {
@@ -118,9 +126,13 @@ def event_step(
         symbol=_SYMBOLS.get(event.kind, sentence.symbol),
         bad=sentence.tone == "bad",
         summary=summary,
+        note=reason_of(event),
     )
     text = sentences.narrate(event, restart, name(lane)) or sentence.text
-    return ReplayStep(order, order, text.replace("superlearner.errors.", ""), (mark,), event.seq)
+    step = ReplayStep(order, order, text.replace("superlearner.errors.", ""), (mark,), event.seq)
+    if event.kind in _CAUSES or (event.kind, event.reason) == ("process_exited", "killed"):
+        return replace(step, weight="cause")
+    return replace(step, weight="routine") if event.kind in _ROUTINE else step
 
 
 def _label(event: Event) -> str:
@@ -129,6 +141,8 @@ def _label(event: Event) -> str:
     if event.kind == "fault_injected":
         fault = str(event.detail.get("fault", ""))
         return _FAULTS.get(fault, fault)
+    if event.kind == "fault_reverted":
+        return _REVERTED.get(str(event.detail.get("fault")), "fault reverted")
     subject, _, rest = event.kind.partition("_")
     words = rest if subject in {"process", "sandbox", "node", "supervisor"} else event.kind
     return _LABELS.get(event.kind, words.replace("_", " "))

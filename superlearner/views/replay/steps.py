@@ -50,6 +50,8 @@ class DiagramMark:
     count: int = 1
     #: What a folded step counts, such as "cards calls Bank".
     summary: str = ""
+    #: Drawn below the label: why it happened, or how a call was addressed.
+    note: str = ""
 
     @property
     def pattern(self) -> tuple[object, ...]:
@@ -68,6 +70,8 @@ class ReplayStep:
     marks: tuple[DiagramMark, ...]
     #: The sequence number of its event; 0 for a message.
     seq: int = 0
+    #: Where the diagram lacks room, routine steps lose their labels first, and causes never.
+    weight: Literal["routine", "ordinary", "cause"] = "ordinary"
 
 
 def without_numbers(text: str) -> str:
@@ -112,7 +116,7 @@ def _folded(run: list[ReplayStep]) -> list[ReplayStep]:
     counts = Counter(mark.pattern for mark in marks)
     repeats = max(Counter(step.marks[0].pattern for step in run).values(), default=0)
     if repeats < MIN_FOLDED:
-        return run
+        return [replace(step, weight="routine") if step.weight == "ordinary" else step for step in run]
     common = dict(counts.most_common(MAX_KINDS))
     merged = []
     parts = []
@@ -120,7 +124,8 @@ def _folded(run: list[ReplayStep]) -> list[ReplayStep]:
         alike = [mark for mark in marks if mark.pattern == pattern]
         last = alike[-1]
         label = last.label if last.kind == "reply" else generalise(mark.label for mark in alike)
-        merged.append(replace(last, label=label, count=len(alike), call=""))
+        note = last.note if all(mark.note == last.note for mark in alike) else ""
+        merged.append(replace(last, label=label, count=len(alike), call="", note=note))
         if last.summary:
             parts.append(f"{generalise(mark.summary for mark in alike)} (×{len(alike)})")
     replies = [mark.label for mark in marks if mark.kind == "reply" and not mark.bad]

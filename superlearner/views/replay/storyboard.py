@@ -13,9 +13,11 @@ from typing import Any
 from superlearner.core.checking.operations import Operation
 from superlearner.core.history import Event
 from superlearner.core.snapshot.rows import MEASURED
-from superlearner.views.replay.calls import Call, call_steps, join, join_round_trips, sandbox_of
+from superlearner.views.replay.calls import Call, call_steps, join, join_round_trips, sandbox_of, waiting_at
 from superlearner.views.replay.events import event_step, lane_of, notable, suspension
+from superlearner.views.replay.focus import felt_by_caller, step_of
 from superlearner.views.replay.recording import Recording
+from superlearner.views.replay.sales import seat_maps, tickets_in
 from superlearner.views.replay.states import States
 from superlearner.views.replay.steps import (
     CLIENT,
@@ -46,7 +48,8 @@ class Storyboard:
 
     A `prefix` shows only the sandbox with that id and those named ``<prefix>-...``, under their short names; those that
     existed before the recording are shown only if they take part. `caller` is the name shown for this client.
-    Everything after the Unix time `until` is ignored.
+    Everything after the Unix time `until` is ignored. `stage` adds keys such as ``layers`` to the stage's state. With
+    `seats`, replies such as ``'seat 4'`` are tickets, and fill a seat map.
     """
 
     def __init__(
@@ -57,23 +60,38 @@ class Storyboard:
         prefix: str = "",
         caller: str = "the client",
         until: float = inf,
+        stage: Mapping[str, Any] | None = None,
+        seats: bool = False,
     ) -> None:
         self._recording = recording
         self._title = title
         self._prefix = prefix
         self._until = until
+        self._stage = dict(stage or {})
+        self._seats = seats
         self._special = {CLIENT: caller, OUTSIDE: "another client", CLUSTER: "cluster"}
         self._states = States(recording.first, self._wanted)
         #: When each idle sandbox from before the recording is replaced.
         self._hidden_until: dict[str, float] = {}
 
-    def view(self, focus: Event | Operation | None = None, *, live: bool = False) -> dict[str, Any]:
+    def view(
+        self,
+        focus: Event | Operation | None = None,
+        *,
+        causes: Iterable[Event | Operation] = (),
+        felt: bool = False,
+        live: bool = False,
+    ) -> dict[str, Any]:
         """Return the replay as plain data, opened at the step of `focus`, or else at the first one.
 
+        The steps of `causes` stay in view. With `felt`, a call that waits during `focus` is shown to its end.
         `live`: the recording continues, so messages may still be in flight.
         """
-        steps, notes = self._steps(live=live)
-        focused = _step_of(focus, steps)
+        steps, calls, notes = self._steps(live=live)
+        focused = step_of(focus, steps)
+        if focused and felt:
+            focused = felt_by_caller(focused, steps)
+        explaining = {step.end for cause in causes if (step := step_of(cause, steps))}
         steps = list(fold(steps, focused))
         opened = steps.index(focused) if focused else 0
         if len(steps) > MAX_STEPS:
@@ -86,13 +104,17 @@ class Storyboard:
             until = self._until
         states = [self._visible(self._states.first, -inf)]
         states += map(self._visible, self._states.at(steps, until), (step.end.at for step in steps))
+        states[0] = states[0] | {"callers": {}}
+        for number, step in enumerate(steps, 1):
+            states[number] = states[number] | {"callers": waiting_at(calls, step.end)}
+        halls = seat_maps(tickets_in(calls) if self._seats else [], steps)
         lanes, places = self._lanes([mark for step in steps for mark in step.marks])
         view = {
             "title": self._title,
             "real": self._recording.real,
             "live": live,
             "note": " ".join(notes),
-            "start": states[0],
+            "start": states[0] | self._stage,
             "lanes": lanes,
             "scheduler": any(_lease_matters(node) for state in states for node in state["nodes"].values()),
             "opened": opened,
@@ -102,14 +124,16 @@ class Storyboard:
                     "text": self._sentence(step.text),
                     "marks": [_plain(mark, places) for mark in step.marks],
                     "rows": difference(before, after),
+                    "weight": _weight(step, is_evidence=step.end in explaining),
+                    "seats": seats,
                 }
-                for step, before, after in zip(steps, states, states[1:], strict=False)
+                for step, before, after, seats in zip(steps, states, states[1:], halls, strict=False)
             ],
         }
         return dict(json.loads(self._shorten(json.dumps(view))))
 
-    def _steps(self, *, live: bool) -> tuple[list[ReplayStep], list[str]]:
-        """Return all steps in the order of time, and notes about what is missing."""
+    def _steps(self, *, live: bool) -> tuple[list[ReplayStep], list[Call], list[str]]:
+        """Return all steps in the order of time, their calls, and notes about what is missing."""
         recorded = list(self._recording.events)
         orders = {id(event): Position(event.at, number) for number, event in enumerate(recorded)}
         events = [event for event in recorded if isinstance(event, Event) and event.kind != MEASURED]
@@ -149,7 +173,7 @@ class Storyboard:
         if self._recording.truncated:
             notes.append("The recording reached its size limit, so its end is incomplete.")
         steps = sorted((step for step in steps if step.end.at <= self._until), key=lambda step: step.start)
-        return join_round_trips(steps), notes
+        return join_round_trips(steps), calls, notes
 
     # -- Which sandboxes are shown
 
@@ -241,17 +265,11 @@ class Storyboard:
         return list(map(self._namer(order), order)), {lane: order.index(row) for lane, row in rows.items()}
 
 
-def _step_of(focus: Event | Operation | None, steps: Sequence[ReplayStep]) -> ReplayStep | None:
-    """Return the step of an event or of a call's outcome, or else the last one before it."""
-    if focus is None or not steps:
-        return None
-    at = focus.at if isinstance(focus, Event) else focus.completed or focus.invoked
-    before = [step for step in steps if step.end.at <= at] or steps[:1]
-    if isinstance(focus, Event):
-        exact = [step for step in before if step.seq == focus.seq]
-    else:
-        exact = [step for step in before if (step.marks[-1].to or step.marks[-1].lane) == CLIENT]
-    return (exact or before)[-1]
+def _weight(step: ReplayStep, *, is_evidence: bool) -> str:
+    """Raise the weight of a step by one if a verdict cites it."""
+    if not is_evidence:
+        return step.weight
+    return "ordinary" if step.weight == "routine" else "cause"
 
 
 def _lease_matters(node: Mapping[str, Any]) -> bool:
@@ -278,4 +296,6 @@ def transcript(view: Mapping[str, Any]) -> str:
         lines.append(f"{number + 1:3}. +{step['at'] - view['steps'][0]['at']:.3f} s  {step['text']}")
         if number == view["opened"] and view.get("violation"):
             lines.append(f"     ✕ {view['violation']}")
+    halls = view["steps"][-1].get("seats", ()) if view["steps"] else ()
+    lines += [f"What the customers of {hall['name']} were told: {hall['text']}" for hall in halls]
     return "\n".join(filter(None, [*lines, view["note"]]))

@@ -1,0 +1,176 @@
+"""The step at which each experiment of part one rests, and what is in view there."""
+
+from __future__ import annotations
+
+import re
+import sys
+from pathlib import Path
+
+import pytest
+from judge_solution import LESSONS
+from lesson_kit import cells_of
+
+import superlearner as sl
+from superlearner.teaching import Progress, Questions
+from superlearner.teaching.definition.exercise_script import run_source, standalone
+from superlearner.teaching.definition.lesson import find_lesson
+from superlearner.teaching.grading.kernel_history import NOTEBOOK
+from superlearner.testing import VirtualCluster
+from superlearner.views.replay.saved import saved
+from superlearner.views.replay.storyboard import opened_state, transcript
+
+sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
+
+import lab
+
+#: For each experiment: a label of its cause, the label at which it rests, and the tickets for seats 1 to 5.
+POINTS = {
+    "06": {
+        "next": ("checkpoint", "'seat 4'", [1, 1, 1, 2, 1]),
+        "lost": ("'seat 1' lost", "'seat 2'", [0, 1]),
+        "twice": ("id 'order 17'", "'seat 1'", [1]),
+    },
+    "11": {
+        "cable": ("lease expired", "'seat 2'", [1, 1]),
+        "alone": ("partition", "NoQuorum", [1]),
+        "four": ("partition", "NoQuorum", []),
+    },
+    "05": {
+        "beside": ("ConnectionError", "stops", []),
+        "patience": ("×99", "gives up", []),
+        "alarm": ("gives up", "SandboxFailed", []),
+    },
+    "01": {"process": ("from init", "0", []), "program": ("killed", "3", []), "node": ("killed", "4", [])},
+    "02": {
+        "unwatched": ("killed", "'taken'", []),
+        "linked": ("linked to ann", "dies", []),
+        "late": ("killed", "'noproc'", []),
+    },
+    "03": {
+        "poison": ("TypeError", "0", []),
+        "finished": ("limit: 3 restarts", "SandboxFailed", []),
+        "done": ("reason 'done'", "'reading prices'", []),
+    },
+    "04": {
+        "alone": ("'list 2'", "'list 1'", []),
+        "everybody": ("killed", "1", []),
+        "finished": ("killed", "'printing'", []),
+    },
+    "07": {
+        "note": ("call by pid", "ProcessDied", [1]),
+        "thanks": ("cast by pid", "'seat 1'", [1]),
+        "node": ("killed", "'seat 2'", [1, 1]),
+    },
+    "08": {
+        "empty": ("gamma killed", "gamma joined", []),
+        "copies": ("starts on beta", "starts on alpha", []),
+        "rule": ("killed", "lost", []),
+    },
+    "09": {
+        "hand": ("destroyed", "'seat 1'", [2, 1, 1, 1, 1]),
+        "drain": ("delta draining", "'seat ", [1] * 5),
+        "file": ("an open file", "'seat 4'", [1] * 4),
+    },
+    "10": {
+        "short": ("frozen", "'seat 1'", [1]),
+        "long": ("lease expired", "fenced", [1, 1]),
+        "late": ("frozen", "'98 seats are free'", [1]),
+    },
+    "12": {"ann": ("'receipt 1'", "'receipt 3'", [0, 1]), "repair": ("killed", "'seat 2'", [1, 1])},
+}
+#: The labels that the sequence diagram shows without scrolling.
+IN_VIEW = """scroller => {
+    const {left, right} = scroller.getBoundingClientRect();
+    const isInside = box => box.left >= left && box.right <= right;
+    const labels = [...scroller.querySelectorAll(".step:not(.future) text")];
+    return labels.filter(label => isInside(label.getBoundingClientRect())).map(label => label.textContent).join();
+}"""
+
+
+@pytest.fixture
+def cluster(monkeypatch):
+    monkeypatch.setattr(NOTEBOOK, "_memories", {})
+    with VirtualCluster() as cluster:
+        monkeypatch.setattr(sl, "connect", lambda: cluster)
+        yield cluster
+
+
+def resting_views(number):
+    """Run a lesson up to its last experiment, without its checks and live views."""
+    lesson = find_lesson(number, LESSONS)
+    cells = [cell for cell in cells_of(lesson, solution=True) if "q.check(" not in cell]
+    last = max(place for place, cell in enumerate(cells) if "q.experiment(" in cell)
+    source = re.sub(r"live = watch\((.*)\)", r"\1", "\n\n".join(cells[: last + 1]))
+    memory = run_source(source, f"<{lesson.name}>")["q"]._context.memory
+    return {about: memory.replays[about].view() for about in memory.seen}
+
+
+def tickets_at_rest(view):
+    tickets = [count for hall in view["steps"][view["opened"]]["seats"] for count in hall["tickets"]]
+    while tickets and not tickets[-1]:
+        tickets.pop()
+    return tickets
+
+
+@pytest.mark.parametrize("number", POINTS)
+def test_each_experiment_rests_on_its_answer(cluster, number):
+    views = resting_views(number)
+    assert views.keys() == POINTS[number].keys()
+    for about, (_, answer, tickets) in POINTS[number].items():
+        view = views[about]
+        assert answer in view["steps"][view["opened"]]["marks"][-1]["label"], transcript(view)
+        assert tickets_at_rest(view)[:5] == tickets, transcript(view)
+        state = opened_state(view)
+        assert ("leases" in state.get("layers", ["leases"])) is (number >= "10")
+        assert state["faults"] or number != "11", "the partition has not healed yet"
+
+
+@pytest.mark.slow
+@pytest.mark.browser
+@pytest.mark.full_after(2)
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
+@pytest.mark.parametrize("number", POINTS)
+def test_the_cause_is_in_view_and_play_starts_over(cluster, number):
+    if lab.chromium() is None:
+        pytest.skip("needs Chromium")
+    views = resting_views(number)
+    with lab.browser_page(950, 650) as page:
+        for about, (cause, answer, _) in POINTS[number].items():
+            page.goto("about:blank")
+            page.set_content(saved(views[about]))
+            page.locator(".step.current").wait_for()
+            labels = page.locator(".scroller").evaluate(IN_VIEW)
+            assert cause in labels
+            assert answer in labels
+            tickets = tickets_at_rest(views[about])
+            assert page.locator(".seat.sold").count() == tickets.count(1)
+            assert page.locator(".seat.oversold").count() == tickets.count(2)
+            play = "button => (button.click(), button.parentNode.textContent)"
+            assert "Step 1 of" in page.get_by_role("button", name="Play").evaluate(play)
+
+
+def test_a_waiting_call_is_drawn_until_its_reply(cluster):
+    view = resting_views("10")["short"]
+    assert opened_state(view | {"opened": view["opened"] - 1})["callers"]["sandbox"]["waiting"] == 1
+    assert opened_state(view)["callers"] == {}
+
+
+def check_without_recovery(cluster, number, about):
+    lesson = find_lesson(number, LESSONS)
+    names = run_source(standalone(lesson, about).replace(", recover=True", ""), f"<{about} without recovery>")
+    return Questions(lesson, Progress(), cluster).check(about, names[lesson.questions()[about].defines])
+
+
+def test_a_failed_check_shows_the_seat_that_was_sold_twice(cluster):
+    shown = check_without_recovery(cluster, "06", "crash")
+    assert tickets_at_rest(shown.widget.children[-1].view)[0] == 2
+    assert "Seat 1 was sold twice." in shown.html
+
+
+@pytest.mark.slow
+def test_a_sale_is_listed_before_the_crash_that_forgets_it(cluster):
+    text = check_without_recovery(cluster, "12", "shop").text
+    sale, crash, *_ = (line.split() for line in text.splitlines() if re.match(r"\s*\+\d", line))
+    assert sale[0] == crash[0], "both happen at the same instant"
+    assert "got 'seat 1'" in " ".join(sale)
+    assert "died" in crash
