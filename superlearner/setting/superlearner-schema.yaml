@@ -104,7 +104,7 @@ properties:
           limit:
             type: integer
             minimum: 1
-            description: Number of recent events kept in the control plane's memory.
+            description: Number of recent events kept in the control plane's memory. As many routine records of each kind, such as checkpoints, are kept in addition.
       health:
         type: object
         additionalProperties: false
@@ -114,9 +114,9 @@ properties:
             minimum: 1
             description: Warning threshold for the total number of processes in a node's sandboxes.
           memory:
-            type: integer
+            type: [integer, "null"]
             minimum: 1
-            description: Warning threshold for the memory used by a node and its sandboxes, in bytes.
+            description: Warning threshold for the memory used by a node and its sandboxes, in bytes. null = the fraction health.nearly of its memory limit, or else of its machine's memory.
           machine-short:
             type: number
             exclusiveMinimum: 0
@@ -131,7 +131,7 @@ properties:
             type: number
             exclusiveMinimum: 0
             exclusiveMaximum: 1
-            description: Fraction of its memory limit above which a sandbox raises an alert.
+            description: Fraction of its memory limit above which a sandbox or a node raises an alert.
           busy:
             type: number
             exclusiveMinimum: 0

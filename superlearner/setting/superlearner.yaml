@@ -28,7 +28,7 @@ superlearner:
     limit: 10000
   health:
     processes: 100000
-    memory: 2000000000
+    memory: null
     machine-short: 0.8
     machine-full: 0.95
     nearly: 0.9

@@ -52,6 +52,8 @@ class NodeFacts:
     machine: float | None = None
     #: The id of the injected fault that silences it, if any.
     fault: str | None = None
+    #: Its memory limit, or else its machine's memory, in bytes.
+    memory_total: int | None = None
 
 
 @immutable
@@ -235,8 +237,9 @@ def _of_node(node: NodeFacts, limits: Thresholds) -> Iterator[Condition]:
         yield exhausted(
             "processes", f"{who} runs {node.processes:,} processes, more than {limits.processes:,}."
         )
-    if node.memory is not None and node.memory > limits.memory:
-        yield exhausted("memory", f"{who} uses {node.memory:,} bytes, more than {limits.memory:,}.")
+    most = limits.memory_of(node.memory_total)
+    if node.memory is not None and node.memory > most:
+        yield exhausted("memory", f"{who} uses {node.memory:,} bytes, more than {most:,}.")
     if node.limit is not None and node.limit > 1:
         summary = f"{who} and its sandboxes use more memory than its own limit ({node.limit:.0%})."
         yield exhausted("memory limit", summary)

@@ -112,8 +112,9 @@ def node_score(node: NodeFacts, samples: Sequence[Sample], limits: Thresholds) -
     if not node.reachable:
         advice = f"Node {node.name} is unreachable: check its machine, or restart it."
         return Score(node.name, 0, advice=(advice,))
+    most = limits.memory_of(node.memory_total)
     checks = [
-        check("memory", node.memory, limits.memory, 2 * limits.memory),
+        check("memory", node.memory, most, 2 * most),
         check("processes", node.processes, limits.processes, 2 * limits.processes),
         check("machine memory", node.machine, limits.machine_short, limits.machine_full),
         check("cpu", _share(steady(samples, "cpu")), limits.busy, 1.0),

@@ -12,6 +12,8 @@ from superlearner.core.scheduling.quorum import has_quorum
 #: The free bytes below which a disk counts as full, and as low on space for checkpoints.
 FULL = 2**20
 ROOM = 200 * 2**20
+#: The memory threshold in bytes for a node of unknown size.
+_UNSIZED = 2_000_000_000
 ClusterHealth = Literal["healthy", "degraded", "critical"]
 
 
@@ -21,16 +23,24 @@ class Thresholds:
 
     #: Processes in all its sandboxes together.
     processes: int = 100_000
-    #: Bytes used by the node and its sandboxes.
-    memory: int = 2_000_000_000
+    #: Bytes used by the node and its sandboxes; None: the fraction `nearly` of the node's memory.
+    memory: int | None = None
     #: The fractions of a machine's memory at which it is low and full. Dask's workers pause at the first and are
     #: terminated at the second (``distributed.worker.memory.pause`` and ``.terminate``).
     machine_short: float = 0.80
     machine_full: float = 0.95
-    #: The fraction of its memory limit at which a sandbox is close to it.
+    #: The fraction of its memory limit at which a sandbox or a node is close to it.
     nearly: float = 0.90
     #: The CPU utilisation, of a node's cores or a sandbox's one core, that can be a bottleneck (Gregg's USE method).
     busy: float = 0.70
+
+    def memory_of(self, total: int | None) -> int:
+        """Return the memory threshold of a node that has `total` bytes: its own limit, or else its machine's memory.
+
+        >>> Thresholds().memory_of(1000), Thresholds(memory=500).memory_of(1000)
+        (900, 500)
+        """
+        return self.memory or (round(self.nearly * total) if total else _UNSIZED)
 
 
 def node_health(
@@ -39,6 +49,7 @@ def node_health(
     suspected: bool = False,
     processes: int | None = None,
     memory: int | None = None,
+    memory_total: int | None = None,
     thresholds: Thresholds | None = None,
 ) -> Health:
     """Evaluate one node: critical if it is unreachable, a warning if it is silent or above a threshold.
@@ -49,7 +60,7 @@ def node_health(
     limits = thresholds or Thresholds()
     if not reachable:
         return "critical"
-    exceeded = (processes or 0) > limits.processes or (memory or 0) > limits.memory
+    exceeded = (processes or 0) > limits.processes or (memory or 0) > limits.memory_of(memory_total)
     return "warning" if suspected or exceeded else "healthy"
 
 

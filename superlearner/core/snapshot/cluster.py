@@ -257,6 +257,7 @@ class ClusterSnapshot:
             suspected=lease is not None and lease.suspected,
             processes=metrics.get("processes"),
             memory=metrics.get("memory"),
+            memory_total=metrics.get("memory_total"),
             thresholds=self.cluster.thresholds,
         )
         return replace(
