@@ -15,6 +15,7 @@ from plane_kit import Plane
 from superlearner.cluster.control import snapshot_publisher
 from superlearner.cluster.node.agent import NodeAgent, spares_needed
 from superlearner.core.control.events import (
+    CheckpointStored,
     CreateRequested,
     DrainRequested,
     GroupCreateRequested,
@@ -111,6 +112,41 @@ def count(monkeypatch):
     """The class that counts instructions."""
     monkeypatch.syspath_prepend(BENCHMARKS)
     return importlib.import_module("instructions").Count
+
+
+def test_sample_costs_the_same_however_many_sandboxes_have_changed_before(count):
+    async def counted(number):
+        plane = Plane()
+        sandboxes(plane, number)
+        for id in plane.state.sandboxes:
+            plane.tell(CheckpointStored, id, 1, 1, 10, ("alpha",))
+        assert len(plane.snapshots.measure("alpha", {}).sandboxes) == number
+        counter = count()
+        with counter.counting():
+            plane.snapshots.measure("beta", {})
+        await plane.alert_monitor.close()
+        return counter.value
+
+    assert run(counted(100)) == run(counted(10))
+
+
+def test_control_plane_keeps_working_while_it_plans_a_rebalance():
+    async def work():
+        plane = Plane()
+        for number in range(300):
+            plane.create(f"s-{number}", node="alpha")
+        planning = asyncio.create_task(plane.requests.rebalance(dry_run=True))
+        turns = 0
+        while not planning.done():
+            await asyncio.sleep(0)
+            plane.create(f"late-{turns}")
+            turns += 1
+        await plane.alert_monitor.close()
+        return turns, len(planning.result())
+
+    turns, moves = run(work())
+    assert turns >= 10
+    assert moves == 200
 
 
 def test_spare_count_does_not_scan_sandboxes(count):
