@@ -20,7 +20,7 @@ from superlearner.errors import CallTimeout, SuperlearnerError
 from superlearner.teaching.definition.check import Observation, RecordedRun
 from superlearner.teaching.grading.printed import in_order
 from superlearner.views.replay.recording import LIMIT, Recording
-from superlearner.views.replay.storyboard import MAIN as MAIN  # noqa: PLC0414 - exported
+from superlearner.views.stage.lesson_look import MAIN as MAIN  # noqa: PLC0414 - exported
 
 T = TypeVar("T")
 #: Seconds to wait for events that are still in flight.

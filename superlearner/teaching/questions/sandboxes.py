@@ -18,6 +18,8 @@ from superlearner.teaching.housekeeping.leftovers import left_by_others, sibling
 from superlearner.teaching.questions.context import LessonContext
 from superlearner.teaching.ui.choices import with_actions
 from superlearner.teaching.ui.feedback import Shown, show_note
+from superlearner.teaching.ui.stage_layers import layers_of
+from superlearner.views.stage.lesson_look import LESSON_LAYERS
 from superlearner.views.stage.option_notes import option_notes
 from superlearner.views.stage.predictions import MARKS
 from superlearner.views.text.story import story as story_text
@@ -28,6 +30,8 @@ def start(context: LessonContext, app: Any, name: str = "", **options: Any) -> A
     cluster = context.connect()
     id = f"{context.sandbox}-{name}" if name else context.sandbox
     _destroy(cluster, [id])
+    if (layers := layers_of(context.lesson.name, context.memory.last or "")) is not None:
+        LESSON_LAYERS[context.sandbox] = layers
     if context.experiment is not None:
         context.experiment.begin_again(id, option_notes(id, app, options))
     return cluster.create_sandbox(id, app, **traced(own_labels(options, context.sandbox)))
@@ -36,6 +40,7 @@ def start(context: LessonContext, app: Any, name: str = "", **options: Any) -> A
 def clean_up(context: LessonContext, cluster: Any = None) -> None:
     """See `Questions.clean_up`."""
     MARKS.pop(context.sandbox, None)
+    LESSON_LAYERS.pop(context.sandbox, None)
     cluster = cluster or context.connect()
     _destroy(cluster, _own(context, cluster))
     acknowledge_own(cluster)

@@ -31,6 +31,7 @@ from superlearner.views.replay.steps import (
     without_numbers,
 )
 from superlearner.views.stage.layout import State
+from superlearner.views.stage.lesson_look import MAIN, short_names
 from superlearner.views.stage.playback import difference, merged
 from superlearner.views.text.status_marks import origin
 
@@ -39,8 +40,6 @@ _ACTOR = "actor"
 #: Maximum steps of a replay, and maximum lanes for processes.
 MAX_STEPS = 200
 MAX_LANES = 4
-#: The display name of the sandbox whose id is the prefix itself.
-MAIN = "sandbox"
 
 
 class Storyboard:
@@ -213,7 +212,7 @@ class Storyboard:
     # -- Names
 
     def _shorten(self, text: str) -> str:
-        return text.replace(f"{self._prefix}-", "").replace(self._prefix, MAIN) if self._prefix else text
+        return short_names(text, self._prefix) if self._prefix else text
 
     def _sentence(self, text: str) -> str:
         """Capitalise a sentence, unless it starts with an identifier."""

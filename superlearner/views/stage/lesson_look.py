@@ -1,0 +1,36 @@
+"""How the live views of a lesson's kernel show its sandboxes: under short names, and with the lesson's layers."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+
+from superlearner.views.stage.layout import State
+
+#: The display name of the sandbox whose id is a notebook's prefix itself.
+MAIN = "sandbox"
+#: The layers of each open lesson, by the prefix of its sandboxes' ids. Live views read this on every change.
+LESSON_LAYERS: dict[str, Sequence[str]] = {}
+
+
+def short_names(text: str, prefix: str) -> str:
+    """Remove a notebook's prefix from the ids in `text`.
+
+    >>> short_names("lesson-05-3f2a91 calls lesson-05-3f2a91-bank", "lesson-05-3f2a91")
+    'sandbox calls bank'
+    """
+    return text.replace(f"{prefix}-", "").replace(prefix, MAIN)
+
+
+def with_lesson_look(state: State, only: str | None) -> State:
+    """Add labels for the lessons' sandboxes; a view of `only` one of them also gets its lesson's layers."""
+    labels = {}
+    for prefix, layers in list(LESSON_LAYERS.items()):
+        own = [id for id in state["sandboxes"] if f"{id}-".startswith(f"{prefix}-")]
+        labels |= {id: short_names(id, prefix) for id in own}
+        if only in own:
+            state = state | {"layers": list(layers)}
+    if not labels:
+        return state
+    uses = Counter([*state["sandboxes"], *labels.values()])
+    return state | {"labels": {id: label for id, label in labels.items() if uses[label] == 1}}
