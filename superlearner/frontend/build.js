@@ -63,6 +63,8 @@ const OUTPUTS = {
   "page_theme.js": await bundle("shared/page_theme.js"),
   "panel.css": await bundle("chart/panel.css"),
   "part.js": await bundle("dashboard/part.js"),
+  "picture.css": await bundle("stage/index.css"),
+  "picture.js": await bundle("stage/widget.js"),
   "preload.js": await script("site/preload.js"),
   "preload_kernel.js": await bundle("site/preload_kernel.js", { external: ["*/pyodide.mjs"] }),
   // Strict mode would also apply to JupyterLite's code, which follows in the same file.

@@ -71,6 +71,7 @@ def test_healthy_cluster_shows_each_process_on_its_node():
         "      counter: running, <a.shop.2>",
         "beta: up",
         "gamma: up",
+        "scheduler: shop → alpha; reaches 3 of 3 nodes",
     ]
 
 
@@ -126,7 +127,9 @@ def test_lost_node_keeps_outlines_until_it_rejoins():
     assert glance(LOST) == "alpha is lost."
     state = stage(*after(LOST, RESTARTING))
     assert state["glance"]["text"] == "alpha is lost; shop is starting on beta."
-    assert state["left"] == {"shop": {"node": "alpha", "epoch": 1}}
+    assert state["left"] == {
+        "shop": {"node": "alpha", "epoch": 1, "fate": "lost", "values": [["counter", ""]]}
+    }
     joined = told("node_joined", 4, 13.0, Rows(at=13.0, nodes={"alpha": node("alpha")}), node="alpha")
     assert stage(*after(LOST, RESTARTING, joined))["left"] == {}
 
@@ -295,7 +298,12 @@ def test_a_frozen_node_says_what_will_move_and_when():
     frozen = FaultRecord("pause_node-1", "pause_node", {"node": "alpha"}, at=11.0)
     silent = node("alpha", "suspected", lease=LeaseInfo(11.0, 14.0, suspected=True))
     state = stage(WELL.changed(Rows(at=12.0, nodes={"alpha": silent}, faults=(frozen,)), 2))
-    assert state["nodes"]["alpha"] == {"status": "suspected", "frozen": True, "lease": [11.0, 14.0]}
+    assert state["nodes"]["alpha"] == {
+        "status": "suspected",
+        "frozen": True,
+        "unheard": True,
+        "lease": [11.0, 14.0],
+    }
     assert text(state, now=12.0).startswith("alpha is frozen; shop will fail over in 2 s.")
 
 

@@ -1,15 +1,13 @@
 // A replay. It follows an experiment while it runs, holding each step long enough to be seen.
-import { button, handleKey, html, setText, svg, uniqueId } from "../shared/elements.js";
+import { button, handleKey, html, setText } from "../shared/elements.js";
 import { Stepper } from "../shared/stepper.js";
-import { Scene } from "../stage/draw.js";
-import { places } from "../stage/places.js";
-import { merged } from "../stage/run.js";
-import { drawScheduler, SCHEDULER_HEIGHT } from "./scheduler.js";
+import { Scene } from "../stage/scene.js";
+import { merged } from "../stage/state.js";
 import { seatMaps } from "./seats.js";
 import { Sequence } from "./sequence.js";
 
 /**
- * @typedef {import("./scheduler.js").State} State
+ * @typedef {import("../stage/types.js").State} State
  * @typedef {import("./sequence.js").Step} Step
  * @typedef {object} View What `Storyboard.view` returns.
  * @property {string} title
@@ -17,13 +15,12 @@ import { Sequence } from "./sequence.js";
  * @property {string} note
  * @property {State} start
  * @property {string[]} lanes
- * @property {boolean} scheduler
  * @property {number} opened
  * @property {Step[]} steps
  * @property {boolean} [live] Whether the experiment is still running.
  * @property {boolean} [follow] Whether to play from the start without being asked.
  * @property {string} [violation] Why a check failed at the step `opened`.
- * @property {object} [predicted]
+ * @property {Record<string, Record<string, string>>} [predicted]
  */
 
 /** Milliseconds for which following holds an ordinary step, and a failure. */
@@ -31,9 +28,8 @@ const HOLD = 300;
 const HOLD_FAILURE = 900;
 /** With more steps waiting than this, following speeds up. */
 const BACKLOG = 8;
-/** Pixels by which a step may exceed the median height and still have its room reserved. */
-const SLACK = 40;
-const NO_SAMPLES = { figure: () => null };
+/** Pixels beyond which a node folds its sandboxes. */
+const STAGE_HEIGHT = 330;
 
 /**
  * The last step in which a sandbox or a caller takes part. Later ones only tidy up, as when a killed node rejoins.
@@ -67,7 +63,6 @@ export class Replay {
     /** @type {State[]} */
     this.states = [];
     this.width = 0;
-    this.reserved = 0;
     this.grewAt = performance.now();
 
     /** @type {Stepper} */
@@ -81,10 +76,8 @@ export class Replay {
     this.status = html("div", { class: "status", role: "status" }, this.violation, this.sentence);
     this.note = html("p", { class: "note" });
     this.transcript = html("ol", { class: "transcript", hidden: "", tabindex: 0, "aria-label": "All steps" });
-    this.scheduler = svg("svg", { class: "scheduler", height: SCHEDULER_HEIGHT });
-    const canvas = svg("svg");
-    this.scene = new Scene(canvas, uniqueId());
-    this.nodes = html("div", { class: "nodes", inert: "" }, canvas);
+    this.scene = new Scene();
+    this.nodes = html("div", { class: "nodes" }, this.scene.element);
     this.sequence = new Sequence((index) => this.stepper.go(index));
     this.seats = html("div", { class: "seat-maps" });
     const controls = [
@@ -99,7 +92,6 @@ export class Replay {
       { class: "sl-viewer sl-stage sl-replay", "aria-label": "Replay", tabindex: -1 },
       html("div", { class: "controls" }, ...controls),
       this.status,
-      this.scheduler,
       this.nodes,
       this.sequence.element,
       this.seats,
@@ -148,22 +140,15 @@ export class Replay {
       state = merged(state, step);
       return state;
     });
-    this.scheduler.toggleAttribute("hidden", !view.scheduler);
     this.transcript.replaceChildren(...view.steps.map(({ text }) => html("li", {}, text)));
     this.layOut();
   }
 
-  /** Reserve the height of the usual steps, so that only an unusually tall one moves what is below. */
   layOut() {
     this.width = this.nodes.clientWidth;
     if (!this.width) return;
     const { lanes, steps, violation, opened } = this.view;
     this.sequence.draw(lanes, steps, violation ? opened : -1, this.isGrowing ? 0 : restingStep(this.view));
-    const heights = [this.view.start, ...this.states].map(
-      (state) => places(state, this.width, "", 0, "", true).height,
-    );
-    const median = heights.sort((a, b) => a - b)[heights.length >> 1] ?? 0;
-    this.reserved = Math.max(...heights.filter((height) => height <= median + SLACK));
     this.draw();
     this.onFirstDraw?.();
     this.onFirstDraw = null;
@@ -215,18 +200,7 @@ export class Replay {
     const waiting = view.live && view.real && mode === "follow" && index === this.last;
     const now = (step?.at ?? 0) + (waiting ? (performance.now() - this.grewAt) / 1000 : 0);
     const marks = index >= restingStep(view) ? view.predicted : undefined;
-    this.scene.draw(state, {
-      width,
-      now,
-      marks,
-      chosen: "",
-      compact: true,
-      moves: true,
-      samples: NO_SAMPLES,
-    });
-    const { height = 0, nodes = {} } = this.scene.where ?? {};
-    this.nodes.style.height = `${Math.max(this.reserved, height)}px`;
-    if (view.scheduler) this.scheduler.replaceChildren(drawScheduler(state, nodes, width));
+    this.scene.draw(state, { width, now, marks, height: STAGE_HEIGHT });
     this.sequence.select(index);
     this.seats.replaceChildren(...seatMaps(step?.seats ?? []));
 

@@ -421,8 +421,10 @@ def _values(kernel: Kernel, saved: Container[Any]) -> dict[str, str]:
     servers = (
         one for one in kernel.processes.values() if isinstance(one, ServerProcess) and one.path in saved
     )
+    # A lone surrogate could not be sent, and would fail the checkpoint.
     return {
-        cut(label(server)): cut(server.shown_state()) for server in itertools.islice(servers, _MAX_VALUES)
+        label(server): server.shown_state().encode(errors="replace").decode()
+        for server in itertools.islice(servers, _MAX_VALUES)
     }
 
 

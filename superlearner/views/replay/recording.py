@@ -102,7 +102,9 @@ class Recording:
         self._append(items, report._replace(after=len(self.events) + report.after))
 
     def _add_measured(self, event: Event) -> None:
-        if isinstance(event, EventWithRows) and event.rows.trees:
+        if isinstance(event, EventWithRows) and (
+            event.rows.trees or event.rows.saved or event.rows.sandboxes
+        ):
             self._add_event(event)
         for report in event.detail.get("messages", ()):
             self._add_message(MessageReport(**report))

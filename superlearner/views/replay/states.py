@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from math import inf
 from typing import Any, NamedTuple
 
 from superlearner.core.history import Event
@@ -18,11 +19,14 @@ from superlearner.core.snapshot.rows import MEASURED
 from superlearner.errors import MissedEvents
 from superlearner.views.replay.events import suspension
 from superlearner.views.replay.steps import Position, ReplayStep
+from superlearner.views.stage.aftermath import Aftermath, without
 from superlearner.views.stage.layout import TABLES, RecentEvents, RowCache, State, place_of, stage
 from superlearner.views.stage.playback import difference
 
 #: An event that arrives more than this many seconds late changes the stage at its arrival.
 _LATE = 1.0
+#: A checkpoint that is reported within this many seconds is shown from when it was taken.
+_PROMPT = 0.25
 
 
 class _Update(NamedTuple):
@@ -40,17 +44,20 @@ class States:
     def __init__(self, first: ClusterSnapshot, wanted: Callable[[str], bool]) -> None:
         self._snapshot = first
         self._wanted = wanted
-        self._recent = RecentEvents()
+        self._recent = RecentEvents(aftermath=Aftermath(lasting=True))
         self._row_cache: RowCache = {}
         self._updates: list[_Update] = []
         self._count = 0
-        self._last_nodes: dict[str, str | None] = {}
         #: The newest pid at each place of a tree.
         self._pids: dict[str, str] = {}
         #: The lane of each pid.
         self.names: dict[str, str] = {}
         self._traced: set[str] = set()
-        self.first = self._state = self._stage()
+        #: Each sandbox's checkpoint marks over time. They are kept apart from its row, as they have their own times.
+        self._saved: dict[str, list[tuple[float, list[dict[str, Any]]]]] = {}
+        self._state = self._stage()
+        self._take_saved(-inf)
+        self.first = self._with_saved(self._state, -inf)
 
     def follow(self, events: Sequence[Event | ClusterSnapshot], traced: set[str]) -> None:
         """Process those of all `events` that are new; `traced` has the sandboxes that report their messages."""
@@ -84,22 +91,36 @@ class States:
     def _update(self, order: Position, *, trailing: bool = False) -> None:
         before = self._state
         self._state = self._stage()
+        self._take_saved(order.at)
         if rows := difference(before, self._state):
             self._updates.append(_Update(order, rows, trailing))
+
+    def _take_saved(self, at: float) -> None:
+        for id, row in self._state["sandboxes"].items():
+            marks = row.pop("saved", [])
+            history = self._saved.setdefault(id, [(-inf, [])])
+            _, before = history[-1]
+            if marks != before:
+                # The report of a durable call's checkpoint follows the reply, although the checkpoint preceded it.
+                is_prompt = _newest(marks) > max(_newest(before), at - _PROMPT)
+                history.append((min(at, _newest(marks)) if is_prompt else at, marks))
+
+    def _with_saved(self, state: State, at: float) -> State:
+        sandboxes = {}
+        for id, row in state["sandboxes"].items():
+            marks = next(marks for since, marks in reversed(self._saved[id]) if since <= at)
+            sandboxes[id] = row | {"saved": marks}
+        return state | {"sandboxes": sandboxes}
 
     def _stage(self) -> State:
         snapshot = self._snapshot
         others = dict.fromkeys(id for id in snapshot.sandbox_rows if not self._wanted(id))
         snapshot = replace(snapshot, sandbox_rows=snapshot.sandbox_rows.after(others))
         state = stage(snapshot, self._recent, known=self._row_cache)
-        for id, row in state["sandboxes"].items():
-            if row["node"] is None:  # it stays where it last ran, which saves a row of the stage
-                row["node"] = self._last_nodes.get(id)
-                state["left"].pop(id, None)
-            self._last_nodes[id] = row["node"]
-        return {name: state[name] for name in (*TABLES, "faults")} | {
+        for id in state["left"].keys() - self._traced:
+            state["left"][id]["values"] = []
+        return {name: state[name] for name in (*TABLES, "faults", "reach", "sides", "links")} | {
             "processes": {key: self._process(key, row) for key, row in state["processes"].items()},
-            "reach": [snapshot.cluster.reachable, snapshot.cluster.known],
         }
 
     def _process(self, key: str, row: dict[str, Any]) -> dict[str, Any]:
@@ -108,8 +129,9 @@ class States:
         pid = row.get("pid")
         if pid:
             self.names.setdefault(pid, f"{sandbox}/{row['name']}")
-        current = sandbox in self._traced and self._pids.get(key, pid) == pid
-        return row if current else {name: value for name, value in row.items() if name != "value"}
+        if sandbox not in self._traced:
+            return without(without(row, "was"), "value")
+        return row if self._pids.get(key, pid) == pid else without(row, "value")
 
     def at(self, steps: Sequence[ReplayStep], until: float) -> Iterator[State]:
         """Yield the stage after each step, ignoring what happened after the time `until`."""
@@ -126,7 +148,11 @@ class States:
                 or (waiting[0].trailing and waiting[0].order.at < following.start.at)
             ):
                 _apply(waiting.popleft(), state, versions)
-            yield state
+            yield self._with_saved(state, step.end.at)
+
+
+def _newest(marks: Sequence[dict[str, Any]]) -> float:
+    return max((float(mark["at"]) for mark in marks), default=-inf)
 
 
 def _apply(update: _Update, state: State, versions: dict[tuple[str, str], int]) -> None:
@@ -151,6 +177,11 @@ def _show_stop(event: Event, state: State) -> None:
     if event.kind == "node_fenced" and event.node in nodes:
         nodes[event.node] = {key: value for key, value in nodes[event.node].items() if key != "lease"} | {
             "status": "fenced"
+        }
+        state["left"] |= {
+            id: old | {"fate": "fenced"}
+            for id, old in state["left"].items()
+            if (old["node"], old["fate"]) == (event.node, "silent")
         }
     elif event.kind == "node_suspended":
         sandboxes |= {

@@ -6,6 +6,7 @@
 >>> print(text(stage(ClusterSnapshot().changed(rows, 1))))
 All is well.
 alpha: up
+scheduler: reaches 1 of 1 nodes
 """
 
 from __future__ import annotations
@@ -19,12 +20,17 @@ from superlearner._util.immutable import immutable
 from superlearner.core.health.alerts import Alert, by_cause
 from superlearner.core.history import Event
 from superlearner.core.info import NodeInfo, ProcessInfo, SandboxInfo
-from superlearner.core.link_faults import cut_off, frozen
+from superlearner.core.link_faults import SCHEDULER, cut_off, frozen
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.trees import Tree
+from superlearner.views.stage import captions
+from superlearner.views.stage.aftermath import Aftermath, without
+from superlearner.views.stage.checkpoints import replicas, restore
+from superlearner.views.stage.network import cut_links, faulty_links, sides
 from superlearner.views.text.alerts import PAST_RULE, active
 from superlearner.views.text.faults import describe_fault, endpoints
 from superlearner.views.text.nodes import is_withheld
+from superlearner.views.text.numbers import count, seconds, size
 from superlearner.views.text.sentences import reason, was_intended
 from superlearner.views.text.summary import summarise
 
@@ -58,8 +64,7 @@ class RecentEvents:
     stuck: frozenset[str] = frozenset()
     #: "lost" or "fenced" for each such node, until it rejoins.
     gone: Mapping[str, str] = field(default_factory=dict)
-    #: Where sandboxes were when their node was lost: sandbox -> node and epoch.
-    left: Mapping[str, tuple[str, int]] = field(default_factory=dict)
+    aftermath: Aftermath = field(default_factory=Aftermath)
     #: When each sandbox last restarted without a checkpoint.
     fresh: Mapping[str, float] = field(default_factory=dict)
     #: The supervisor that last gave up in a sandbox, and when.
@@ -111,6 +116,8 @@ class RecentEvents:
         if _is_superseded(event, before):
             return self
         later = self._after(event, before)
+        if (aftermath := self.aftermath.after(event, before)) is not later.aftermath:
+            later = replace(later, aftermath=aftermath)
         if event.kind == "state_lost":
             return replace(later, loss=event.at)
         if event.kind in {"process_restarted", "sandbox_restarted"}:
@@ -134,7 +141,7 @@ class RecentEvents:
         if kind == "cluster_stopped":
             return RecentEvents()
         if kind in {"process_exited", "process_started", "process_restarted"} and "path" in event.detail:
-            paths = _without(self.exits.get(id, {}), _path(event))
+            paths = without(self.exits.get(id, {}), _path(event))
             if kind == "process_exited":
                 paths[_path(event)] = "stopped" if was_intended(event) else "died"
                 if len(paths) > MAX_EXITS:
@@ -147,19 +154,16 @@ class RecentEvents:
         if kind in {"host_exited", "sandbox_exited"}:
             return replace(self, hosts=self.hosts | {id}, stuck=self.stuck - {id})
         if kind in {"sandbox_started", "sandbox_restarted", "sandbox_restarting", "sandbox_destroyed"}:
-            exits = _without(self.exits, id)
+            exits = without(self.exits, id)
             fresh = {id: event.at} if lost_its_state(event) else {}
             later = replace(self, hosts=self.hosts - {id}, stuck=self.stuck - {id}, exits=exits)
             if kind == "sandbox_destroyed":
-                return replace(later, left=_without(self.left, id), failures=_without(self.failures, id))
+                return replace(later, failures=without(self.failures, id))
             return replace(later, fresh={**self.fresh, **fresh})
         if kind in {"node_lost", "node_fenced"}:
-            lost = {row.id: (node, row.epoch) for row in before.sandboxes(node=node)}
-            gone = {**self.gone, node: kind.removeprefix("node_")}
-            return replace(self, gone=gone, left={**self.left, **lost} if kind == "node_lost" else self.left)
+            return replace(self, gone={**self.gone, node: kind.removeprefix("node_")})
         if kind in {"node_joined", "node_forgotten", "node_drained", "node_recovered"}:
-            left = {other: place for other, place in self.left.items() if place[0] != node}
-            return replace(self, gone=_without(self.gone, node), left=left)
+            return replace(self, gone=without(self.gone, node))
         return self
 
     def _failures(self, event: Event) -> Mapping[str, Mapping[str, tuple[tuple[float, ...], str]]]:
@@ -173,10 +177,6 @@ class RecentEvents:
         path = _path(event)
         times = (*known.get(path, ((),))[0], event.at)[-CRASH_LOOP:]
         return {**self.failures, event.sandbox or "": {**known, path: (times, reason(event.reason))}}
-
-
-def _without(mapping: Mapping[str, Any], key: str) -> dict[str, Any]:
-    return {other: value for other, value in mapping.items() if other != key}
 
 
 def lost_its_state(event: Event) -> bool:
@@ -229,15 +229,21 @@ def stage(
     """Return a snapshot as plain data; `only` restricts it to one sandbox, and `known` is a cache to reuse."""
     recent = recent or RecentEvents()
     shown = [row for id, row in sorted(snapshot.sandbox_rows.items()) if only in {None, id}]
+    nodes = {row.name: _node(row, snapshot, recent) for row in snapshot.nodes()}
+    dead = {name for name, node in nodes.items() if node["status"] == "down" and "unheard" not in node}
+    split = sides(list(nodes), snapshot.faults, dead=dead, known=snapshot.cluster.known)
     state: State = {
         "at": snapshot.at,
         "ended": snapshot.ended,
-        "nodes": {row.name: _node(row, snapshot, recent) for row in snapshot.nodes()},
-        "sandboxes": {row.id: _sandbox(row, snapshot, recent) for row in shown},
+        "nodes": nodes,
+        "reach": [snapshot.cluster.reachable, snapshot.cluster.known],
+        "sides": split,
+        "links": list(faulty_links(snapshot.faults, split)),
+        "sandboxes": {row.id: _sandbox(row, snapshot, recent, nodes) for row in shown},
         "left": {
-            row.id: {"node": place[0], "epoch": place[1]}
+            row.id: old.row()
             for row in shown
-            if (place := recent.left.get(row.id)) and place != (row.node, row.epoch)
+            if (old := recent.aftermath.left.get(row.id)) and (old.node, old.epoch) != (row.node, row.epoch)
         },
         "faults": [{"key": fault.id, "text": describe_fault(fault)} for fault in snapshot.faults],
         "alerts": [
@@ -275,21 +281,32 @@ def _node(row: NodeInfo, snapshot: ClusterSnapshot, recent: RecentEvents) -> dic
     if row.name in recent.gone and status != "fenced":
         status = "down"
     fields: dict[str, Any] = {"status": status}
+    if row.name in recent.aftermath.killed:
+        fields["killed"] = True
+    elif is_frozen or status == "suspected" or (row.name, SCHEDULER) in cut_links(snapshot.faults):
+        fields["unheard"] = True
+    elif row.name in recent.aftermath.outages:
+        fields["outage"] = recent.aftermath.outages[row.name]
     if is_frozen:
         fields["frozen"] = True
     if apart:
         fields["cut"] = list(apart)
         fields["apart"] = endpoints(apart)
-    if row.lease is not None and (is_frozen or row.lease.suspected) and status != "down":
+    if status == "down":
+        if "unheard" in fields and "lease" in str(row.reason):
+            fields["expired"] = True
+    elif row.lease is not None and (is_frozen or row.lease.suspected):
         fields["lease"] = [row.lease.heard_at, row.lease.ends_at]
-    elif row.lease is not None and is_withheld(row.lease) and status != "down":
+    elif row.lease is not None and is_withheld(row.lease):
         fields["expired"] = True
     if row.reason is not None:
         fields["why"] = str(row.reason)
     return fields
 
 
-def _sandbox(row: SandboxInfo, snapshot: ClusterSnapshot, recent: RecentEvents) -> dict[str, Any]:
+def _sandbox(
+    row: SandboxInfo, snapshot: ClusterSnapshot, recent: RecentEvents, nodes: Mapping[str, Any]
+) -> dict[str, Any]:
     status: str = row.status
     if status == "running":
         # If it hung before the first known event, only the latest sample shows that. A sample without processes
@@ -300,16 +317,44 @@ def _sandbox(row: SandboxInfo, snapshot: ClusterSnapshot, recent: RecentEvents) 
             status = "ended"
         elif stuck:
             status = "stuck"
-    if row.id in recent.left and recent.left[row.id] == (row.node, row.epoch):
+    if (old := recent.aftermath.left.get(row.id)) and (old.node, old.epoch) == (row.node, row.epoch):
         status = "gone"  # its node has just been lost, and it has no other yet
     fields: dict[str, Any] = {"node": row.node, "epoch": row.epoch, "status": status}
     if row.restarts:
         fields["restarts"] = row.restarts
     if row.move is not None:
         fields |= {"phase": row.move.phase, "source": row.move.source, "target": row.move.target}
+        fields |= {"size": size(row.move.bytes)} if row.move.bytes else {}
+    if any(one.kind == "pause_sandbox" and one.detail.get("sandbox") == row.id for one in snapshot.faults):
+        fields["frozen"] = True
+    if row.id in recent.failures and recent.failing(row.id, snapshot.at):
+        fields["crashing"] = True
+    if saved := replicas(row, snapshot, nodes):
+        fields["saved"] = saved
+    if status == "running" and (event := recent.aftermath.arrival(row.id, snapshot.at)):
+        fields |= _arrival(event, snapshot)
     if row.reason is not None and row.status not in {"running", "migrating"}:
         fields["why"] = str(row.reason)
     return fields
+
+
+def _arrival(event: Event, snapshot: ClusterSnapshot) -> dict[str, Any]:
+    """Return the fields that say how a sandbox came to run where it does."""
+    detail = event.detail
+    if event.kind == "sandbox_restarted":
+        return (
+            {"restored": restore(event, snapshot)}
+            if "restored" in detail and not detail.get("unused")
+            else {}
+        )
+    if event.kind == "move_rolled_back":
+        return {"moved": f"migration to {detail.get('target')} rolled back: {reason(event.reason)}"}
+    words = [f"migrated from {detail.get('source')} with its state"]
+    if detail.get("pause"):
+        words.append(f"paused for {seconds(detail['pause'])}")
+    if detail.get("buffered"):
+        words.append(f"{count(detail['buffered'], 'call')} waited")
+    return {"moved": ", ".join(words)}
 
 
 #: The status of every process while its sandbox is in this state.
@@ -338,7 +383,17 @@ def _processes(
             cached = _tree(id, tree, whole, exits, before, cached)
             known[id] = of, cached
         rows |= cached
+        for path, process in recent.aftermath.exited.get(id, {}).items():
+            _add_exit(rows, f"{id}/{place_of(path)}", process)
     return rows
+
+
+def _add_exit(rows: dict[str, Any], key: str, exited: ProcessInfo) -> None:
+    """Show what a process had when it exited, and keep one that died and was not replaced."""
+    if key in rows and exited.value:
+        rows[key] = rows[key] | {"was": exited.value}
+    elif key not in rows and exited.status == "died":
+        rows[key] = _process(exited, None)
 
 
 def _tree(
@@ -389,8 +444,13 @@ def trees(state: Mapping[str, Any]) -> dict[str, list[tuple[int, dict[str, Any]]
 
     def walk(key: str, depth: int) -> Iterator[tuple[int, dict[str, Any]]]:
         for child in below.get(key, ()):
-            yield depth, state["processes"][child]
-            yield from walk(child, depth + 1)
+            process = state["processes"][child]
+            if note := captions.note(state, child):
+                process = process | {"note": note}
+            shown = process.get("type") != "supervisor" or captions.shows(state, "supervisors")
+            if shown:
+                yield depth, process
+            yield from walk(child, depth + shown)
 
     return {id: list(walk(id, 0)) for id in state["sandboxes"]}
 
@@ -406,56 +466,65 @@ def text(state: State, now: float | None = None) -> str:
         lines.append(f"→ {headline['advice']}")
     processes = trees(state)
     for name, node in state["nodes"].items():
-        words = [status_label(node)]
-        if node.get("expired"):
-            words.append("lease expired")
-        if node.get("apart"):
-            words.append(f"cut off from {node['apart']}")
-        if node.get("why"):
-            words.append(str(node["why"]))
-        lines.append(f"{name}: {', '.join(words)}")
+        words = [
+            captions.status_label(node),
+            captions.lease(state, node, now),
+            node.get("apart") and f"cut off from {node['apart']}",
+            node.get("why"),
+            captions.note(state, f"@{name}"),
+        ]
+        lines.append(f"{name}: {', '.join(filter(None, words))}")
+        lines += [_old_text(state, id, old) for id, old in state["left"].items() if old["node"] == name]
         for id, sandbox in state["sandboxes"].items():
             if sandbox["node"] == name:
-                lines += _sandbox_text(id, sandbox, processes[id])
-    lines += [
-        line
-        for id, sandbox in state["sandboxes"].items()
-        if sandbox["node"] not in state["nodes"]
-        for line in _sandbox_text(id, sandbox, processes[id])
-    ]
-    return "\n".join(lines)
+                lines += _sandbox_text(state, id, processes[id], now)
+        lines += [f"  {mark}" for mark in captions.checkpoint_marks(state, name, now)]
+    if unplaced := [
+        id for id, sandbox in state["sandboxes"].items() if sandbox["node"] not in state["nodes"]
+    ]:
+        lines.append("not placed:")
+        lines += [line for id in unplaced for line in _sandbox_text(state, id, processes[id], now)]
+    return "\n".join([*lines, *_network_text(state)])
 
 
-def status_label(node: Mapping[str, Any]) -> str:
-    """Return a node's status as the stage shows it.
+def _network_text(state: State) -> Iterator[str]:
+    if reach := captions.reach(state):
+        yield f"scheduler: {'; '.join(filter(None, [captions.registry(state), reach]))}"
+    for number, side in enumerate(state.get("sides", ()), 1):
+        members = endpoints([*side["nodes"], *([SCHEDULER] if side["scheduler"] else [])])
+        yield f"side {number}, with {members}: {side['count']}, {side['verdict']}"
+    yield from map(captions.link, state.get("links", ()))
+    yield from captions.migrations(state)
+    yield from captions.shared_stores(state)
 
-    >>> status_label({"status": "suspected", "frozen": True}), status_label({"status": "suspected"})
-    ('frozen', 'silent')
-    """
-    if node.get("frozen"):
-        return "frozen"
-    return {"suspected": "silent", "down": "lost"}.get(node["status"], str(node["status"]))
+
+def _epoch(state: State, instance: Mapping[str, Any]) -> str:
+    return f", epoch {instance['epoch']}" if captions.shows(state, "epochs") else ""
+
+
+def _old_text(state: State, id: str, old: Mapping[str, Any]) -> str:
+    values = "".join(f", {name} had {value}" for name, value in old.get("values", ()) if value)
+    fate = captions.FATES[old.get("fate", "lost")]
+    return f"  old instance of {captions.label(state, id)}: {fate}{_epoch(state, old)}{values}"
 
 
 def _sandbox_text(
-    id: str, sandbox: Mapping[str, Any], processes: Iterable[tuple[int, dict[str, Any]]]
+    state: State, id: str, processes: Iterable[tuple[int, dict[str, Any]]], now: float
 ) -> list[str]:
-    word = {
-        "ended": "its OS process exited",
-        "gone": "lost with its node",
-        "stuck": "not responding",
-    }.get(sandbox["status"], sandbox["status"])
-    if sandbox.get("target"):
-        word = f"migrating to {sandbox['target']}"
+    sandbox = state["sandboxes"][id]
     why = f" ({sandbox['why']})" if sandbox.get("why") else ""
-    lines = [f"  {id}: {word}{why}, epoch {sandbox['epoch']}"]
+    lines = [
+        f"  {captions.label(state, id)}: {captions.sandbox_status(sandbox)}{why}{_epoch(state, sandbox)}"
+    ]
     for depth, process in processes:
-        words = [process["status"] if process["status"] != "up" else process.get("value", "running")]
-        if process.get("restarts"):
-            words.append(f"restarted {process['restarts']}×")
-        if process.get("strategy"):
-            words.insert(0, process["strategy"])
-        if process.get("pid"):
-            words.append(process["pid"])
-        lines.append(f"    {'  ' * depth}{process['name']}: {', '.join(words)}")
-    return lines
+        words = [
+            process.get("strategy"),
+            process["status"] if process["status"] != "up" else process.get("value", "running"),
+            process.get("restarts") and f"restarted {process['restarts']}×",
+            process.get("was") and f"was {process['was']}",
+            process.get("note"),
+            process.get("pid"),
+        ]
+        lines.append(f"    {'  ' * depth}{process['name']}: {', '.join(filter(None, words))}")
+    notes = [*captions.sandbox_notes(state, id), captions.callers(state, id, now)]
+    return lines + [f"    {note}" for note in notes if note]

@@ -18,6 +18,7 @@ from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.legacy_journal import rows_for
 from superlearner.errors import MissedEvents, SuperlearnerError
+from superlearner.views.stage.aftermath import Aftermath
 from superlearner.views.stage.layout import (
     TABLES,
     RecentEvents,
@@ -58,12 +59,15 @@ Placed = tuple[float, str | None, Scores]
 
 
 class Playback:
-    """Collects a cluster's changes from `snapshot` on; `only` restricts them to one sandbox."""
+    """Collects a cluster's changes from `snapshot` on; `only` restricts them to one sandbox.
 
-    def __init__(self, snapshot: ClusterSnapshot, *, only: str | None = None) -> None:
+    With `lasting`, the `Aftermath` of a failure stays on the stage.
+    """
+
+    def __init__(self, snapshot: ClusterSnapshot, *, only: str | None = None, lasting: bool = False) -> None:
         self._snapshot = snapshot
         self._only = only
-        self._recent = RecentEvents()
+        self._recent = RecentEvents(aftermath=Aftermath(lasting))
         self._row_cache: RowCache = {}
         self.state = self.start = self._stage(snapshot)
         #: The changes that lead from `start` to `state`, oldest first.

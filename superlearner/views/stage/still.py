@@ -10,10 +10,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from html import escape
+from itertools import accumulate
+from math import ceil
 from textwrap import wrap
 from typing import Any
 
-from superlearner.views.stage.layout import State, status_label, text, trees
+from superlearner.views.stage import captions
+from superlearner.views.stage.layout import State, text, trees
 from superlearner.views.text.numbers import ending, shorten
 from superlearner.views.text.status_marks import origin
 
@@ -21,12 +24,18 @@ _INK = "#212121"
 _SOFT = "#666"
 _LINE = "#bbb"
 _BODY = "#f4f4f4"
-_END = "#d32f2f"
+_END = "#c62828"
+_ROSE = "#fdecec"
+_YOU = "#0f62c4"
+#: The symbol of a checkpoint, as a relative path.
+_DRUM = "c0-3 11-3 11 0s-11 3-11 0v8c0 3 11 3 11 0v-8"
 #: The approximate width of a character, in pixels.
 _CHAR_WIDTH = 7
 _WIDTH = 290
-_GAP = 24
-_COLUMNS = 3
+_GAP = 10
+#: The gap between the sides of a partition.
+_RIFT = 36
+_COLUMNS = 4
 _MARGIN = 12
 _HEADER = 28
 _ROW = 26
@@ -44,37 +53,182 @@ Processes = Sequence[tuple[int, Mapping[str, Any]]]
 
 def still(state: State, *, real: bool) -> str:
     """Return the stage as a complete SVG document."""
-    columns = max(1, min(_COLUMNS, len(state["nodes"])))
-    width = columns * (_WIDTH + _GAP) - _GAP + 2 * _MARGIN
-    parts = []
+    sides = state.get("sides") or [{"nodes": list(state["nodes"]), "scheduler": True}]
+    rows = ceil(len(state["nodes"]) / _COLUMNS) or 1
+    columns = [ceil(len(side["nodes"]) / rows) or 1 for side in sides]
+    width = sum(map(_span, columns)) + _RIFT * (len(sides) - 1) + 2 * _MARGIN
     headline = wrap(state["glance"]["text"].replace(" in {left}", " soon"), (width - _ORIGIN) // _LETTER)
-    top = next_top = 28 + _LINE_HEIGHT * max(1, len(headline))
-    processes = trees(state)
-    for place, (name, node) in enumerate(state["nodes"].items()):
-        column = place % columns
-        top = top if column else next_top
-        x = _MARGIN + column * (_WIDTH + _GAP)
-        y = top
-        colour = _END if node["status"] == "down" else _INK
-        parts.append(f'<path d="M{x} {y}h{_WIDTH}" stroke="{colour}" stroke-width="2"/>')
-        parts.append(
-            _text(x, y + 20, name, weight=600)
-            + _text(x + _WIDTH, y + 20, status_label(node), anchor="end", fill=_SOFT)
-        )
-        y += 32
-        for id, sandbox in state["sandboxes"].items():
-            if sandbox["node"] == name:
-                word = "" if sandbox["status"] == "running" else f"{sandbox['status']} · "
-                shown = processes[id][:_MAX_PROCESSES]
-                parts += _sandbox(id, f"{word}epoch {sandbox['epoch']}", shown, x, y)
-                y += _HEADER + _ROW * len(shown) + 6
-        next_top = max(next_top, y + 8)
-    heading = [
+    parts = [
         _text(_MARGIN, 28 + _LINE_HEIGHT * row, line, size=16, weight=600)
         for row, line in enumerate(headline)
     ]
-    heading.append(_text(width - _MARGIN, 28, origin(real), anchor="end", fill=_SOFT))
-    return _document(width, next_top, text(state), heading + parts)
+    parts.append(_text(width - _MARGIN, 28, origin(real), anchor="end", fill=_SOFT))
+
+    top = 22 + _LINE_HEIGHT * max(1, len(headline))
+    picture = _Picture(state)
+    lefts = list(accumulate((_span(count) + _RIFT for count in columns[:-1]), initial=_MARGIN))
+    bottom = max(picture.side(*placed, top) for placed in zip(sides, columns, lefts, strict=True))
+    for left in lefts[1:]:
+        zigzag = "l10 8l-10 8" * ((bottom - top) // 16)
+        parts.append(
+            f'<path d="M{left - _RIFT // 2 - 5} {top}{zigzag}" fill="none" stroke="{_END}" stroke-width="2"/>'
+        )
+    bottom = picture.below(bottom, width - 2 * _MARGIN)
+    return _document(width, bottom + 4, text(state), parts + picture.parts)
+
+
+def _span(columns: int) -> int:
+    return columns * (_WIDTH + _GAP) - _GAP
+
+
+class _Picture:
+    """Collects the shapes of a stage. Each method draws downwards from `y`, and returns where it has ended."""
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self._trees = trees(state)
+        self.parts: list[str] = []
+
+    def side(self, side: Mapping[str, Any], columns: int, x: int, y: int) -> int:
+        """Draw the nodes of one side of a partition, or of the whole cluster."""
+        state = self._state
+        width = _span(columns)
+        if "count" in side:
+            y = self._lines([f"{side['count']}: {side['verdict']}"], x, y, width, weight=600) + 6
+        if side["scheduler"] and (captions.reach(state) or "count" in side):
+            words = filter(None, ["scheduler", captions.registry(state), captions.reach(state)])
+            behind = len(self.parts)
+            end = self._lines([" · ".join(words)], x + 8, y + 3, width - 16) + 6
+            self.parts.insert(behind, _box(x, y, width, end - y, _BODY))
+            y = end + 8
+        elif "count" in side:
+            y += 34  # level with the nodes below the scheduler
+        for first in range(0, len(side["nodes"]), columns):
+            names = side["nodes"][first : first + columns]
+            y = self._nodes({name: x + column * (_WIDTH + _GAP) for column, name in enumerate(names)}, y)
+        for id, sandbox in state["sandboxes"].items():
+            callers = captions.callers(state, id, state["at"])
+            if callers and side.get("clients") and self._is_out_of_reach(sandbox["node"]):
+                y = self._lines(
+                    [f"{captions.label(state, id)}, across the gap: {callers}"], x, y, width, fill=_YOU
+                )
+        return y
+
+    def _is_out_of_reach(self, node: str) -> bool:
+        return any(node in side["nodes"] and not side["clients"] for side in self._state.get("sides", ()))
+
+    def below(self, y: int, width: int) -> int:
+        """Draw what belongs to no node."""
+        state = self._state
+        unplaced = [id for id, one in state["sandboxes"].items() if one["node"] not in state["nodes"]]
+        if unplaced:
+            y = self._lines(["not placed"], _MARGIN, y, width, fill=_SOFT) + 4
+        for id in unplaced:
+            y = self._instance(id, _MARGIN, y, width)
+        y = self._lines(map(captions.link, state.get("links", ())), _MARGIN, y, width, fill=_END)
+        notes = [*captions.migrations(state), *captions.shared_stores(state)]
+        return self._lines(notes, _MARGIN, y, width, fill=_YOU)
+
+    def _nodes(self, lefts: Mapping[str, int], y: int) -> int:
+        behind = len(self.parts)
+        shelf = max(self._node(name, x, y) for name, x in lefts.items())
+        bottom = max(self._checkpoints(name, x + 8, shelf) for name, x in lefts.items()) + 6
+        for name, x in lefts.items():
+            node = self._state["nodes"][name]
+            down = node["status"] == "down"
+            stroke = f'stroke="{_END}" stroke-dasharray="3 3"' if down else f'stroke="{_INK}"'
+            self.parts.insert(
+                behind, _box(x, y, _WIDTH, bottom - y, _ROSE if down and not node.get("unheard") else _BODY)
+            )
+            self.parts.append(f'<path d="M{x} {y}h{_WIDTH}" {stroke} stroke-width="3"/>')
+        return bottom + _GAP
+
+    def _node(self, name: str, x: int, y: int) -> int:
+        state = self._state
+        node = state["nodes"][name]
+        x += 8
+        width = _WIDTH - 16
+        status = captions.status_label(node)
+        notes = [captions.lease(state, node, state["at"]), captions.note(state, f"@{name}")]
+        y = self._title(name, "" if status == "up" else status, x, y + 6, width)
+        y = self._lines(notes, x, y, width, fill=_SOFT) + 6
+        for id, old in state["left"].items():
+            if old["node"] == name:
+                fate = captions.FATES[old.get("fate", "lost")]
+                rows = [
+                    (0, {"name": one, "status": "", "was": value}) for one, value in old.get("values", ())
+                ]
+                y = self._card(id, self._with_epoch(fate, old), rows, [], (x, y, width), old=True)
+        for id, sandbox in state["sandboxes"].items():
+            if sandbox["node"] == name:
+                y = self._instance(id, x, y, width)
+        return y
+
+    def _instance(self, id: str, x: int, y: int, width: int) -> int:
+        state = self._state
+        sandbox = state["sandboxes"][id]
+        status = captions.sandbox_status(sandbox)
+        status = self._with_epoch("" if status == "running" else status, sandbox)
+        processes = self._trees[id] if sandbox["node"] else []
+        more = len(processes) - _MAX_PROCESSES
+        notes = [
+            f"and {more} more" if more > 0 else "",
+            sandbox.get("why", ""),
+            *captions.sandbox_notes(state, id),
+        ]
+        y = self._card(id, status, processes[:_MAX_PROCESSES], notes, (x, y, width))
+        callers = captions.callers(state, id, state["at"])
+        if callers and not self._is_out_of_reach(sandbox["node"]):
+            y = self._lines([f"▲ {callers}"], x, y - 4, width, fill=_YOU) + 6
+        return y
+
+    def _with_epoch(self, status: str, instance: Mapping[str, Any]) -> str:
+        epoch = f"epoch {instance['epoch']}" if captions.shows(self._state, "epochs") else ""
+        return " · ".join(filter(None, [status, epoch]))
+
+    def _card(
+        self,
+        id: str,
+        status: str,
+        processes: Processes,
+        notes: Iterable[str],
+        place: tuple[int, int, int],
+        *,
+        old: bool = False,
+    ) -> int:
+        x, top, width = place
+        behind = len(self.parts)
+        y = self._title(captions.label(self._state, id), status, x + 10, top + 4, width - 20) + 5
+        self.parts += _tree(processes, x, y - _ROW, width)
+        y = self._lines(notes, x + 10, y + _ROW * len(processes), width - 20, fill=_SOFT) + 4
+        stroke = f'stroke="{_SOFT}" stroke-dasharray="3 3"' if old else f'stroke="{_LINE}"'
+        self.parts.insert(behind, _box(x, top, width, y - top, "none" if old else "#fff", stroke))
+        return y + 6
+
+    def _checkpoints(self, node: str, x: int, y: int) -> int:
+        for mark in captions.checkpoint_marks(self._state, node, self._state["at"]):
+            self.parts.append(f'<path d="M{x} {y + 4}{_DRUM}" fill="none" stroke="{_INK}"/>')
+            y = self._lines([mark], x + 17, y, _WIDTH - 33)
+        return y
+
+    def _title(self, name: str, status: str, x: int, y: int, width: int) -> int:
+        """Draw a name, with its status beside it or, rather than hide it, below."""
+        end = self._lines([name], x, y, width, weight=600)
+        if (len(name) + len(status) + 2) * _CHAR_WIDTH > width:
+            return self._lines([status], x, end, width, fill=_SOFT)
+        self.parts.append(_text(x + width, y + 13, status, anchor="end", fill=_SOFT))
+        return end
+
+    def _lines(self, texts: Iterable[str], x: int, y: int, width: int, **style: Any) -> int:
+        for words in texts:
+            for line in wrap(words, width // _CHAR_WIDTH):
+                self.parts.append(_text(x, y + 13, line, **style))
+                y += 17
+        return y
+
+
+def _box(x: int, y: int, width: int, height: int, fill: str, stroke: str = "") -> str:
+    return f'<rect x="{x}" y="{y}" width="{width}" height="{height}" rx="4" fill="{fill}" {stroke}/>'
 
 
 def still_sandbox(id: str, processes: Processes, *, real: bool, note: str, description: str) -> str:
@@ -115,6 +269,10 @@ def _sandbox(
     yield f'<rect x="{x}" y="{y}" width="{width}" height="{_HEADER + _ROW * len(processes)}" rx="3" fill="{_BODY}"/>'
     yield _text(x + 10, y + 17, ending(id, 24), weight=600)
     yield _text(x + width - 10, y + 17, status, size=11, anchor="end", fill=_SOFT)
+    yield from _tree(processes, x, y, width)
+
+
+def _tree(processes: Processes, x: int, y: int, width: int) -> Iterator[str]:
     bottoms: dict[int, int] = {}  # of the latest process at each depth
     for row, (depth, process) in enumerate(processes):
         left, top = position(depth, row, x, y)
@@ -130,7 +288,8 @@ def _process(process: Mapping[str, Any], x: int, y: int, room: int) -> str:
     supervisor = process.get("type") == "supervisor"
     value = str(process.get("value", process.get("strategy", ""))) if up else process["status"]
     restarts = f"↻ {process['restarts']}" if process.get("restarts") else ""
-    label = " · ".join(filter(None, (str(process["name"]), value, restarts)))
+    was = f"was {process['was']}" if process.get("was") else ""
+    label = " · ".join(filter(None, (str(process["name"]), value, restarts, was, process.get("note"))))
     dashes = "" if up else ' stroke-dasharray="3 2"'
     width = min(room, 24 + _CHAR_WIDTH * len(label))
     return (

@@ -1,0 +1,92 @@
+// A node's card: its status and lease, its sandboxes, and the checkpoints that it holds.
+import { listing } from "./listing.js";
+import { caption, part, selectable } from "./patch.js";
+import { labelOf, shows } from "./state.js";
+import { duration, joined, leaseStatus, nodeStatus } from "./words.js";
+
+/** @import { Part } from "./patch.js" */
+/** @import { Frame, NodeRow } from "./types.js" */
+
+/** The pixels that a card needs besides its sandboxes. */
+const FRAME_HEIGHT = 76;
+
+/** The share of its lease that a node has left. @type {(node: NodeRow, now: number) => number} */
+function leaseLeft({ status, killed, expired, lease }, now) {
+  if (killed || expired || status === "down" || status === "fenced") return 0;
+  if (!lease) return 1;
+  const [renewed, ends] = lease;
+  return Math.max(0, Math.min(1, (ends - now) / (ends - renewed)));
+}
+
+/** @type {(frame: Frame, name: string) => string} */
+function load({ samples, now }, name) {
+  const cpu = samples?.figure("node", name, 0, now) ?? null;
+  const memory = samples?.figure("node", name, 1, now);
+  return joined([
+    cpu !== null && `CPU ${Math.round(cpu)} %`,
+    memory && `${Math.round(memory / 2 ** 20)} MiB`,
+  ]);
+}
+
+/** @type {(frame: Frame, node: string) => Part[]} */
+function checkpoints({ state, followed, several, now, recorded }, node) {
+  if (!shows(state, "checkpoints")) return [];
+  return followed.flatMap((id) => {
+    const { saved, restored } = state.sandboxes[id];
+    const held = saved?.find(({ nodes }) => nodes.includes(node));
+    if (!held) return [];
+    const what = joined(
+      [several && labelOf(state, id), held.value ? `saved: ${held.value}` : "checkpoint"],
+      " ",
+    );
+    const age = state.nodes[node].unheard
+      ? "last reported"
+      : `${duration((recorded ? state.at : now) - held.at)} old`;
+    const wasRestored = restored?.source === node && restored.at === held.at;
+    return part(
+      wasRestored ? "checkpoint yours" : "checkpoint",
+      [part("drum"), part("saved", what, { title: what }), part("remark", age)],
+      { "data-checkpoint": id },
+    );
+  });
+}
+
+/** @type {(frame: Frame, name: string, height: number) => Part} */
+export function nodeCard(frame, name, height) {
+  const { state, chosen, now } = frame;
+  const node = state.nodes[name];
+  const key = `@${name}`;
+  const status = nodeStatus(node);
+  const lease = leaseStatus(frame, node);
+  const label = joined(
+    [`node ${name}`, status || "up", lease, node.apart && `cut off from ${node.apart}`],
+    ", ",
+  );
+  const title = part(
+    joined(["thing card-title", node.status, node.frozen && "frozen", chosen === key && "chosen"], " "),
+    [
+      part("name", [
+        part("disc", "", { style: `--share:${leaseLeft(node, now).toFixed(2)}` }),
+        part("", name),
+      ]),
+      caption(["draining", "joining"].includes(status) ? "remark" : "remark alarm", status),
+      caption("remark", lease || (!status && load(frame, name))),
+    ],
+    { ...selectable(chosen, key, label), "data-status": node.status },
+  );
+  const isDead = node.killed || (node.status === "down" && !node.unheard);
+  const held = checkpoints(frame, name);
+  return part(
+    joined(
+      ["node-card", node.status, isDead && "dead", node.frozen && "frozen", chosen === key && "selected"],
+      " ",
+    ),
+    [
+      title,
+      caption("remark", state.notes?.[key]),
+      ...listing(frame, name, height - FRAME_HEIGHT),
+      held.length && part("shelf", held),
+    ],
+    { key, "data-node": name },
+  );
+}

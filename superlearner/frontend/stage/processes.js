@@ -1,0 +1,87 @@
+// A sandbox's supervision tree: a pill for each worker, and a box for each supervisor.
+import { caption, part, selectable } from "./patch.js";
+import { entry, processesOf, shows } from "./state.js";
+import { joined, NOTES, PREDICTIONS } from "./words.js";
+
+/** @import { Optional, Part } from "./patch.js" */
+/** @import { Branch, Frame } from "./types.js" */
+
+/** In a tree of more than MANY processes, more than SOME sibling leaves are unlabelled cells, up to MAX_CELLS. */
+const MANY = 30;
+const SOME = 8;
+const MAX_CELLS = 800;
+
+/** @type {(frame: Frame, id: string) => Part[]} */
+export function processTree(frame, id) {
+  const all = processesOf(frame.state, id);
+
+  /** @type {(branch: Branch) => Part[]} */
+  function draw(branch) {
+    const leaves = branch.children.filter(({ children }) => !children.length);
+    const below =
+      all.length > MANY && leaves.length > SOME
+        ? [...branch.children.filter(({ children }) => children.length).flatMap(draw), cells(frame, leaves)]
+        : branch.children.flatMap(draw);
+    if (branch.row.type === "supervisor" && !shows(frame.state, "supervisors")) return below;
+    return [
+      part("subtree", [process(frame, id, branch), below.length && part("children", below)], {
+        key: branch.key,
+      }),
+    ];
+  }
+
+  return all.filter(({ key }) => key === `${id}/`).flatMap(draw);
+}
+
+/** @type {(frame: Frame, branch: Branch, shape: string, content: Optional[] | string, prediction?: string) => Part} */
+function shaped({ chosen }, { key, row }, shape, content, prediction) {
+  const { name, status, value, restarts, pid, type = "process" } = row;
+  const label = joined(
+    [
+      `${type} ${name}`,
+      (status === "up" && value) || status,
+      restarts && `restarted ${restarts} times`,
+      prediction,
+    ],
+    ", ",
+  );
+  const classes = ["thing", shape, status === "died" ? "died" : `p-${status}`, chosen === key && "chosen"];
+  return part(joined(classes, " "), content, {
+    ...selectable(chosen, key, label),
+    key,
+    title: joined([name, value], " "),
+    "data-pid": pid ?? "",
+    "data-status": status,
+  });
+}
+
+/** @type {(frame: Frame, leaves: Branch[]) => Part} */
+function cells(frame, leaves) {
+  const more = leaves.length - MAX_CELLS;
+  return part("cells", [
+    ...leaves.slice(0, MAX_CELLS).map((leaf) => shaped(frame, leaf, "cell", "")),
+    caption("remark", more > 0 && `and ${more} more`),
+  ]);
+}
+
+/** @type {(frame: Frame, id: string, branch: Branch) => Part} */
+function process(frame, id, branch) {
+  const { name, status, value, was, type, strategy, restarts, mailbox } = branch.row;
+  const isAlive = status === "up" || status === "suspended";
+  const prediction = PREDICTIONS[entry(entry(frame.marks, id), name) ?? ""];
+  const remark = joined([
+    NOTES[status],
+    strategy,
+    entry(frame.state.notes, branch.key),
+    isAlive && restarts && `↻ ${restarts}`,
+    isAlive && was && `was ${was}`,
+    mailbox && `${mailbox} queued`,
+  ]);
+  const shown = isAlive ? value : status !== "starting" && (value ?? was);
+  const content = [part("name", name), caption("value", shown)];
+  return part("process", [
+    shaped(frame, branch, type === "supervisor" ? "supervisor" : "pill", content, prediction?.[1]),
+    caption(status === "died" ? "remark alarm" : "remark", remark),
+    caption("remark yours", prediction?.join(" ")),
+  ]);
+}

@@ -1,0 +1,130 @@
+// The cards of sandboxes: open with their processes, folded to one line with their traffic, or as an outline.
+import { caption, part, selectable } from "./patch.js";
+import { processTree } from "./processes.js";
+import { entry, labelOf, metric, processesOf, shows, whyOf } from "./state.js";
+import { FATES, joined, rounded, sandboxStatus } from "./words.js";
+
+/** @import { Optional, Part } from "./patch.js" */
+/** @import { Frame } from "./types.js" */
+
+/** The share of one core from which a sandbox shows its CPU use, as in `cluster.bottlenecks`. */
+const HOT = 0.7;
+/** The length from which a queue is trouble, as in `superlearner.views.text.summary`. */
+const LONG_QUEUE = 20;
+/** The calls per second that fill a traffic bar. Its scale is logarithmic, so it need not change with the load. */
+const FULL_BAR = 1000;
+const FAILED = ["stuck", "ended", "gone", "failed", "lost"];
+
+/** What the metrics or the alerts say is wrong. @type {(frame: Frame, id: string) => string} */
+export function symptom(frame, id) {
+  const errors = metric(frame, id, "errors");
+  if (errors) return `✕ ${rounded(errors)} errors/s`;
+  const queue = metric(frame, id, "queue") ?? 0;
+  if (queue >= LONG_QUEUE) return `▲ ${queue} queued`;
+  const cpu = metric(frame, id, "cpu") ?? 0;
+  if (cpu >= HOT) return `CPU ${Math.round(cpu * 100)} %`;
+  return frame.flagged.get(id) ?? "";
+}
+
+/** What a folded card would hide. @type {(frame: Frame, id: string) => string} */
+export function stoppedProcesses({ state }, id) {
+  const all = processesOf(state, id);
+  const stopped = all.filter(({ row }) => row.status !== "up").length;
+  return stopped ? `${stopped} of ${all.length} not running` : "";
+}
+
+/** @type {(frame: Frame, epoch: number) => Optional} */
+const epochOf = ({ state }, epoch) => shows(state, "epochs") && epoch > 0 && part("remark", `epoch ${epoch}`);
+
+/** @type {(frame: Frame, id: string, isFolded: boolean) => Optional[]} */
+function traffic(frame, id, isFolded) {
+  const rate = metric(frame, id, "calls");
+  if (!rate) return [isFolded && rate === 0 && part("remark rate", "idle")];
+  const share = Math.min(1, Math.log1p(rate) / Math.log1p(FULL_BAR));
+  return [
+    isFolded && part("meter", "", { style: `--share:${share.toFixed(2)}` }),
+    part("remark rate", `${rounded(rate)}/s`),
+  ];
+}
+
+/** @type {(frame: Frame, id: string) => string} */
+function values({ state }, id) {
+  return joined(
+    processesOf(state, id)
+      .slice(0, 4)
+      .map(({ row }) => row.status === "up" && row.value && `${row.name} ${row.value}`),
+    ", ",
+  );
+}
+
+/** @type {(frame: Frame, id: string, isFolded: boolean) => Part} */
+export function sandboxCard(frame, id, isFolded) {
+  const { state, chosen } = frame;
+  const sandbox = state.sandboxes[id];
+  const { status, epoch, restored } = sandbox;
+  const name = labelOf(state, id);
+  const word = sandboxStatus(sandbox);
+  const trouble = word ? "" : symptom(frame, id) || (isFolded ? stoppedProcesses(frame, id) : "");
+  const isAlarming = trouble || sandbox.crashing || sandbox.frozen || FAILED.includes(status);
+  const why = whyOf(sandbox);
+  const note = entry(state.notes, id);
+  const label = joined([`sandbox ${name}`, word || status, why, trouble, `epoch ${epoch}`], ", ");
+  const title = part(
+    joined(["thing card-title", status, chosen === id && "chosen"], " "),
+    [
+      part("name", name),
+      caption(isAlarming ? "remark alarm" : "remark", word || trouble),
+      ...(word || trouble ? [] : traffic(frame, id, isFolded)),
+      isFolded ? !frame.samples && caption("remark", note ?? values(frame, id)) : epochOf(frame, epoch),
+      why && part("remark why", why, { title: why }),
+    ],
+    { ...selectable(chosen, id, label), "data-status": status, "data-epoch": epoch },
+  );
+  const isSelected = chosen === id || (isFolded && frame.selected === id);
+  const classes = joined(
+    ["sandbox", status, isAlarming && "troubled", isSelected && "selected", sandbox.frozen && "frozen"],
+    " ",
+  );
+  if (isFolded) return part(classes, [title], { key: id });
+  return part(
+    `${classes} open`,
+    [
+      title,
+      ...(sandbox.node ? processTree(frame, id) : []),
+      caption("remark", state.nodes[sandbox.node ?? ""]?.unheard && "as last reported"),
+      shows(state, "checkpoints") &&
+        caption(`remark restored ${restored?.at ? "yours" : "alarm"}`, restored?.text),
+      caption("remark yours", sandbox.moved),
+      caption("remark", note),
+    ],
+    { key: id },
+  );
+}
+
+/** An instance that no longer owns its sandbox. @type {(frame: Frame, id: string, isFolded: boolean) => Part} */
+export function oldCard(frame, id, isFolded) {
+  const { epoch, fate = "lost", values = [] } = frame.state.left[id];
+  const word = part(fate === "lost" ? "remark alarm" : "remark", FATES[fate]);
+  const pills = isFolded
+    ? []
+    : values.map(([name, value]) => part("pill", [part("name", name), caption("value", value)]));
+  const isBelow = fate === "silent" && pills.length > 0;
+  const title = part("card-title", [
+    part("name", labelOf(frame.state, id)),
+    !isBelow && word,
+    !isFolded && epochOf(frame, epoch),
+  ]);
+  return part(joined(["ghost", fate, pills.length && "open"], " "), [title, ...pills, isBelow && word], {
+    key: `old ${id}`,
+  });
+}
+
+/** The place of a migrating sandbox on its target. @type {(frame: Frame, id: string) => Part} */
+export function arrivingCard({ state }, id) {
+  const word = state.sandboxes[id].phase === "start" ? "loading the state" : "reserved";
+  return part(
+    "ghost arriving",
+    [part("card-title", [part("name", labelOf(state, id)), part("remark", word)])],
+    { key: `new ${id}` },
+  );
+}

@@ -1,0 +1,79 @@
+// Reads and updates the stage's data. Nothing here touches the page.
+
+/** @import { Branch, ProcessRow, State, View } from "./types.js" */
+
+const TABLES = ["nodes", "sandboxes", "processes", "left"];
+/** Positions in a sample, as in `superlearner.core.health.samples`. */
+const SANDBOX_METRICS = { cpu: 1, calls: 2, errors: 7, queue: 8 };
+
+/** Natural sort order: shop-2 comes before shop-10. */
+export const { compare: inOrder } = new Intl.Collator("en", { numeric: true });
+
+/**
+ * The state after a change, as in `superlearner.views.stage.playback.merged`.
+ * @template {object} S
+ * @param {S} state
+ * @param {{at: number, rows?: object}} change
+ * @returns {S}
+ */
+export function merged(state, change) {
+  /** @type {Record<string, any>} */
+  const later = { ...state, at: change.at };
+  for (const [name, rows] of Object.entries(change.rows ?? {})) {
+    if (!TABLES.includes(name)) {
+      later[name] = rows;
+      continue;
+    }
+    later[name] = { ...later[name], ...rows };
+    for (const [key, row] of Object.entries(rows)) if (row === null) delete later[name][key];
+  }
+  return /** @type {S} */ (later);
+}
+
+/** Why a sandbox is down; empty for one that is restarting. @param {{status: string, why?: string}} sandbox */
+export const whyOf = ({ status, why = "" }) => (["failed", "stopped", "lost"].includes(status) ? why : "");
+
+/** @type {(state: State, layer: string) => boolean} */
+export const shows = (state, layer) => state.layers?.includes(layer) ?? true;
+
+/**
+ * Look up a name that a user has chosen, which may be "constructor".
+ * @type {<T>(table: Record<string, T> | undefined, name: string) => T | undefined}
+ */
+export const entry = (table, name) => (table && Object.hasOwn(table, name) ? table[name] : undefined);
+
+/** @type {(state: State, id: string) => string} */
+export const labelOf = (state, id) => entry(state.labels, id) ?? id;
+
+/** @type {(view: View, id: string, name: keyof typeof SANDBOX_METRICS) => number | null} */
+export const metric = ({ samples, now }, id, name) =>
+  samples?.figure("sandbox", id, SANDBOX_METRICS[name], now) ?? null;
+
+/**
+ * Tables are replaced, never changed, so each is indexed once.
+ * @type {WeakMap<object, Map<string, Branch[]>>}
+ */
+const indexed = new WeakMap();
+
+/** @param {Record<string, ProcessRow>} processes */
+function index(processes) {
+  /** @type {Map<string, Branch>} */
+  const branches = new Map(Object.entries(processes).map(([key, row]) => [key, { key, row, children: [] }]));
+  /** @type {Map<string, Branch[]>} */
+  const bySandbox = new Map();
+  for (const [key, branch] of branches) {
+    const id = key.slice(0, key.indexOf("/"));
+    const all = bySandbox.get(id) ?? [];
+    bySandbox.set(id, all);
+    all.push(branch);
+    const parent = key.slice(0, Math.max(id.length + 1, key.lastIndexOf("/")));
+    if (parent !== key) branches.get(parent)?.children.push(branch);
+  }
+  return bySandbox;
+}
+
+/** All processes of a sandbox; the root's key is `id/`. @type {(state: State, id: string) => Branch[]} */
+export function processesOf({ processes }, id) {
+  if (!indexed.has(processes)) indexed.set(processes, index(processes));
+  return indexed.get(processes)?.get(id) ?? [];
+}

@@ -1,0 +1,183 @@
+"""The words that the stage's text version and its still image share; ``frontend/stage/words.js`` has the same.
+
+Besides its tables, a state may have these keys, which all three renderings respect:
+
+``layers``
+    Those of `LAYERS` that are shown; all by default.
+``labels``
+    Short names by sandbox id.
+``callers``
+    By sandbox id, as far as measured: how many are ``waiting``, ``since`` when, their ``rate``, and their ``noun``.
+``notes``
+    A few words about ``@node``, ``sandbox`` or ``sandbox/process``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from superlearner.core.scheduling.quorum import has_quorum
+
+Row = Mapping[str, Any]
+LAYERS = ("supervisors", "epochs", "checkpoints", "registry", "leases", "callers")
+#: With more sandboxes than this, the registry and the checkpoints are shown only for the selected one.
+FEW = 4
+FATES = {"lost": "✕ lost", "silent": "as last reported", "fenced": "■ fenced", "moved": "moved away"}
+
+
+def shows(state: Row, layer: str) -> bool:
+    """Return whether a layer is shown."""
+    return layer in state.get("layers", LAYERS)
+
+
+def label(state: Row, id: str) -> str:
+    """Return the name under which a sandbox is shown."""
+    return str(state.get("labels", {}).get(id, id))
+
+
+def note(state: Row, key: str) -> str:
+    """Return the note on a node, a sandbox or a process; empty if there is none."""
+    return str(state.get("notes", {}).get(key, ""))
+
+
+def followed(state: Row) -> Row:
+    """Return the sandboxes whose registry entries and checkpoints are shown."""
+    return state["sandboxes"] if len(state["sandboxes"]) <= FEW else {}
+
+
+def duration(seconds: float) -> str:
+    """Format an age or a wait.
+
+    >>> duration(0.42), duration(12.7), duration(200), duration(9000)
+    ('0.4 s', '12 s', '3 min', '2 h')
+    """
+    if seconds < 10:
+        return f"{max(0.0, seconds):.1f} s"
+    if seconds < 120:
+        return f"{int(seconds)} s"
+    return f"{int(seconds / 60)} min" if seconds < 7200 else f"{int(seconds / 3600)} h"
+
+
+def status_label(node: Row) -> str:
+    """Return a node's status.
+
+    >>> status_label({"status": "suspected", "frozen": True}), status_label({"status": "suspected"})
+    ('frozen', 'silent')
+    """
+    if node.get("killed"):
+        return "killed"
+    if node["status"] == "down" and node.get("unheard"):
+        return "frozen, declared lost" if node.get("frozen") else "declared lost"
+    if node.get("frozen"):
+        return "frozen"
+    if node["status"] == "up" and node.get("outage"):
+        return f"was {node['outage']}, rejoined"
+    return {"suspected": "silent", "down": "lost"}.get(node["status"], str(node["status"]))
+
+
+def lease(state: Row, node: Row, now: float) -> str:
+    """Return the state of a lease that is not being renewed; empty for any other."""
+    if not shows(state, "leases"):
+        return ""
+    if "lease" in node and node["lease"][1] > now:
+        return f"lease ends in {duration(node['lease'][1] - now)}"
+    return "lease expired" if "lease" in node or node.get("expired") else ""
+
+
+def sandbox_status(sandbox: Row) -> str:
+    """Return a sandbox's status."""
+    if sandbox.get("target"):
+        return f"migrating to {sandbox['target']}"
+    if sandbox.get("frozen"):
+        return "frozen"
+    words = {"ended": "its OS process exited", "gone": "lost with its node", "stuck": "not responding"}
+    return words.get(sandbox["status"], str(sandbox["status"]))
+
+
+def sandbox_notes(state: Row, id: str) -> list[str]:
+    """Return the lines below a sandbox's processes."""
+    sandbox = state["sandboxes"][id]
+    unheard = state["nodes"].get(sandbox["node"], {}).get("unheard")
+    restored = sandbox.get("restored", {}).get("text") if shows(state, "checkpoints") else ""
+    return list(
+        filter(None, [unheard and "as last reported", restored, sandbox.get("moved"), note(state, id)])
+    )
+
+
+def registry(state: Row) -> str:
+    """Return where the scheduler believes the sandboxes to be."""
+    if not shows(state, "registry"):
+        return ""
+    return ", ".join(
+        f"{label(state, id)} → {one['node'] or 'no node'}" for id, one in followed(state).items()
+    )
+
+
+def reach(state: Row) -> str:
+    """Return how many nodes the scheduler considers reachable; empty if the scheduler is not shown."""
+    reachable, known = state.get("reach", (0, 0))
+    if not known or state.get("ended") or not (shows(state, "registry") or shows(state, "leases")):
+        return ""
+    return f"reaches {reachable} of {known} nodes{'' if has_quorum(reachable, known) else ': no majority'}"
+
+
+def checkpoint_marks(state: Row, node: str, now: float) -> Iterator[str]:
+    """Yield a line for each checkpoint that a node holds."""
+    if not shows(state, "checkpoints"):
+        return
+    for id, sandbox in followed(state).items():
+        for saved in sandbox.get("saved", ()):
+            if node in saved["nodes"]:
+                whose = f"{label(state, id)} " if len(state["sandboxes"]) > 1 else ""
+                what = f"saved: {saved['value']}" if saved.get("value") else "checkpoint"
+                unheard = state["nodes"][node].get("unheard")
+                age = "last reported" if unheard else f"{duration(now - saved['at'])} old"
+                yield f"{whose}{what} · {age}"
+
+
+def shared_stores(state: Row) -> Iterator[str]:
+    """Yield a line for each restore from storage that all nodes share."""
+    for id, sandbox in followed(state).items():
+        restored = sandbox.get("restored", {})
+        if restored.get("shared") and shows(state, "checkpoints"):
+            what = restored["value"] or "the checkpoint"
+            yield f"{restored['source']}, shared by all nodes: had {what} for {label(state, id)}"
+
+
+def callers(state: Row, id: str, now: float) -> str:
+    """Return what is known of a sandbox's callers.
+
+    >>> callers({"callers": {"shop": {"waiting": 9, "since": 1.0, "noun": "customer"}}}, "shop", now=3.2)
+    '9 customers wait, the first for 2.2 s'
+    >>> callers({"callers": {"shop": {"waiting": 0, "rate": 4.0}}}, "shop", now=3.2)
+    '4 calls a second · nobody waits'
+    """
+    known = state.get("callers", {}).get(id) if shows(state, "callers") else None
+    if not known:
+        return ""
+    noun = known.get("noun", "call")
+    waiting = known.get("waiting")
+    wait = "" if known.get("since") is None else f" for {duration(now - known['since'])}"
+    if waiting == 1:
+        return f"1 {noun} waits{wait}"
+    if waiting:
+        return f"{waiting} {noun}s wait{wait and ', the first'}{wait}"
+    rate = round(known.get("rate") or 0, 1)
+    if not rate:
+        return ""
+    return f"{rate:g} {noun}{'' if rate == 1 else 's'} a second{' · nobody waits' if waiting == 0 else ''}"
+
+
+def link(faulty: Row) -> str:
+    """Return a faulty link in one line."""
+    return f"{faulty['from']} {'→' if faulty['one_way'] else '↔'} {faulty['to']}: {faulty['text']}"
+
+
+def migrations(state: Row) -> Iterator[str]:
+    """Yield a line for each migration in progress."""
+    for id, one in state["sandboxes"].items():
+        if "phase" in one:
+            step = "1 of 3: pause and save" if one["phase"] == "quiesce" else "2 of 3: copy the state"
+            size = f" ({one['size']})" if one.get("size") else ""
+            yield f"{label(state, id)}, {one['source']} → {one['target']}, step {step}{size}"
