@@ -99,7 +99,8 @@ class Inspection:
     kind: ProcessKind
     #: The visible rows of its state, parents first.
     state: tuple[StateRow, ...] = ()
-    #: The number of messages in its mailbox, and the first of them, without their arguments.
+    #: The number of messages in its mailbox, and the first of them, without their arguments. While the event loop is
+    #: blocked, new messages wait outside the mailbox.
     queued: int = 0
     queue: tuple[str, ...] = ()
     links: tuple[str, ...] = ()

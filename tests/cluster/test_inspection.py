@@ -213,7 +213,7 @@ def test_message_is_one_literal(virtual):
 @pytest.mark.parametrize(
     "text",
     ["pear", "print(1)", "1)(2", "1) + f(2", "*[1]", "**{}", "n=1, n=2", "{[]}", "f'{1}'", "9**9", "\0", "[" * 5000,
-     "-" * 5000 + "1", "1," * 6000],
+     "-" * 5000 + "1", "1," * 6000, "0x" + "f" * 9000],
     ids=lambda text: ascii(text[:10]),
 )  # fmt: skip
 def test_only_literals_are_accepted(text):

@@ -204,6 +204,8 @@ LIMITS = {
     "200 MiB": "core.health.thresholds:ROOM",
     "fit into 256 KiB": "core.durability.conditional_writes:INLINE",
     "8 MiB parts": "cluster.storage.bucket:_PART",
+    "A level has 50 rows": "sandbox.host.state_tree:PAGE",
+    "300 values": "sandbox.host.state_tree:MAX_ROWS",
     "250 calls": "cluster.client.session_calls:_MAX_DURABLE_CALLS",
     "up to 100 per second": "cluster.node.worker_log:MAX_LINES_PER_SECOND",
     "about 2 s to finish": "core.instance.quiescing:LAST_REQUESTS",

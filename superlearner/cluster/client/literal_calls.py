@@ -8,6 +8,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from superlearner._util.garbage import gc_paused
 from superlearner._util.immutable import immutable
 from superlearner.errors import InvalidSpec, MethodRaised, SuperlearnerError
 from superlearner.otp.messages import safe_repr
@@ -85,7 +86,9 @@ def _as_call(text: str) -> ast.Call:
             f"The input exceeds {MAX_INPUT:,} characters; nothing was sent. Send it from Python."
         )
     try:
-        call = ast.parse(f"f({text}\n)", mode="eval").body
+        with gc_paused():  # see `garbage.parse`
+            call = ast.parse(f"f({text}\n)", mode="eval").body
+        ast.unparse(call)  # refuses an integer that is too long to print
     except (SyntaxError, ValueError, RecursionError, MemoryError):
         call = None
     # The text may close the parenthesis itself, as in ``1)(2``.

@@ -14,6 +14,7 @@ from itertools import dropwhile, islice
 from types import FrameType
 from typing import Any
 
+from superlearner._util.garbage import gc_paused
 from superlearner._util.user_code import is_runtime_file, without_solution_source
 from superlearner.core.inspection import (
     Inspection,
@@ -66,7 +67,8 @@ class Inspector:
         """Return the status and the payload of a response; a signal handler passes the frame that it `interrupted`."""
         try:
             target, expand = pickle.loads(request)
-            return OK, pickle.dumps(self._inspect(self._find(target), expand, interrupted))
+            with gc_paused():  # the rows would trigger collections, which traverse the whole state
+                return OK, pickle.dumps(self._inspect(self._find(target), expand, interrupted))
         except Exception as error:
             return ERROR, dumps_error(error)
 
@@ -150,7 +152,7 @@ def _exception(at: float, pickled: Any) -> LastException:
     if len(pickled) > _MAX_ERROR:
         return LastException(at, f"An exception of {len(pickled):,} bytes, which is too large to show")
     error = loads(pickled, "the error")
-    lines = []
+    lines: list[str] = []
     for one in (error.__cause__, error):
         if one is not None:
             lines += map(str, getattr(one, "__notes__", ()))

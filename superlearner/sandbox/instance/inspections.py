@@ -34,7 +34,8 @@ class Inspections:
         """Return the status and the payload of the host's response; the caller sets a timeout."""
         async with self._turn:
             number = next(self._numbers)
-            response = self._waiting[number] = asyncio.get_running_loop().create_future()
+            response: asyncio.Future[tuple[int, bytes]] = asyncio.get_running_loop().create_future()
+            self._waiting[number] = response
             try:
                 await self._deliver(number, request, response)
                 return response.result()
