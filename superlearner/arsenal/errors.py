@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from difflib import get_close_matches
 from typing import Any
 
-from superlearner.errors import SuperlearnerError, did_you_mean, with_fields
+from superlearner.errors import SuperlearnerError, with_fields
+
+_MAX_SUGGESTIONS = 4
 
 
 class InvalidOperation(SuperlearnerError, TypeError):
@@ -79,6 +82,23 @@ class WrongOrigin(Forbidden):
     advice = "Use the address that the server printed, and do not send the request from another site's page."
 
 
+def operations_with(wanted: str, known: Iterable[str]) -> list[str]:
+    """Return the names that have all the words of `wanted`, in any order."""
+    words = set(str(wanted).lower().replace("-", "_").split("_"))
+    return [name for name in known if words <= set(name.split("_"))]
+
+
+def suggest_operation(wanted: str, known: Sequence[str], prefix: str = "") -> str:
+    """Suggest the operations that have the words of `wanted`, or else one that is spelled alike.
+
+    >>> suggest_operation("restart", ["restart_child", "restart_sandbox", "start_trace"])
+    "Did you mean 'restart_child' or 'restart_sandbox'?"
+    """
+    found = operations_with(wanted, known) or get_close_matches(str(wanted), known, n=1, cutoff=0.65)
+    names = [repr(prefix + name) for name in found[:_MAX_SUGGESTIONS]]
+    return f"Did you mean {' or '.join(names)}?" if names else ""
+
+
 class NoOperation(SuperlearnerError):
     """There is no such operation, route or page.
 
@@ -96,7 +116,7 @@ class NoOperation(SuperlearnerError):
     def __init__(self, wanted: str = "it", known: tuple[str, ...] = ()) -> None:
         super().__init__(wanted, known)
         self.wanted = wanted
-        near = did_you_mean(wanted, known)
+        near = suggest_operation(wanted, known)
         self.advice = f"{near} `superlearner op --list` lists all operations.".lstrip()
 
 

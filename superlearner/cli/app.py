@@ -12,7 +12,7 @@ from superlearner._util.install_command import install_command
 from superlearner._util.os_compat import shell
 from superlearner._util.os_compat.streams import prepare_output, raise_if_pipe_closed
 from superlearner.cli.output import print_json
-from superlearner.errors import SuperlearnerError
+from superlearner.errors import SuperlearnerError, did_you_mean
 from superlearner.setting import malformed_file
 
 #: Each command's module in this package, and its line in the overview.
@@ -22,6 +22,7 @@ COMMANDS = {
     "history": ("history", "Print the event log of the cluster."),
     "lab": ("lab", "Start JupyterLab with a cluster, the lessons and the dashboard."),
     "lessons": ("lessons", "List, build or check the lessons."),
+    "logs": ("logs", "Print the output of a sandbox or actor; --follow keeps printing."),
     "ls": ("cluster", "List the sandboxes."),
     "nemesis": ("nemesis", "Inject real faults into a local cluster under load, then check safety."),
     "op": ("op", "Run an operation; --list shows them all."),
@@ -29,7 +30,7 @@ COMMANDS = {
     "serve": ("serve", "Serve the operations over HTTP, with token authentication."),
     "simulate": ("simulate", "Test the control plane against seeded faults, in virtual time."),
     "start": ("cluster", "Start the local cluster in the background."),
-    "status": ("cluster", "Show the cluster and its nodes."),
+    "status": ("cluster", "Show the cluster, its nodes, faults and alerts."),
     "stop": ("cluster", "Stop the local cluster and delete its sandboxes, unless --keep is given."),
     "token": ("token", "Manage the access tokens for `serve`."),
 }
@@ -58,6 +59,15 @@ class Commands(click.Group):
         command = getattr(importlib.import_module(f"{__package__}.{module}"), cmd_name)
         assert isinstance(command, click.Command)
         return command
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        """Find the command; for an unknown name, suggest a command or an operation."""
+        name = args[0]
+        if name not in COMMANDS and not name.startswith("-") and not ctx.resilient_parsing:
+            ctx.fail(f"No such command {name!r}. {_suggestion(name)}".rstrip())
+        return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the overview from the table alone, without importing anything."""
@@ -97,6 +107,18 @@ class Commands(click.Group):
                 print_json(failure(error))
             click.echo(sentence(error), err=True)
             raise SystemExit(1) from None
+
+
+def _suggestion(name: str) -> str:
+    from superlearner.arsenal.errors import operations_with, suggest_operation
+    from superlearner.arsenal.registry import shared
+
+    operations = [operation.name for operation in shared()]
+    command = did_you_mean(name, COMMANDS)
+    # "restart" is a word of an operation, not a typo of "start".
+    if command and not operations_with(name, operations):
+        return command
+    return suggest_operation(name, operations, prefix="op ")
 
 
 def failure(error: Exception) -> dict[str, Any]:

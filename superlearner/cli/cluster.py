@@ -291,7 +291,7 @@ def stop(*, keep: bool, yes: bool, as_json: bool) -> None:
 @click.command()
 @json_option
 def status(*, as_json: bool) -> None:
-    """Show the cluster, its nodes and its open alerts."""
+    """Show the cluster, its nodes, the active injected faults and the open alerts."""
     from superlearner.views.text.alerts import active, alerts
 
     snapshot = take_snapshot()
@@ -299,11 +299,17 @@ def status(*, as_json: bool) -> None:
     state = snapshot.status(now)
     nodes = snapshot.nodes(now)
     if as_json:
-        print_json({"cluster": state, "nodes": nodes, "alerts": active(snapshot.alerts)})
+        print_json(
+            {"cluster": state, "nodes": nodes, "alerts": active(snapshot.alerts), "faults": snapshot.faults}
+        )
         return
+    from superlearner.views.text.faults import faults
     from superlearner.views.text.nodes import nodes as cards
 
     click.echo(cards(nodes, real=True, now=now, status=state, faults=snapshot.faults).text())
+    if snapshot.faults:
+        click.echo(faults(snapshot.faults, real=True).text())
+        click.echo("`superlearner op heal` reverts all faults.")
     if active(snapshot.alerts):
         click.echo(alerts(snapshot.alerts, snapshot.health, real=True).text())
 

@@ -10,6 +10,7 @@ import click
 from superlearner.cli.output import json_option, print_json
 from superlearner.cli.page import page_options, write_page
 from superlearner.cli.remote import ask, remote, remote_options
+from superlearner.core.event_kinds import KINDS
 from superlearner.core.history import Event
 from superlearner.errors import did_you_mean
 from superlearner.views.text import numbers as fmt
@@ -17,9 +18,9 @@ from superlearner.views.text.sentences import describe
 
 
 @remote_options
-@click.command()
+@click.command(epilog=f"Kinds of events: {', '.join(sorted(KINDS))}.")
 @click.option("--sandbox", help="Show only events for this sandbox.")
-@click.option("--kind", help="Show only events of this kind, such as process_exited.")
+@click.option("--kind", help="Show only events of this kind; the kinds are listed below.")
 @click.option("--since", default=0, show_default=True, help="Show only events after this sequence number.")
 @page_options
 @json_option

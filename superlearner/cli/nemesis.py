@@ -105,7 +105,19 @@ def _small(_ctx: click.Context, _param: click.Parameter, value: Path | None) -> 
     return value
 
 
-@click.command()
+class _ListingFaults(click.Command):
+    """A command whose help ends with the names of the faults, which are slow to import."""
+
+    def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """List the faults for each kind of cluster."""
+        from superlearner.testing.nemesis.fault_schedule import supported
+
+        for title, simulated in (("Faults", False), ("Faults with --simulated", True)):
+            with formatter.section(title):
+                formatter.write_text(", ".join(supported(simulated=simulated)))
+
+
+@click.command(cls=_ListingFaults)
 @click.option("--seeds", default=5, show_default=True, type=click.IntRange(1), help="Number of seeds to run.")
 @click.option("--seed", type=int, help="Run only this seed and print its report.")
 @click.option("--first", default=0, show_default=True, help="The first seed.")

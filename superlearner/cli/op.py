@@ -214,7 +214,7 @@ def option(operation: Operation, name: str) -> click.Option:
     many = field.get("type") == "array"
     kinds = schema.get("$defs", {})
     words = [given.description or "", "May be given more than once." if many else ""]
-    words += [f"Of {kind}: {', '.join(kinds[kind]['properties'])}." for kind in object_names(field, kinds)]
+    words += [_fields_of(kind, kinds) for kind in object_names(field, kinds)]
     default = field.get("default")
     if default is not None:
         words.append(f"[default: {default if isinstance(default, str) else json.dumps(default)}]")
@@ -225,6 +225,19 @@ def option(operation: Operation, name: str) -> click.Option:
         help=" ".join(word for word in words if word),
         metavar=metavar(field.get("items", {}) if many else field, kinds),
     )
+
+
+def _fields_of(model: str, schemas: dict[str, Any]) -> str:
+    """List the fields of a JSON object with their allowed values; a field with only one value identifies the object."""
+    heading = f"Of {model}"
+    fields = []
+    for name, field in schemas[model]["properties"].items():
+        allowed = metavar(field, schemas)
+        if "const" in field:
+            heading = f"With {name} {json.dumps(field['const'])}"
+        else:
+            fields.append(f"{name} {allowed}" if allowed.startswith("[") else name)
+    return f"{heading}: {', '.join(fields) or 'no other fields'}."
 
 
 def from_words(operation: Operation, words: dict[str, Any]) -> dict[str, Any]:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import importlib
+import shlex
 import sys
+import time
 from contextlib import nullcontext, suppress
 from functools import partial
 from pathlib import Path
@@ -17,6 +19,13 @@ from superlearner.cli.output import print_json
 from superlearner.cli.remote import ask, remote, remote_options
 from superlearner.cli.signals import asked_to_stop, stops_cleanly
 from superlearner.errors import SuperlearnerError
+
+#: What each access level enables in the dashboard.
+_ENABLED = {
+    "admin": "All buttons:",
+    "operate": "Buttons, except for nodes and faults:",
+    "read": "Viewing only:",
+}
 
 
 class NotServed(SuperlearnerError):
@@ -91,6 +100,20 @@ def serve(
     click.echo("The server has stopped.", err=True)
 
 
+def _token_commands(path: Path, *, is_default: bool) -> str:
+    """Return a line for each access level that has a token: its command, and what it enables."""
+    from superlearner.arsenal.http.tokens import read
+
+    option = "" if is_default else f" --token-file {shlex.quote(str(path))}"
+    valid = [token for token in read(path) if token.expires is None or token.expires > time.time()]
+    lines = ""
+    for access, enabled in _ENABLED.items():
+        name = next((token.name for token in valid if token.access == access), None)
+        if name is not None:
+            lines += f"  {enabled:<38}superlearner token show {shlex.quote(name)}{option}\n"
+    return lines
+
+
 async def _serve(
     host: str, port: int, token_file: Path | None, names: tuple[str, ...], *, as_json: bool
 ) -> None:
@@ -116,8 +139,9 @@ async def _serve(
             click.echo(
                 f"Dashboard: {served.url}/dashboard\n"
                 f"Operations: {info['url']}/\n"
-                "When the browser asks you to log in, use any user name and the password that\n"
-                "`superlearner token show read` prints.\n"
+                "When the browser asks you to log in, use any user name, and as the password\n"
+                "the token that one of these commands prints:\n"
+                f"{_token_commands(served.tokens.path, is_default=token_file is None)}"
                 f"Tokens: {info['token_file']}\n"
                 "Press Ctrl-C to stop."
             )

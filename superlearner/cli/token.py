@@ -10,7 +10,7 @@ import click
 from superlearner.arsenal.access import LEVELS, Token
 from superlearner.arsenal.http.tokens import TokenFile, new_token, read, token_path, write
 from superlearner.cli.output import json_option, print_json
-from superlearner.errors import SuperlearnerError
+from superlearner.errors import SuperlearnerError, did_you_mean
 from superlearner.views.text import numbers as fmt
 
 _file = click.option(
@@ -65,7 +65,7 @@ def show(name: str, token_file: Path | None) -> None:
         if one.name == name:
             click.echo(one.secret)
             return
-    raise NoToken(f"There is no token {name!r}.")
+    raise NoToken(f"There is no token {name!r}. {did_you_mean(name, [one.name for one in tokens])}".rstrip())
 
 
 @token.command()

@@ -52,6 +52,31 @@ def test_op_explains_each_operation(run):
     assert run("op", "migrate-sandbox", "--help").exit_code == 0
 
 
+@pytest.mark.parametrize(
+    ("words", "expected"),
+    [
+        ("stauts", "Did you mean 'status'?"),
+        ("log", "Did you mean 'logs'?"),
+        ("restart", "'op restart_sandbox'"),
+        ("list-nodes", "Did you mean 'op list_nodes'?"),
+        ("op migrate", "Did you mean 'migrate_sandbox'?"),
+        ("op inject_fault --help", 'With kind "pause_node": node, seconds,'),
+        ("op create_sandbox --help", "durability [interval|reply]"),
+        ("history --help", "node_lost"),
+        ("nemesis --help", "kill_node"),
+    ],
+)
+def test_terminal_names_what_can_be_typed(run, words, expected):
+    assert expected in " ".join(run(*words.split()).output.split())
+
+
+def test_status_lists_injected_faults(run, cluster):
+    with cluster.chaos.delay("alpha", "beta", 0.001) as fault:
+        assert f"[{fault.id}]" in run("status").stdout
+        assert [one["id"] for one in json.loads(run("status", "--json").stdout)["faults"]] == [fault.id]
+    assert "fault" not in run("status").stdout
+
+
 def test_unknown_operation_gets_a_suggestion(run):
     done = run("op", "list_sandboxs")
     assert done.exit_code == 1
