@@ -42,11 +42,11 @@ def redacted(params: BaseModel) -> dict[str, Any]:
     found = {}
     for name in sorted(params.model_fields_set, key=list(fields).index):
         hidden = any(isinstance(mark, Hidden) for mark in fields[name].metadata)
-        found[name] = HIDDEN if hidden else _plain(name, getattr(params, name))
+        found[name] = HIDDEN if hidden else plain_value(name, getattr(params, name))
     return found
 
 
-def _plain(name: str, value: Any, depth: int = 0) -> Any:
+def plain_value(name: str, value: Any, depth: int = 0) -> Any:
     """Return a value that any log can store: without secrets, large integers, long texts and deep structures."""
     if _SECRET.search(name) or isinstance(value, SecretStr | SecretBytes):
         return HIDDEN
@@ -54,9 +54,9 @@ def _plain(name: str, value: Any, depth: int = 0) -> Any:
         return redacted(value)
     if isinstance(value, Mapping) and depth < _DEEPEST:
         items = list(value.items())[:_MOST]
-        return {_text(key): _plain(str(key), item, depth + 1) for key, item in items}
+        return {_text(key): plain_value(str(key), item, depth + 1) for key, item in items}
     if isinstance(value, list | tuple | set | frozenset) and depth < _DEEPEST:
-        return [_plain("", item, depth + 1) for item in list(value)[:_MOST]]
+        return [plain_value("", item, depth + 1) for item in list(value)[:_MOST]]
     if isinstance(value, Mapping | list | tuple | set | frozenset):
         return "..."
     if value is None or isinstance(value, bool | float) or (isinstance(value, int) and abs(value) < 2**63):

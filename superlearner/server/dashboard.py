@@ -62,7 +62,7 @@ class DashboardSocket(BaseHandler, WebSocketHandler):
         try:
             self.authorize()
             if self._page is not None:
-                self._page.caller = self.current_caller
+                self._page.access.caller = self.current_caller
                 self._page.receive(json.loads(message))
         except (SuperlearnerError, ValueError, RecursionError):
             self.close()

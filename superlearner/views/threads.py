@@ -165,6 +165,14 @@ def _guarded(work: Callable[[], None], on_error: Callable[[BaseException], None]
         on_error(error)
 
 
+def in_background(work: Callable[[], None]) -> None:
+    """Run work on a thread of its own; in the browser, which has none, run it now."""
+    if sys.platform == "emscripten":
+        work()
+    else:
+        threading.Thread(target=work, name="superlearner-action", daemon=True).start()
+
+
 def live(
     draw: Callable[[], None], on_error: Callable[[BaseException], None], *, gather: float = DEBOUNCE
 ) -> Updater | InlineUpdater:

@@ -19,6 +19,7 @@ from tornado.websocket import websocket_connect
 sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
 
 import lab
+from accessibility import violations, violations_in_both_themes
 
 import superlearner as sl
 from superlearner.arsenal import shared
@@ -57,6 +58,11 @@ class Page:
     async def press(self, name, target, **more):
         turn = self.traits["toolbar"]["turn"]
         await self.send(press=name, target=target, turn=turn, **{"choice": "", "answer": ""} | more)
+
+    async def ask(self, kind, **fields):
+        self.traits.pop("answer", None)
+        await self.send(ask=kind, id="request", **fields)
+        return json.loads((await self.until(lambda traits: "answer" in traits))["body"])
 
     async def says(self, text):
         await self.until(lambda traits: text in traits["toolbar"]["status"]["text"])
@@ -104,7 +110,7 @@ def test_button_respects_token_and_is_audited(server, world):
 
     async def work():
         async with page(server.url, server.tokens["read"], sandbox.id) as reader:
-            assert reader.traits["selected"] == sandbox.id
+            assert reader.traits["toolbar"]["for"] == sandbox.id
             await reader.press("restart", sandbox.id)
             await reader.says("This requires operate access; you have read access.")
             assert (await asyncio.to_thread(sandbox.info)).pid == before
@@ -118,6 +124,46 @@ def test_button_respects_token_and_is_audited(server, world):
         event for event in world.cluster.events(kind="operation_called") if event.detail["who"] == "operate"
     ]
     assert (called[-1].name, called[-1].detail["parameters"]["target"]) == ("restart_sandbox", sandbox.id)
+
+
+def test_the_panel_respects_tokens_and_never_logs_arguments(server, world):
+    class Vault:
+        def __init__(self):
+            self.notes = {}
+
+        def keep(self, text):
+            self.notes["kept"] = text
+
+    world.cluster.actor(Vault, name="vault")
+    call = {"sandbox": "vault", "method": "keep", "text": "'hunter2'"}
+    look = {"key": "vault", "tab": "State", "expand": []}
+
+    async def work():
+        async with page(server.url, server.tokens["operate"]) as operator:
+            assert (await operator.ask("send", **call))["ok"]
+            (notes,) = (await operator.ask("details", **look))["process"]["state"]
+            look["expand"] = [notes["path"]]
+            assert "hunter2" in str(await operator.ask("details", **look))
+        async with page(server.url, server.tokens["read"]) as reader:
+            seen = await reader.ask("details", **look)
+            assert seen["process"]["behaviour"] == "Vault"
+            assert "hunter2" not in str(seen)
+            assert "requires operate" in (await reader.ask("send", **call))["error"]
+            refused = await reader.ask("create", what="counter", name="", node="auto", durable=False)
+            assert "requires operate" in refused["error"]
+            await reader.ask("details", **look | {"key": "vault/"})  # by now, the calls above are logged
+
+    asyncio.run(work())
+    events = world.cluster.events()
+    world.cluster.destroy_sandbox("vault")
+    assert "hunter2" not in str(events)
+    calls = [event.detail for event in events if event.detail.get("parameters", {}).get("target") == "vault"]
+    assert [(call["who"], call["operation"], call["outcome"]) for call in calls] == [
+        ("operate", "call_actor", "ok"),
+        ("operate", "get_process_state", "ok"),
+        ("read", "get_process_state", "ok"),
+        ("read", "call_actor", "forbidden"),
+    ]
 
 
 def test_a_page_shows_what_happened_before_it_was_opened(server, world):
@@ -242,23 +288,108 @@ def in_a_browser(test):
 
 
 @in_a_browser
-def test_killing_a_node_from_the_page_fails_its_sandbox_over(server, world):
-    sandbox = world.sandbox(node="beta")
+def test_a_counter_keeps_its_count_through_a_migration_and_a_killed_node(server, world):
+    """By keyboard alone."""
     with lab.browser_page(1366, 650, password=server.tokens["admin"]) as shown:
         errors = []
         shown.on("pageerror", lambda error: errors.append(error.message))
         shown.goto(f"{server.url}/dashboard")
-        assert errors == []
-        node = shown.locator("[data-thing='@beta'][data-status=up]")
-        node.press("Enter")
-        shown.click("[data-action=kill_node]")
-        shown.get_by_role("button", name="Yes, kill beta").click()
+        panel = shown.get_by_role("region", name="Details")
+
+        def tab_to(target):
+            target.wait_for()
+            for _ in range(80):
+                if target.evaluate("target => target === document.activeElement"):
+                    return
+                shown.keyboard.press("Tab")
+            pytest.fail(f"Tab does not reach {target}")
+
+        def press(name, within=panel):
+            tab_to(within.get_by_role("button", name=name, exact=True, disabled=False))
+            shown.keyboard.press("Enter")
+
+        def type_in(label, text):
+            tab_to(shown.get_by_label(label).locator("visible=true").last)
+            shown.keyboard.type(text)
+
+        press("Create…", shown)
+        type_in(re.compile("^Name"), "tally")
+        type_in(re.compile("^Nodeany"), "alpha")
+        type_in("Durable", " ")
+        press("Create")
+        type_in("Arguments", "41\n")
+        panel.get_by_text("→ 41").wait_for()
+        panel.locator("mark", has_text="41").wait_for()
+        assert ".increment(41).result()" in panel.locator("code").inner_text()
+        assert violations_in_both_themes(shown) == []
+
+        press("Migrate…")
+        press("to beta")
+        panel.get_by_text("Now running on beta").wait_for()
+        press("beta")
+        press("Kill")
+        press("Yes, kill beta")
         shown.locator(".log", has_text=re.compile("beta (is|was) lost")).wait_for()
-        node.wait_for()
-        shown.locator(f"[data-thing='{sandbox.id}'][data-status=running]").wait_for()
+        shown.locator("[data-thing=tally][data-status=running][data-epoch='3']").wait_for()
+        type_in("Find a sandbox", "tally\n")
+        type_in("Arguments", "\n")
+        panel.get_by_text("→ 42").wait_for()
+        shown.locator("[data-thing='@beta'][data-status=up]").wait_for()
         assert errors == []
-    assert sandbox.call("Counter", "increment") == 1
-    assert sandbox.info().epoch == 2
+    assert world.cluster.actor("tally").count == 42
+    world.cluster.destroy_sandbox("tally")
+
+
+@pytest.mark.full
+@in_a_browser
+def test_every_tab_shows_text_as_text_and_only_while_live(server, world):
+    class Diary:
+        def write(self, text):
+            self.last = text
+            print(text, flush=True)  # noqa: T201
+
+    diary = world.cluster.actor(Diary, name="diary", checkpoint=sl.Checkpoint(every=None))
+    diary.write("<img src=x>").result()
+    with lab.browser_page(1366, 650, password=server.tokens["operate"]) as shown:
+        sent = []
+        shown.on("websocket", lambda socket: socket.on("framesent", lambda frame: sent.append(frame)))  # noqa: PLW0108 - it cannot wrap a builtin
+        shown.goto(f"{server.url}/dashboard")
+        content = shown.get_by_role("tabpanel")
+
+        def tab(name, text):
+            shown.get_by_role("tab", name=name).click()
+            content.get_by_text(text).locator("visible=true").first.wait_for()
+            assert violations(shown) == []
+
+        def is_silent():
+            shown.wait_for_timeout(200)
+            sent.clear()
+            shown.wait_for_timeout(2500)
+            return not sent
+
+        shown.locator("[data-thing=diary]").press("Enter")
+        shown.click("[data-action=checkpoint]")
+        shown.locator(".outcome", has_text="done in").wait_for()
+        tab("Log", "<img src=x>")
+        diary.write("later").result()
+        shown.get_by_label("Search the log").fill("LAT")
+        content.get_by_text("1 of 2 lines").wait_for()
+        tab("Processes", "root")
+        tab("Story", "It was created on")
+        tab("Checkpoints", "Restore")
+        content.get_by_role("button", name="Restore").first.click()
+        shown.get_by_role("button", name="Yes, restore diary").click()
+        tab("State", "'<img src=x>'")
+        assert not is_silent()
+
+        shown.get_by_role("button", name="Pause").click()
+        assert content.inner_text().strip() == "Further details are not recorded: they are shown only live."
+        assert shown.locator(".send").is_hidden()
+        assert is_silent()
+        shown.get_by_role("button", name="Live", exact=True).click()
+        shown.get_by_label("Close the details").click()
+        assert is_silent()
+    world.cluster.destroy_sandbox("diary")
 
 
 @pytest.mark.full
@@ -279,7 +410,7 @@ def test_page_keeps_view_during_outage_and_reconnects(world, tmp_path):
             assert shown.locator("[data-action]").count() == 0
             running = Running(tokens, port=running.served.port)
             shown.click("[data-action=restart]")
-            shown.locator(".advice", has_text=f"Restarting {sandbox.id} … done in").wait_for()
+            shown.locator(".outcome", has_text=f"Restarting {sandbox.id} … done in").wait_for()
             assert sandbox.info().restarts == 1
             shown.locator("summary", has_text="Tables").click()
             with shown.expect_download() as download:

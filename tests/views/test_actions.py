@@ -11,7 +11,7 @@ from superlearner.core.link_faults import FaultRecord
 from superlearner.core.scheduling.rebalance import Suggestion
 from superlearner.views.controls.actions import Action, Selection, actions, groups, plan, progress, sides
 from superlearner.views.controls.button_state import ButtonState, Press, StatusLine, as_dict
-from superlearner.views.controls.effects import execute
+from superlearner.views.controls.details import final_output
 
 ALPHA = NodeInfo("alpha", "tls://a", 1, "up", "healthy")
 BETA = NodeInfo("beta", "tls://b", 2, "up", "healthy")
@@ -36,7 +36,7 @@ def test_all_buttons_but_heal_work_with_healthy_selection():
 def test_buttons_without_target_ask_for_selection():
     said = reasons(Selection(), ALPHA, BETA)
     said.pop("heal")
-    assert said.pop("create") == said.pop("rebalance") == ""
+    assert said.pop("add_node") == said.pop("rebalance") == ""
     node = {said.pop(name) for name in ("pause_node", "partition", "drain", "kill_node")}
     assert node == {"Select a node first."}
     assert set(said.values()) == {"Select a sandbox first."}
@@ -120,34 +120,21 @@ def test_failed_sandbox_can_only_be_restarted_or_destroyed():
 
 
 def test_failed_sandbox_output_shows_cause():
-    assert reasons(Selection(sandbox=replace(SHOP, status="failed")), ALPHA)["output"] == ""
     trace = 'File "/home/ann/till.py", line 7, in init'
     died = Event("host_exited", sandbox="shop", detail={"output": "no key\n"})
     refused = Event("start_failed", sandbox="shop", reason="ValueError: no key", detail={"traceback": trace})
     failed = Event("sandbox_failed", sandbox="shop")
+    says = [final_output(story) for story in ((died, failed), (died, refused, failed), ())]
+    assert says == ["no key\n", "It failed (ValueError: no key):\ntill.py, line 7, in init", ""]
 
-    class Ended:
-        def __init__(self, *story: Event) -> None:
-            self._story = story
 
-        def sandbox(self, _: str) -> Ended:
-            return self
-
-        def info(self) -> SandboxInfo:
-            return replace(SHOP, status="failed")
-
-        def story(self, _: str) -> tuple[Event, ...]:
-            return self._story
-
-    output = Action("output", "Sandbox", "Output", "shop", "Reading", "Shows it")
-    says = [
-        execute(Ended(*story), "shop", output, "") for story in ((died, failed), (died, refused, failed), ())
-    ]
-    assert says == [
-        "Recent output:\nno key",
-        "It failed (ValueError: no key):\ntill.py, line 7, in init",
-        "No output.",
-    ]
+def test_confirming_a_restore_covers_only_that_checkpoint():
+    offered = actions(Selection(sandbox=SHOP), [ALPHA])
+    desk, todo = ButtonState().press(Press("restore", "shop", 0, "1-4"), offered)
+    assert todo is None
+    assert desk.status.text.startswith("Restore sandbox shop (1-4)?")
+    assert desk.press(Press("restore", "shop", 1, "1-3", "yes"), offered)[1] is None
+    assert desk.press(Press("restore", "shop", 1, "1-4", "yes"), offered)[1].choice == "1-4"
 
 
 def test_a_node_that_is_down_cannot_be_killed_again():
@@ -302,4 +289,4 @@ def test_killing_a_node_asks_first_and_says_which_state_would_be_lost():
 
 def test_vanished_button_is_not_replaced_by_another():
     of_cluster = [action.name for action in actions(Selection(), [ALPHA, BETA]) if action.group == "Cluster"]
-    assert of_cluster == ["heal", "rebalance"]
+    assert of_cluster == ["heal", "add_node", "rebalance"]

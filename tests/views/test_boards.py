@@ -12,6 +12,7 @@ import pytest
 pytest.importorskip("anywidget")
 
 import ipywidgets
+from panel_kit import ask
 
 import superlearner as sl
 from superlearner.cluster.storage.journal import Journal
@@ -205,10 +206,9 @@ def test_a_late_history_keeps_the_events_since_the_board_was_opened(monkeypatch)
     assert "node_lost" in [change.get("kind") for change in record["changes"]]
 
 
-def test_create_migrate_and_destroy_buttons_work(cluster):
+def test_migrate_and_destroy_buttons_work(cluster):
     with Dashboard(cluster) as dashboard:
-        press(dashboard, "create")
-        says(dashboard, "Its id is shop-2.")
+        cluster.create_sandbox("shop-2", shop())
         wait_for(dashboard.stage, lambda view: list(view["state"]["sandboxes"]) == ["shop", "shop-2"])
         home = cluster.sandbox("shop-2").info().node
         select(dashboard, "shop-2")
@@ -223,13 +223,9 @@ def test_create_migrate_and_destroy_buttons_work(cluster):
         assert [info.id for info in cluster.sandboxes()] == ["shop"]
 
 
-def test_process_is_inspected_suspended_and_resumed(cluster):
+def test_process_is_suspended_and_resumed(cluster):
     with Dashboard(cluster) as dashboard:
         select(dashboard, "shop/counter")
-        press(dashboard, "look")
-        says(dashboard, "Its state is ")
-        press(dashboard, "output")
-        says(dashboard, "No output.")
         press(dashboard, "suspend")
         says(dashboard, "queued until it is resumed")
         assert cluster.sandbox("shop").process("counter").status == "suspended"
@@ -239,6 +235,7 @@ def test_process_is_inspected_suspended_and_resumed(cluster):
 
 def test_an_action_that_fails_says_why_and_whether_it_took_effect(cluster):
     with Dashboard(cluster) as dashboard:
+        select(dashboard, "shop")
         press(dashboard, "move", choice="nowhere")
         toolbar(dashboard, lambda toolbar: toolbar["status"]["tone"] == "bad")
         said = dashboard.stage.toolbar["status"]["text"]
@@ -286,10 +283,8 @@ def test_partition_without_quorum_is_shown_and_can_be_healed(cluster):
         select(dashboard, "@alpha")
         press(dashboard, "partition", choice="scheduler")
         wait_for(dashboard.stage, lambda view: "Only 1 of 2" in view["state"]["glance"]["text"])
-        press(dashboard, "create")
-        toolbar(dashboard, lambda toolbar: toolbar["status"]["tone"] == "bad")
-        said = dashboard.stage.toolbar["status"]["text"]
-        assert said.startswith("Creating a sandbox failed: Only 1 of 2 nodes can be reached: no quorum.")
+        said = ask(dashboard, "create", what="counter", name="", node="auto", durable=False)["error"]
+        assert said.startswith("Only 1 of 2 nodes can be reached: no quorum.")
         press(dashboard, "heal")
         says(dashboard, "1 fault reverted.")
         wait_for(dashboard.stage, lambda view: "Only" not in view["state"]["glance"]["text"])
@@ -391,5 +386,6 @@ def test_local_manager_is_shown(kind):
         manager.create_sandbox("shop", shop())
         with Dashboard(manager) as dashboard:
             wait_for(dashboard.stage, lambda view: "local.shop" in process(view)["pid"])
+            select(dashboard, "shop")
             reasons = {button["name"]: button["reason"] for button in dashboard.stage.toolbar["buttons"]}
             assert reasons["move"] == "No other node is up."

@@ -6,7 +6,6 @@ Skipped without Chromium, except in CI, where a missing browser is a failure.
 from __future__ import annotations
 
 import os
-import shutil
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -40,8 +39,8 @@ def cluster():
 
 @pytest.fixture
 def page(cluster, tmp_path):
-    """The dashboard notebook, opened and run in Lab."""
-    shutil.copy(lab.ROOT / "notebooks" / "dashboard.ipynb", tmp_path)
+    """A notebook with a dashboard, opened and run in Lab."""
+    lab.write_notebook(tmp_path / "dashboard.ipynb", "import superlearner as sl", "sl.connect()")
     with lab.jupyterlab(tmp_path) as url, lab.browser_page() as page:
         page.set_default_timeout(STEP)
         lab.open_notebook(page, url, "dashboard.ipynb")
@@ -58,8 +57,11 @@ def picture(page, name: str) -> None:
         page.screenshot(path=str(Path(folder) / f"{name}.png"))
 
 
-def wait_for_status(page, text: str) -> None:
-    page.locator(".sl-stage .advice", has_text=text).wait_for()
+def create_shop(page) -> None:
+    page.locator("[data-action=create]").click()
+    page.get_by_label("Application").select_option("your own…")
+    page.get_by_label("Import path").fill("superlearner.cli.demo_app:shop")
+    page.get_by_role("button", name="Create", exact=True).click()
 
 
 def thing(key: str) -> str:
@@ -72,11 +74,7 @@ def headline(page, text: str) -> None:
 
 def act(page, key: str, name: str) -> None:
     """Choose something on the stage, and press one of its buttons."""
-    if (
-        not page.locator(f"{thing(key)}[aria-pressed=true]").count()
-        or page.locator(".sl-stage .actions").is_hidden()
-    ):
-        page.click(thing(key))
+    page.locator(thing(key)).press("Enter")
     page.click(f".sl-stage .actions [data-action={name}]")
 
 
@@ -102,8 +100,7 @@ def create_starts_a_sandbox_whose_tree_appears(page, cluster):
     for name in ("alpha", "beta", "gamma"):
         page.locator(f"{thing('@' + name)}[data-status=up]").wait_for()
     assert page.locator(".sl-stage .origin").inner_text() == "real"
-    page.click("[data-action=create]")
-    wait_for_status(page, "Its id is shop.")
+    create_shop(page)
     page.locator(f"{thing('shop/counter')}[data-status=up]").wait_for()
     picture(page, "1-created")
     assert cluster.sandbox("shop").call("counter", "increment") == 1
@@ -124,11 +121,11 @@ def the_keyboard_moves_over_the_stage_and_leaves_labs_cells_alone(page):
     cell, cells = page.evaluate(active), page.locator(".jp-Cell").count()
     page.keyboard.press("ArrowDown")
     page.keyboard.press("x")  # in Lab's command mode this would cut the cell
-    page.locator(f"{thing('shop/desk')}[aria-pressed=true]").wait_for()
+    page.locator(f"{thing('shop/greeter')}[aria-pressed=true]").wait_for()
     page.keyboard.press("ArrowUp")
     page.keyboard.press("Enter")
-    page.locator(".sl-stage .actions [data-action=look]").wait_for()
-    page.wait_for_function("document.activeElement.dataset.action === 'kill_process'")
+    page.locator(".sl-stage .actions [data-action=kill_process]").wait_for()
+    page.wait_for_function("document.activeElement.matches('.details')")
     page.keyboard.press("Escape")
     page.locator(".sl-stage .actions").wait_for(state="hidden")
     assert (page.evaluate(active), page.locator(".jp-Cell").count()) == (cell, cells)
@@ -162,9 +159,8 @@ def the_past_can_be_seen_and_live_returns(page):
 
 def a_frozen_node_is_told_until_it_is_woken_by_the_button_beside_its_fault(page, cluster):
     home = cluster.sandbox("shop").info().node
-    page.click(thing(f"@{home}"))
-    page.select_option("[data-choice=pause_node]", "")  # until healed
-    page.click("[data-action=pause_node]")
+    act(page, f"@{home}", "pause_node")
+    page.get_by_role("button", name="until healed").click()
     headline(page, f"{home} is frozen; shop will fail over in")
     picture(page, "5-frozen")
     headline(page, f"{home} is frozen; shop is now running on")
@@ -223,7 +219,7 @@ def test_buttons_work_while_a_cell_runs(cluster, tmp_path):
         lab.open_notebook(page, url, "busy.ipynb")
         lab.start_all(page)
         with end.open("w"):  # opens when the last cell reads, and ends it
-            page.click(".sl-stage [data-action=create]")
+            create_shop(page)
             page.locator(f"{thing('shop/counter')}[data-status=up]").wait_for()
             assert cluster.sandbox("shop").call("counter", "increment") == 1
             act(page, "shop", "destroy")
@@ -241,7 +237,7 @@ def test_one_click_opens_the_dashboard_in_a_tab_of_its_own(cluster, tmp_path):
         lab.open_notebook(page, url, "lesson.ipynb")
         page.locator(".jp-NotebookPanel-toolbar").get_by_role("button", name="Cluster").click()
         tab = page.frame_locator("iframe")
-        tab.locator("[data-action=create]").click()
+        create_shop(tab)
         tab.locator("[data-thing='shop/counter'][data-status=up]").wait_for()
         assert cluster.sandbox("shop").call("counter", "increment") == 1
         picture(page, "tab")

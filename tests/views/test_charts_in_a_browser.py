@@ -62,14 +62,14 @@ def test_charts_stream_while_a_cell_runs_and_respond_to_the_reader(tmp_path):
         calls = page.locator(".sl-stage .sl-plot").first
         at = page.evaluate(f"{model('Call rate', 'lines')}.data.x[0].at(-2)")
         page.get_by_role("button", name="Pause", exact=True).click()
-        page.wait_for_function(f"{model('Restarts', 'cursor')}?.visible")
+        page.wait_for_function(f"{model('Queue', 'cursor')}?.visible")
         calls.click(position=position(calls, at, 1))
-        page.wait_for_function(f"Math.abs({model('Restarts', 'cursor')}.location - {at}) < 500")
+        page.wait_for_function(f"Math.abs({model('Queue', 'cursor')}.location - {at}) < 500")
         moment = page.get_by_role("slider", name="Time", exact=True).get_attribute("aria-valuenow")
         assert float(moment) == pytest.approx(at / 1000, abs=0.5)
 
         # All time axes zoom together.
-        span = "Math.round(({0}.end - {0}.start) / 1000)".format(model("Restarts", "x_range"))
+        span = "Math.round(({0}.end - {0}.start) / 1000)".format(model("Queue", "x_range"))
         # On a busy machine BokehJS would take the start of the drag for a long press.
         calls.evaluate(
             "plot => plot.bokeh.canvas_view.ui_event_bus.ui_gestures.constructor.press_threshold = 1e6"
@@ -91,7 +91,7 @@ def test_charts_stream_while_a_cell_runs_and_respond_to_the_reader(tmp_path):
         page.get_by_text("Tapped first").wait_for()
 
         page.evaluate("jupyterapp.commands.execute('apputils:change-theme', {theme: 'JupyterLab Dark'})")
-        page.wait_for_function(f"{model('Last placement', 'title')}.text_color.includes('255, 255, 255')")
+        page.wait_for_function(f"{model('Queue', 'title')}.text_color.includes('255, 255, 255')")
         page.evaluate("jupyterapp.commands.execute('docmanager:save').then(() => {})")
         assert (tmp_path / "charts.ipynb").stat().st_size < 400_000  # ten images, but not BokehJS
         assert problems == []

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import time
 
@@ -72,7 +73,7 @@ def page():
     )
     traits = recorded(Playback(ClusterSnapshot().changed(rows, 1)).as_dict(), real=True)
     traits["view"] |= {"live": True, "n": 1, "now": time.time()}
-    traits |= {"selected": "hall", "toolbar": toolbar(1, "hall", "move", "destroy")}
+    traits |= {"selected": "", "toolbar": toolbar(1, "hall", "move", "destroy")}
     with lab.browser_page(width=900) as opened:
         errors: list[str] = []
         opened.on("pageerror", lambda error: errors.append(str(error)))
@@ -84,30 +85,32 @@ def page():
         assert errors == []
 
 
-def test_escape_closes_actions_while_buttons_load(page):
-    actions = page.locator(".actions")
-    page.locator("[data-thing=hall]").focus()
-    page.keyboard.press("Enter")
-    page.wait_for_function("document.activeElement.dataset.action === 'move'")
+def test_escape_closes_the_panel_while_buttons_load(page):
+    page.locator("[data-thing=hall]").press("Enter")
+    page.locator("[data-action=move]").focus()
     # A response to an earlier selection.
     page.evaluate("toolbar => told(toolbar)", toolbar(2, "shop", "move"))
-    assert actions.locator("button").count() == 0
+    assert page.locator(".actions button").count() == 0
     page.keyboard.press("Escape")
-    assert actions.is_hidden()
+    assert page.locator(".details").is_hidden()
     assert page.evaluate("document.activeElement.dataset.thing") == "hall"
 
 
-def test_focus_returns_to_buttons_once_loaded(page):
-    page.locator("[data-thing=shop]").focus()
-    page.keyboard.press("Enter")
-    assert page.evaluate("document.activeElement.dataset.thing") == "shop"
-    page.evaluate("toolbar => told(toolbar)", toolbar(2, "shop", "move"))
-    page.wait_for_function("document.activeElement.dataset.action === 'move'")
-    page.evaluate("toolbar => told(toolbar)", toolbar(3, "hall", "move"))
-    page.evaluate("toolbar => told(toolbar)", toolbar(4, "shop", "move"))
-    page.wait_for_function("document.activeElement.dataset.action === 'move'")
-    page.keyboard.press("Escape")
-    assert page.locator(".actions").is_hidden()
+def test_a_button_keeps_the_focus_when_the_buttons_change(page):
+    page.locator("[data-thing=hall]").press("Enter")
+    page.locator("[data-action=move]").focus()
+    page.evaluate("toolbar => told(toolbar)", toolbar(2, "hall", "restart", "move"))
+    assert page.evaluate("document.activeElement.dataset.action") == "move"
+
+
+def test_a_late_answer_is_not_shown_for_the_next_selection(page):
+    page.evaluate("window.asked = {}; model.send = message => { asked[message?.key] = message?.id }")
+    for key in ("hall", "shop"):
+        page.locator(f"[data-thing={key}]").press("Enter")
+    for key in ("shop", "hall"):
+        body = json.dumps({"summary": [f"about {key}"]})
+        page.evaluate("([key, body]) => heard['msg:custom']({ answer: asked[key], body })", [key, body])
+    assert page.locator(".details .summary").inner_text() == "epoch 1 · about shop"
 
 
 def test_a_click_counts_also_while_the_buttons_change(page):
@@ -126,21 +129,15 @@ def test_live_view_tracks_now_while_idle(page):
     assert 0 <= page.evaluate(behind) < 60
 
 
-@pytest.mark.parametrize("chosen", ["hall", "shop"])
-def test_the_actions_hide_nothing(page, chosen):
-    page.locator(f"[data-thing={chosen}]").click()
-    page.evaluate(
-        "toolbar => told(toolbar)", toolbar(2, chosen, "move", "restart", "kill", "destroy", "and more of it")
-    )
-    page.locator(".actions button").first.wait_for()
-    bar = page.locator(".actions").bounding_box()
-    for other in (
-        page.locator("[data-thing=hall]"),
-        page.locator("[data-thing=shop]"),
-        page.locator(".transport"),
-    ):
-        box = other.bounding_box()
-        assert box["y"] + box["height"] <= bar["y"] or bar["y"] + bar["height"] <= box["y"]
+def test_in_a_narrow_view_the_panel_opens_below_a_stage_of_limited_height(page):
+    page.set_viewport_size({"width": 420, "height": 650})
+    failed = {f"box-{i}": {"node": "alpha", "epoch": 1, "status": "failed"} for i in range(40)}
+    page.evaluate(TELL_SANDBOXES, failed)
+    page.locator(".narrow [data-thing=hall]").click()
+    stage = page.locator(".scene").bounding_box()
+    panel = page.locator(".details").bounding_box()
+    assert stage["y"] + stage["height"] <= panel["y"] < 420
+    assert stage["y"] <= page.locator("[data-thing=hall]").bounding_box()["y"] < panel["y"]
 
 
 def test_stopped_cluster_is_not_live_and_has_no_actions(page):
@@ -154,7 +151,8 @@ def test_stopped_cluster_is_not_live_and_has_no_actions(page):
     }""")
     page.locator("h2", has_text="The cluster has stopped.").wait_for()
     assert page.locator(".clock").inner_text() == "last known"
-    assert page.locator(".wrong li").inner_text() == "▲ Node beta has failed."
+    page.get_by_role("button", name="1 problem").click()
+    assert page.locator(".wrong li").text_content() == "▲ Node beta has failed."
     assert page.locator(".wrong button").count() == 0
 
 

@@ -99,8 +99,8 @@ def saved(record: Playback, folder: Path) -> str:
     return file.as_uri()
 
 
-def figure(page, name: str):
-    return page.locator(".figure", has_text=name)
+def legend(page, name: str) -> list[str]:
+    return page.locator("figure", has_text=name).locator(".legend span").all_inner_texts()
 
 
 @pytest.fixture
@@ -113,21 +113,21 @@ def page(shared_page):
 
 def go_to(page, share: float) -> None:
     """Click on the metrics, at this fraction of the whole run."""
-    box = page.locator(".figures > svg").bounding_box()
-    gutter = 90
-    page.mouse.click(box["x"] + gutter + (box["width"] - gutter) * share, box["y"] + 10)
+    box = page.locator(".figures svg").first.bounding_box()
+    page.mouse.click(box["x"] + box["width"] * share, box["y"] + 10)
     page.mouse.move(0, 0)
 
 
 def test_metrics_follow_cursor_and_missing_ones_are_dashes(page):
     go_to(page, 0.2)
-    assert figure(page, "CPU").locator("b").inner_text() == "80 %"
-    assert figure(page, "network").locator("b").inner_text() == "–"
-    go_to(page, 0.7)  # beta is silent, so the maximum is alpha's
-    assert figure(page, "CPU").locator("b").inner_text() == "5.0 %"
-    assert figure(page, "calls").locator("b").inner_text() == "50/s"
+    assert legend(page, "Top calls") == ["hall 0/s", "shop 50/s"]
+    page.locator("[data-thing='@beta']").press("Enter")
+    assert legend(page, "beta: CPU") == ["used 80 %"]
+    assert legend(page, "beta: network") == ["traffic –"]
+    go_to(page, 0.7)  # beta is silent
+    assert legend(page, "beta: CPU") == ["used –"]
     page.get_by_role("slider").press("End")  # beta is lost
-    assert figure(page, "CPU").locator("b").inner_text() == "5.0 %"
+    assert legend(page, "beta: CPU") == ["used –"]
 
 
 def test_busy_sandbox_shows_its_usage(page):
@@ -163,23 +163,21 @@ def test_click_gives_recording_keyboard_focus(page):
 def test_hover_reads_another_time_without_moving_cursor(page):
     go_to(page, 0.7)
     cursor = page.locator(".clock").inner_text()
-    box = page.locator(".figures > svg").bounding_box()
-    page.mouse.move(box["x"] + 90 + (box["width"] - 90) * 0.2, box["y"] + 10)
-    assert figure(page, "CPU").locator("b").inner_text() == "80 %"
+    box = page.locator(".figures svg").first.bounding_box()
+    page.mouse.move(box["x"] + box["width"] * 0.2, box["y"] + 10)
+    assert legend(page, "Top calls")[0] == "hall 0/s"
     assert page.locator(".clock").inner_text() == cursor
     page.mouse.move(0, 0)
-    assert figure(page, "CPU").locator("b").inner_text() == "5.0 %"
+    assert legend(page, "Top calls")[0] == "hall –"
 
 
-def test_row_expands_by_keyboard(page):
-    go_to(page, 0.7)
-    figure(page, "CPU").focus()
-    page.keyboard.press("ArrowDown")
-    page.keyboard.press("ArrowUp")
-    page.keyboard.press("Enter")
-    assert figure(page, "CPU").get_attribute("aria-label") == "CPU, alpha 5.0 %, beta –"
-    page.keyboard.press("Enter")
-    assert figure(page, "CPU").get_attribute("aria-expanded") == "false"
+def test_charts_and_events_follow_a_selection_from_a_legend(page):
+    events = page.locator(".log")
+    assert "till" in events.inner_text()
+    page.locator(".legend").get_by_role("button", name="hall").first.press("Enter")
+    assert page.locator("figcaption b").first.inner_text() == "hall: calls"
+    assert "beta" in events.inner_text(), "its node was lost"
+    assert "till" not in events.inner_text()
 
 
 def test_tables_sort_and_filter_at_the_moment_of_the_cursor(page):
@@ -202,8 +200,8 @@ def test_name_in_table_selects_it_on_stage(page):
     page.locator("table[aria-label=sandboxes]").get_by_role("button", name="hall").click()
     page.wait_for_function(
         """() => {
-            const { top, bottom } = document.querySelector(".stage [data-thing=hall]:focus").getBoundingClientRect();
-            return top > 0 && bottom < innerHeight;
+            const { top, bottom } = document.querySelector(".stage [data-thing=hall].chosen").getBoundingClientRect();
+            return top >= 0 && bottom <= innerHeight;
         }"""
     )
     page.set_viewport_size({"width": 900, "height": 1500})
@@ -296,10 +294,8 @@ def test_the_measurements_are_saved_as_csv(page):
 def test_selected_sandbox_explains_its_placement(page):
     go_to(page, 0.5)
     page.locator("[data-thing=shop]").click()
-    why = page.locator("details.placement")
-    why.locator("summary").click()
-    title, *scores = why.inner_text().split("\n")
-    assert title == "Why shop is on alpha"
+    page.get_by_role("tab", name="Story").click()
+    scores = page.locator(".placement").inner_text().split("\n")
     assert scores == ["alpha", "0.900", "the freest", "beta", "–", "it is full"]
 
 

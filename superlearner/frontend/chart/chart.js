@@ -326,7 +326,10 @@ function render({ model, el }) {
     if (slot && root.parentNode !== slot) slot.append(root);
     if (slot && !visible && figures.length) return;
     /** @type {Content[]} */
-    const content = model.get("content");
+    const plots = model.get("content");
+    /** @type {number[] | undefined} A dashboard shows only the plots of its selection. */
+    const featured = slot ? model.get("featured") : undefined;
+    const content = featured?.map((index) => plots[index]) ?? plots;
     const time = stage()?.time;
     const linked = time && { start: time.from * 1000, end: time.to * 1000 };
     const span = linked ? Math.round(linked.end - linked.start) : 0;
@@ -366,7 +369,7 @@ function render({ model, el }) {
     if (target === stage()) schedule();
   }
 
-  const events = ["change:content", "change:templates", "change:note"];
+  const events = ["change:content", "change:featured", "change:templates", "change:note"];
   for (const event of events) model.on(event, schedule);
   document.addEventListener("sl-time", onTime);
   const theme = new MutationObserver(schedule);

@@ -2,6 +2,7 @@
 // @ts-nocheck
 import { Sheet, cross, shorten } from "../stage/draw.js";
 import { inOrder } from "../stage/places.js";
+import { concerning } from "./keys.js";
 
 const STEPS = [.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1800, 3600, 21600, 86400];
 export const clock = (at, step = 1) => {
@@ -18,7 +19,9 @@ export class Axis {
     const inside = (a, b = a) => b >= from && a <= view.to;
     // A node that has left keeps its lane while any of its uptime is in view.
     const lived = name => run.lives[name].some(({ at, value }, i, all) => !["down", "gone"].includes(value) && inside(at, all[i + 1]?.at ?? view.last));
-    const names = [...new Set([...Object.keys(state.nodes), ...Object.keys(run.lives).filter(lived)])].sort(inOrder);
+    const all = [...new Set([...Object.keys(state.nodes), ...Object.keys(run.lives).filter(lived)])].sort(inOrder);
+    const concerns = concerning(view.chosen, run);
+    const names = all.length > 8 ? all.filter(node => concerns({ node })) : all;
     const strip = names.length > 8 ? 14 : 22, bottom = 18 + names.length * strip;
     Object.assign(this, { from, scale, gutter, width });
     sheet.begin();
@@ -47,7 +50,7 @@ export class Axis {
       const place = `${name} ${Math.floor(at * scale / 8)}`;
       return kind !== "process_exited" || (!seen.has(place) && seen.add(place));
     };
-    const marks = run.marks.filter(mark => inside(mark.at) && apart(mark)).flatMap(({ nodes, ...mark }) => nodes
+    const marks = run.marks.filter(mark => inside(mark.at) && concerns(mark) && apart(mark)).flatMap(({ nodes, ...mark }) => nodes
       .map(name => ({ ...mark, name, y: 18 + names.indexOf(name) * strip + strip / 2 })).filter(({ name }) => names.includes(name)));
     const crossed = (left, y) => taken.some(one => one.y === y && Math.abs(one.left - left) < 8); // that spot already has a cross
     for (const { at, name, end, y } of marks) if (end && !crossed(x(at) - 6, y + 4)) {

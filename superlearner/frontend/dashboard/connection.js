@@ -1,7 +1,9 @@
 // The dashboard's messages to and from the kernel.
+import { uniqueId } from "../shared/elements.js";
 import { save } from "./tables.js";
 
 /** @import { Playback } from "./playback.js" */
+/** @import { Answers } from "./details/types.js" */
 /** @import { Model } from "./types.js" */
 
 /** The kernel statuses after which no updates arrive: a new kernel does not know this widget. */
@@ -29,12 +31,14 @@ export class Connection {
     this.model = model;
     this.playback = playback;
     this.redraw = redraw;
+    /** @type {Map<string, (answer: object) => void>} The requests that await an answer. */
+    this.pending = new Map();
     this.ready = startSubshell(model).catch(console.warn);
     this.listeners = Object.entries({
       "change:view": this.onView,
       "change:toolbar": redraw,
       "change:marks": redraw,
-      "change:past": redraw,
+      "change:past": this.onPast,
       "change:selected": redraw,
       "msg:custom": this.onReply,
     });
@@ -57,6 +61,29 @@ export class Connection {
     this.send({ press: name, target, turn: this.model.get("toolbar").turn, choice, answer });
   }
 
+  /**
+   * Send a request of the details panel. Every view of a widget gets the answer, so the id is random.
+   * @template {keyof Answers} Kind
+   * @param {Kind} ask
+   * @param {object} fields
+   * @returns {Promise<Partial<Answers[Kind]> & {error?: string}>}
+   */
+  ask(ask, fields) {
+    const id = uniqueId();
+    this.send({ ask, id, ...fields });
+    return new Promise((resolve) => this.pending.set(id, resolve));
+  }
+
+  /** A lost connection takes its answers with it. */
+  onPast = () => {
+    if (this.model.get("past")) {
+      const error = "The connection was lost, so the outcome is unknown. Check before you try again.";
+      for (const resolve of this.pending.values()) resolve({ error });
+      this.pending.clear();
+    }
+    this.redraw();
+  };
+
   /** @param {string} key */
   select(key) {
     if (this.model.get("selected") === key) return;
@@ -68,9 +95,11 @@ export class Connection {
     if (!this.playback.extend(this.model.get("view"))) this.send({ record: true });
   };
 
-  /** @param {{record?: object, page?: string}} reply */
-  onReply = ({ record, page }) => {
+  /** @param {{record?: object, page?: string, answer?: string, body?: string}} reply */
+  onReply = ({ record, page, answer = "", body = "" }) => {
     const { playback } = this;
+    this.pending.get(answer)?.(JSON.parse(body));
+    this.pending.delete(answer);
     if (page) save("run.html", "text/html", page);
     if (!record) return;
     playback.replace(record);
@@ -87,7 +116,7 @@ export class Connection {
     model.set("toolbar", { ...model.get("toolbar"), buttons: [], armed: null });
     model.set("past", note);
     model.set("view", { ...model.get("view"), changes: [], note });
-    this.redraw();
+    this.onPast();
   };
 
   close() {

@@ -1,11 +1,13 @@
 // The dashboard of a live or recorded run: it assembles the parts, and decides when each is drawn.
-import { closest, html, setText, svg, uniqueId } from "../shared/elements.js";
-import { Scene } from "../stage/draw.js";
+import { closest, html, uniqueId } from "../shared/elements.js";
+import { Scene } from "../stage/scene.js";
+import { Charts } from "./charts.js";
 import { Connection } from "./connection.js";
+import { Panel } from "./details/panel.js";
 import { EventLog } from "./event_log.js";
-import { Placement } from "./placement.js";
+import { Header } from "./header.js";
 import { Playback } from "./playback.js";
-import { Problems } from "./problems.js";
+import { Faults } from "./problems.js";
 import { Selection } from "./selection.js";
 import { Tables } from "./tables.js";
 import { Timeline } from "./timeline.js";
@@ -20,17 +22,15 @@ const PACE = 250;
 const PRESSED = 1000;
 /** The widths in pixels at which the layout changes. */
 const NARROW = 560;
-const BESIDE = 1400;
+const BESIDE = 860;
+/** In pixels: the least height to which the stage folds its lists, and what the other parts need of the window. */
+const MIN_STAGE = 300;
+const AROUND_STAGE = 350;
 
 class Dashboard {
   /** @param {Model} model */
   constructor(model) {
     const id = uniqueId();
-    const stage = svg("svg", {
-      class: "stage",
-      role: "group",
-      "aria-label": "Nodes, their sandboxes and processes",
-    });
     this.model = model;
     this.pressedUntil = 0;
     this.drawnBelowAt = 0;
@@ -40,35 +40,40 @@ class Dashboard {
     /** @type {Playback} */
     this.playback = new Playback(model, () => this.drawFrame());
     this.connection = new Connection(model, this.playback, this.draw);
-    this.scene = new Scene(stage, id);
-    this.selection = new Selection(stage, this.connection, this.draw);
+    this.scene = new Scene();
+    this.stageArea = html("div", { class: "scene" }, this.scene.element);
+    this.selection = new Selection(this.stageArea, this.connection, this.draw);
     this.toolbar = new Toolbar(this.connection, this.playback, this.selection);
     this.timeline = new Timeline(id, this.playback, this.draw);
     this.transport = new Transport(this.playback, this.timeline);
     this.log = new EventLog(this.playback);
-    this.problems = new Problems(this.connection);
-    this.placement = new Placement();
+    this.header = new Header(this.playback, this.selection, this.toolbar);
+    this.faults = new Faults(this.toolbar);
+    /** @type {Panel} */
+    this.panel = new Panel(this.toolbar, () => this.canDraw && this.panel.draw());
+    this.charts = new Charts(this.playback, this.selection);
     const saveRun = model.get("saves") ? () => this.connection.send({ page: true }) : null;
     this.tables = new Tables(id, this.selection.show, this.draw, saveRun);
 
-    this.headline = html("h2");
-    this.origin = html("span", { class: "soft origin" });
-    this.status = html("span", { role: "status", style: "position:absolute;clip-path:inset(50%)" });
-    this.stageArea = html("div", { class: "scene" }, stage, this.toolbar.bar);
+    const history = html(
+      "div",
+      { class: "history" },
+      html("div", {}, this.transport.element, this.timeline.element),
+      html("div", { class: "told" }, this.log.element),
+    );
     this.root = html(
       "section",
-      { class: "sl-viewer sl-stage", "aria-label": "The cluster", "data-part": model.get("part") ?? "" },
-      html("header", {}, this.headline, this.toolbar.clusterActions, this.origin),
-      this.toolbar.advice,
-      this.status,
+      {
+        class: "sl-viewer sl-stage sl-dashboard",
+        "aria-label": "The cluster",
+        "data-part": model.get("part") ?? "",
+        tabindex: -1,
+      },
+      this.header.element,
+      this.faults.element,
       this.stageArea,
-      this.transport.element,
-      this.timeline.element,
-      this.timeline.figures.element,
-      html("div", { class: "told" }, this.log.element, this.problems.element),
-      html("div", { class: "charts" }),
-      this.placement.element,
-      this.tables.element,
+      this.panel.element,
+      html("div", { class: "below" }, this.charts.element, history, this.tables.element),
     );
     this.observer = new ResizeObserver(() => this.resize());
     for (const part of [this.root, this.stageArea, this.timeline.element]) this.observer.observe(part);
@@ -82,13 +87,13 @@ class Dashboard {
     root.addEventListener("keydown", (event) => {
       if (!(event.ctrlKey || event.metaKey || event.altKey)) event.stopPropagation();
     });
-    this.stageArea.addEventListener("keydown", ({ key }) => {
-      if (key !== "Escape") return;
-      selection.closeActions();
-      selection.element?.focus();
-    });
+    for (const part of [this.stageArea, this.panel.element]) {
+      part.addEventListener("keydown", ({ key }) => {
+        if (key === "Escape" && selection.isOpen) selection.close();
+      });
+    }
     root.addEventListener("click", (event) => {
-      const isOnControl = closest(event, "button, input, select, summary, table, .charts");
+      const isOnControl = closest(event, "button, input, select, summary, table, .charts, .details");
       if (playback.hasEnded && !isOnControl) this.timeline.element.focus({ preventScroll: true });
     });
     root.addEventListener("sl-seek", (event) => playback.seek(/** @type {CustomEvent} */ (event).detail));
@@ -121,7 +126,7 @@ class Dashboard {
   resize() {
     const widths = {
       root: this.root.clientWidth,
-      stage: this.stageArea.clientWidth,
+      stage: this.scene.element.clientWidth,
       timeline: this.timeline.element.clientWidth,
     };
     this.root.classList.toggle("beside", widths.root >= BESIDE);
@@ -150,41 +155,27 @@ class Dashboard {
 
   drawStage() {
     if (!this.canDraw) return;
-    const { toolbar, scene } = this;
-    const { state, isLive } = this.playback;
-    this.drawHeadline();
+    this.root.classList.toggle("past", this.playback.isLost);
+    this.root.classList.toggle("open", this.selection.isOpen);
+    this.header.draw();
+    this.faults.draw();
     this.drawScene();
     this.transport.draw();
-    this.problems.draw(state, isLive && !state.ended && toolbar.state.buttons.length > 0);
-
-    const { room } = toolbar;
-    toolbar.draw();
-    toolbar.measure(toolbar.anchor(scene.where));
-    if (toolbar.room !== room) this.drawScene();
-    toolbar.place(toolbar.anchor(scene.where), this.widths.stage);
-  }
-
-  drawHeadline() {
-    const { state, now, isLost, kernelEnded } = this.playback;
-    const notice = kernelEnded ? "The kernel has stopped." : "Reconnecting …";
-    const text = isLost && !state.ended ? notice : state.glance.text;
-    const left = Math.max(1, Math.ceil((state.glance.until ?? now) - now));
-    this.root.classList.toggle("past", isLost);
-    setText(this.headline, text.replace("{left}", `${left} s`));
-    setText(this.status, text.replace(" in {left}", ""));
-    setText(this.origin, this.model.get("view").real ? "real" : "simulated");
+    this.toolbar.draw();
+    this.panel.draw();
   }
 
   drawScene() {
-    const { state, now, mode, run } = this.playback;
+    const { state, now, hasEnded, run } = this.playback;
     this.scene.draw(state, {
       width: this.widths.stage,
-      chosen: this.selection.key,
+      chosen: this.selection.subject,
       whole: this.selection.expandedNode,
       marks: this.model.get("marks"),
-      room: this.toolbar.room,
+      filter: this.header.filter,
       now,
-      moves: mode !== "still",
+      recorded: hasEnded,
+      height: this.model.get("part") ? undefined : Math.max(MIN_STAGE, innerHeight - AROUND_STAGE),
       samples: run.samples,
     });
   }
@@ -194,10 +185,10 @@ class Dashboard {
     this.drawnBelowAt = performance.now();
     if (this.playback.mode !== "still") this.playback.reveal();
     const { run, state, now, to, span, isLive } = this.playback;
-    this.timeline.draw(this.widths.timeline, this.selection.key);
-    this.placement.draw(run, state, this.selection.key, now);
+    this.timeline.draw(this.widths.timeline, this.selection.subject);
+    if (!this.model.get("part")) this.charts.draw();
     this.tables.draw(state, run.samples, now);
-    this.log.draw();
+    this.log.draw(this.selection.key);
     // The charts follow the time axis.
     Object.assign(this.root, { time: { at: now, from: to - span, to, live: isLive } });
     this.root.dispatchEvent(new CustomEvent("sl-time", { bubbles: true }));
@@ -206,6 +197,7 @@ class Dashboard {
   close() {
     this.playback.close();
     this.connection.close();
+    this.panel.close();
     this.observer.disconnect();
     document.removeEventListener("visibilitychange", this.onVisibilityChange);
   }

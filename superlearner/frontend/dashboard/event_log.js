@@ -1,6 +1,7 @@
-// The list of the events up to the moment that is shown.
+// The list of the selection's events up to the moment that is shown.
 import { button, closest, html, isOutdated } from "../shared/elements.js";
 import { clock } from "./axis.js";
+import { concerning } from "./keys.js";
 
 /** @import { Playback } from "./playback.js" */
 /** @import { Change } from "./types.js" */
@@ -28,9 +29,10 @@ export class EventLog {
     this.element = html("div", { class: "reel" }, this.list);
   }
 
-  draw() {
+  /** @param {string} selected */
+  draw(selected) {
     const { list, playback } = this;
-    const groups = playback.run.told(playback.shown, MAX_LINES);
+    const groups = playback.run.told(playback.shown, MAX_LINES, concerning(selected, playback.run));
     const sizes = groups.map((group) => [group[0].n, group.length]);
     if (!isOutdated(list, sizes)) return;
     const old = new Map([...list.querySelectorAll("li")].map((line) => [line.dataset.n, line]));

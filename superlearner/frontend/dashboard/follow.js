@@ -4,7 +4,7 @@ import "../shared/page_theme.js";
 import { html as make } from "../shared/elements.js";
 import { render } from "./dashboard.js";
 
-const traits = { marks: {}, saves: true }, listeners = {}, main = document.querySelector("main");
+const traits = { marks: {}, selected: "", saves: true }, listeners = {}, main = document.querySelector("main");
 const LOST = "The server is not responding. If this persists, restart it with superlearner lab or superlearner serve.";
 let socket, shown = false;
 const tell = (name, content) => { for (const listener of listeners[name] ?? []) listener(content); };
@@ -22,7 +22,7 @@ function take(news) {
   if (shown) for (const name of Object.keys(news)) tell(`change:${name}`);
 }
 function hear({ record, now, error, page, ...news }) {
-  if (traits.selected) delete news.selected; // the user's own selection may be newer
+  if (news.answer) { tell("msg:custom", news); return; }
   take(news);
   if (error) lost(error);
   else if (page) tell("msg:custom", { page });

@@ -1,45 +1,59 @@
-// The list of the active faults and alerts.
-import { button, html, isOutdated } from "../shared/elements.js";
+// Lists of what is wrong: the active faults, which are always in view, and the problems and alerts in the panel.
+import { html } from "../shared/elements.js";
+import { sandboxIn } from "./keys.js";
+import { refill } from "./refill.js";
 
-/** @import { Connection } from "./connection.js" */
-/** @import { State } from "./types.js" */
+/** @import { Toolbar } from "./toolbar.js" */
 
-export class Problems {
-  /** @param {Connection} connection */
-  constructor(connection) {
-    this.connection = connection;
-    this.element = html("ul", { class: "wrong", "aria-label": "Alerts and faults" });
+export class Faults {
+  /** @param {Toolbar} toolbar */
+  constructor(toolbar) {
+    this.toolbar = toolbar;
+    this.element = html("ul", { class: "wrong active-faults", "aria-label": "Active faults" });
   }
 
-  /**
-   * @param {State} state
-   * @param {boolean} canAct
-   */
-  draw({ alerts, faults }, canAct) {
-    if (!isOutdated(this.element, [alerts, faults, canAct])) return;
-    /** @type {(label: string, name: string, key: string) => Node | string} */
-    const action = (label, name, key) => {
-      const press = () => this.connection.press(name, key);
-      return canAct ? button(label, press, { class: "framed", "data-action": name }) : "";
-    };
-    const faultLines = faults.map(({ key, text }) =>
-      html(
-        "li",
-        { "data-key": key },
-        html("span", {}, `Active fault: ${text}`),
-        action("Revert", "revert", key),
+  draw() {
+    const { toolbar } = this;
+    const { faults } = toolbar.playback.state;
+    refill(this.element, [faults, toolbar.canAct], () =>
+      faults.map(({ key, text }) =>
+        html(
+          "li",
+          { "data-key": key },
+          html("span", {}, html("b", {}, "Active fault: "), text),
+          toolbar.inline("Revert", "revert", key),
+        ),
       ),
     );
-    const alertLines = alerts.map(({ key, text, known }) =>
-      html(
-        "li",
-        { "data-key": key, "data-known": Boolean(known) },
-        html("span", {}, `▲ ${text}`),
-        known
-          ? html("span", { class: "soft" }, `acknowledged by ${known}`)
-          : action("Acknowledge", "acknowledge", key),
-      ),
-    );
-    this.element.replaceChildren(...faultLines, ...alertLines);
+  }
+}
+
+export class Problems {
+  /** @param {Toolbar} toolbar */
+  constructor(toolbar) {
+    this.toolbar = toolbar;
+    this.element = html("ul", { class: "wrong problems", "aria-label": "Problems and alerts" });
+  }
+
+  /** List those of the selection; without one, list all, each as a link to its subject. */
+  draw() {
+    const { toolbar } = this;
+    const { selection } = toolbar;
+    const { problems = [], alerts } = toolbar.playback.state;
+    const ownerOf = (key = "") => sandboxIn(key) || key;
+    const owner = ownerOf(selection.key);
+    const listed = [...problems, ...alerts].filter(({ about }) => !owner || ownerOf(about) === owner);
+    refill(this.element, [listed, owner, toolbar.canAct], () => {
+      if (!owner && !listed.length)
+        return [html("li", { class: "soft" }, "There are no problems or alerts.")];
+      return listed.map(({ key, text, about, known }) => {
+        const what = html("span", {}, "▲ ", about && !owner ? selection.link(about, text) : text);
+        if (!key) return html("li", {}, what); // only an alert has a key
+        const action = known
+          ? html("small", {}, `acknowledged by ${known}`)
+          : toolbar.inline("Acknowledge", "acknowledge", key);
+        return html("li", { "data-key": key, "data-known": Boolean(known) }, what, action);
+      });
+    });
   }
 }

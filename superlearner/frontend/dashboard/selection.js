@@ -1,15 +1,15 @@
-// Selects a node, a sandbox or a process on the stage, by mouse or keyboard.
-import { closest } from "../shared/elements.js";
-import { still } from "../stage/draw.js";
+// What the panel shows: a node, a sandbox or a process of the stage, or one of its own pages.
+import { button, closest } from "../shared/elements.js";
+import { nodeIn } from "./keys.js";
 
 /** @import { Connection } from "./connection.js" */
 
 /** Milliseconds without a reply after which the kernel counts as busy. */
-export const BUSY = 600;
+export const BUSY = 1500;
 
 export class Selection {
   /**
-   * @param {SVGElement} stage
+   * @param {HTMLElement} stage
    * @param {Connection} connection
    * @param {() => void} redraw
    */
@@ -17,11 +17,14 @@ export class Selection {
     this.stage = stage;
     this.connection = connection;
     this.redraw = redraw;
-    /** Whether its actions are shown, and since when. */
-    this.isOpen = false;
+    /** @type {"" | "create" | "problems"} */
+    this.page = "";
+    /** When it last changed, by `performance.now()`. */
     this.since = 0;
-    /** Whether the first action gets the focus when the actions arrive. */
+    /** Whether the panel takes the focus when it is next drawn. */
     this.wantsFocus = false;
+    /** @type {Element | null} What had the focus before a page was opened. */
+    this.opener = null;
     /** The node that shows all its sandboxes. */
     this.expandedNode = "";
     stage.addEventListener("click", (event) => this.onClick(event));
@@ -32,42 +35,65 @@ export class Selection {
     return this.connection.model.get("selected");
   }
 
-  /** @returns {SVGElement | null} */
+  /** What the charts and the timeline follow. The view of one sandbox follows that by default. */
+  get subject() {
+    return this.key || (this.connection.model.get("only") ?? "");
+  }
+
+  get isOpen() {
+    return Boolean(this.key || this.page);
+  }
+
+  /** @returns {HTMLElement | null} */
   get element() {
     return this.stage.querySelector(`[data-thing="${CSS.escape(this.key)}"]`);
   }
 
   /** @param {string} key */
-  choose(key, open = true) {
-    this.isOpen = open;
+  choose(key) {
+    this.page = "";
     this.since = performance.now();
-    this.wantsFocus &&= open;
-    if (key.startsWith("@")) this.expandedNode = key.slice(1);
-    if (open) setTimeout(this.redraw, BUSY + 20);
     this.connection.select(key);
     this.redraw();
   }
 
-  /** Select an element from elsewhere on the page, and scroll to it. @param {string} key */
+  /** Select something, and move the focus to its details. @param {string} key */
   show = (key) => {
+    this.wantsFocus = true;
     this.choose(key);
-    this.element?.focus({ preventScroll: true });
-    this.element?.scrollIntoView({ block: "center", behavior: still.matches ? "auto" : "smooth" });
+    this.element?.scrollIntoView({ block: "nearest" });
   };
 
-  closeActions() {
-    this.isOpen = false;
-    this.wantsFocus = false;
+  /** A button that selects something. @param {string} key */
+  link(key, label = nodeIn(key) || key) {
+    return button(label, () => this.show(key), { class: "link", "data-focus": key });
+  }
+
+  /** @param {"create" | "problems"} page */
+  open(page) {
+    this.opener = document.activeElement;
+    this.page = page;
+    this.wantsFocus = true;
+    this.connection.select("");
     this.redraw();
   }
+
+  /** Close the panel, and return the focus to where it came from. */
+  close = () => {
+    const origin = /** @type {HTMLElement | null} */ (this.page ? this.opener : this.element);
+    this.choose("");
+    const first = /** @type {HTMLElement | null} */ (this.stage.querySelector("[data-thing]"));
+    (origin?.isConnected ? origin : first)?.focus();
+  };
 
   /** @param {MouseEvent} event */
   onClick(event) {
     const key = closest(event, "[data-thing]")?.getAttribute("data-thing");
     const node = closest(event, "[data-more]")?.getAttribute("data-more");
-    if (node) this.choose(`@${node}`, false);
-    else if (key) this.choose(key, !(this.isOpen && this.key === key));
-    else this.closeActions();
+    if (node) {
+      this.expandedNode = this.expandedNode === node ? "" : node;
+      this.redraw();
+    } else if (key) this.choose(key);
   }
 
   /** @param {KeyboardEvent} event */
@@ -79,12 +105,10 @@ export class Selection {
       const keys = [...this.stage.querySelectorAll("[data-thing]")].map((each) =>
         each.getAttribute("data-thing"),
       );
-      this.choose(keys.at((keys.indexOf(key) + move) % keys.length) ?? key, false);
+      this.choose(keys.at((keys.indexOf(key) + move) % keys.length) ?? key);
       this.element?.focus();
-    } else if (event.key === "Enter" || event.key === " ") {
-      this.wantsFocus = true;
-      this.choose(key);
-    } else return;
+    } else if (event.key === "Enter" || event.key === " ") this.show(key);
+    else return;
     event.preventDefault();
   }
 }

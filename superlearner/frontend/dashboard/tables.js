@@ -3,7 +3,8 @@
 import { html as make, setText as say } from "../shared/elements.js";
 import { NOTES, SANDBOX, WORDS } from "../stage/draw.js";
 import { inOrder, nodeOf } from "../stage/places.js";
-import { FIGURES, lasting, often, percent, size, written } from "./figures.js";
+import { METRICS } from "./charts.js";
+import { lasting, often, percent, size, written } from "./units.js";
 
 //: The most rows that are shown; the filter finds the others.
 const ROWS = 200;
@@ -22,7 +23,7 @@ const cell = (value, write = String) => ({ value, text: written(write, value) })
 function nodeRows({ nodes, sandboxes }, samples, at) {
   const carried = Object.values(sandboxes).map(nodeOf);
   return Object.entries(nodes).map(([name, node]) => {
-    const measured = FIGURES.filter(({ kind }) => kind === "node").map(({ place, write }) => cell(samples.figure("node", name, place, at), write));
+    const measured = METRICS.node.map(({ write }, place) => cell(samples.figure("node", name, place, at), write));
     const state = node.frozen ? "frozen" : WORDS[node.status] || node.status;
     return { key: `@${name}`, cells: [cell(name), cell(state), ...measured, cell(carried.filter(node => node === name).length)] };
   });

@@ -1,7 +1,7 @@
-// The time axis and the metrics below it, on which the reader seeks and zooms.
+// The time axis, on which the reader seeks and zooms.
 import { closest, html, svg } from "../shared/elements.js";
 import { Axis, clock } from "./axis.js";
-import { Figures, lasting } from "./figures.js";
+import { lasting } from "./units.js";
 
 /** @import { Playback } from "./playback.js" */
 
@@ -24,7 +24,6 @@ export class Timeline {
     this.axis = /** @type {Axis & Record<"from" | "scale" | "gutter" | "width", number>} */ (
       new Axis(this.canvas, id)
     );
-    this.figures = new Figures(redraw);
     this.element = html(
       "div",
       {
@@ -38,7 +37,6 @@ export class Timeline {
     );
     this.element.addEventListener("keydown", (event) => this.onKey(event));
     this.trackPointer(this.element);
-    this.trackPointer(this.figures.svg);
   }
 
   /** The time that is shown, or the length of the dragged range. */
@@ -57,7 +55,6 @@ export class Timeline {
     const { run, state, mode, now, end, to, span, shown, beforeZoom } = this.playback;
     const view = { mode, at: now, last: end, to, span, range: this.range, width, chosen };
     this.axis.draw(run, state, view);
-    this.figures.draw(run, view, this.axis);
 
     const change = run.changes[shown - run.first - 1];
     const event = mode === "still" && change?.at === now && change.say;

@@ -1,23 +1,17 @@
-// The actions for the cluster and for the selected element, and the line that reports their result.
-import { button, html, isOutdated, setText } from "../shared/elements.js";
-import { whyOf } from "../stage/places.js";
+// The actions for the cluster and for the selection, and the lines that report their results.
+import { button, html, setText } from "../shared/elements.js";
+import { kindOf } from "./keys.js";
+import { refill } from "./refill.js";
 import { BUSY } from "./selection.js";
 
 /** @import { Connection } from "./connection.js" */
 /** @import { Playback } from "./playback.js" */
 /** @import { Selection } from "./selection.js" */
 /** @import { Action } from "./types.js" */
-/** @typedef {{key?: string, x: number, y: number, w: number, h: number}} Box */
 
 /** Milliseconds for which the result of an action is shown, and the extra time for each of its characters. */
 const RESULT_TIME = 10_000;
 const READING_TIME = 60;
-
-/** @param {string} key */
-function groupOf(key) {
-  if (key.startsWith("@")) return "Node";
-  return key.includes("/") ? "Process" : "Sandbox";
-}
 
 export class Toolbar {
   /**
@@ -29,150 +23,148 @@ export class Toolbar {
     this.connection = connection;
     this.playback = playback;
     this.selection = selection;
-    this.clusterActions = html("span", { role: "group", "aria-label": "The cluster" });
+    this.clusterActions = html("span", {
+      class: "row",
+      role: "group",
+      "aria-label": "The cluster",
+      tabindex: -1,
+    });
     this.advice = html("p", { class: "advice", "aria-live": "polite" });
-    this.bar = html("div", { class: "actions", role: "toolbar", tabindex: -1, hidden: true });
+    this.bar = html("div", { class: "row actions", role: "group", "aria-label": "Actions", tabindex: -1 });
+    this.outcome = html("p", { class: "outcome", "aria-live": "polite" });
     this.result = { text: "", since: 0 };
-    /** In pixels: the bar's width, the limit at which it was measured, and the height that the stage leaves for it. */
-    this.width = 0;
-    this.measuredAt = 0;
-    this.room = 0;
+    /** The selection whose button was pressed last; its panel shows the result. */
+    this.pressedFor = "";
+    /** The action whose options are shown, and the selection for which they were opened. */
+    this.menu = { name: "", since: 0 };
   }
 
   get state() {
     return this.connection.model.get("toolbar");
   }
 
-  /** Whether a confirmation is pending that belongs beside the selected element. */
-  get asksAtSelection() {
-    return ["Node", "Process", "Sandbox"].includes(this.state.armed?.group ?? "");
+  get canAct() {
+    return this.playback.isLive && !this.playback.state.ended && this.state.buttons.length > 0;
   }
 
   draw() {
     const { state, selection, playback } = this;
-    const { key, isOpen } = selection;
-    if (this.result.text !== state.status.text)
-      this.result = { text: state.status.text, since: performance.now() };
-    setText(this.advice, this.adviceText());
-    this.advice.classList.toggle("wrong", state.status.tone === "bad" && playback.isLive);
-
-    const isWaiting = isOpen && state.for !== key && performance.now() - selection.since > BUSY;
-    const why = whyOf(playback.state.sandboxes[key] ?? {}); // in full, since the stage shortens it
-    if (isOutdated(this.bar, [state, isOpen && key, playback.isLive, isWaiting, why])) {
-      const name = key.replace("@", "").split("/").at(-1) || "root";
-      this.keepingFocus(() => {
-        this.clusterActions.replaceChildren(...this.forCluster());
-        this.bar.replaceChildren(html("b", {}, name), ...this.forSelection(why, isWaiting));
-      });
-      this.bar.setAttribute("aria-label", `Actions for ${name}`);
-      this.measuredAt = -1;
-    }
-    this.bar.hidden = !isOpen || !selection.element || !playback.isLive;
+    const { key } = selection;
+    const { isLive } = playback;
+    this.drawResult();
+    if (this.menu.since !== selection.since) this.menu.name = "";
+    const isWaiting = state.for !== key && performance.now() - selection.since > BUSY;
+    const own = state.buttons.filter(({ group }) => group === "Cluster");
+    refill(this.clusterActions, [own, state.armed, isLive, this.canAct], () =>
+      isLive ? this.forCluster(own) : [],
+    );
+    refill(this.bar, [state.buttons, state.for, state.armed, key, isLive, isWaiting, this.menu], () =>
+      isLive && key ? this.forSelection(isWaiting) : [],
+    );
   }
 
-  adviceText() {
-    const { playback } = this;
-    if (playback.hasEnded) return "Recorded.";
-    if (!playback.isLive) return "You are viewing the past. Press Live to return to the present.";
-    const { turn, status } = this.state;
+  drawResult() {
+    const { playback, selection } = this;
+    const { turn, status, armed } = this.state;
+    if (this.result.text !== status.text) this.result = { text: status.text, since: performance.now() };
     const wasRead = performance.now() - this.result.since > RESULT_TIME + READING_TIME * status.text.length;
-    const hasExpired = !turn || (["good", "quiet"].includes(status.tone) && wasRead);
-    const isInBar = this.asksAtSelection && this.selection.isOpen;
-    const advice = hasExpired || isInBar ? playback.state.glance.advice : status.text;
-    return this.connection.model.get("view").note || advice || "";
+    const lasts = armed || ["busy", "bad"].includes(status.tone);
+    const result = playback.isLive && turn && (lasts || !wasRead) ? status.text : "";
+    const isInPanel = Boolean(selection.key) && this.pressedFor === selection.key;
+    setText(this.outcome, isInPanel ? result : "");
+    setText(this.advice, this.notice() || (!isInPanel && result) || playback.state.glance.advice || "");
+    this.outcome.classList.toggle("bad", status.tone === "bad");
+    this.advice.classList.toggle("bad", status.tone === "bad" && this.advice.textContent === result);
   }
 
-  forCluster() {
+  notice() {
+    if (this.playback.hasEnded) return "Recorded.";
+    if (!this.playback.isLive) return "You are viewing the past. Press Live to return to the present.";
+    return this.connection.model.get("view").note;
+  }
+
+  /** @param {Action[]} actions */
+  forCluster(actions) {
     const { armed } = this.state;
-    if (armed && !this.asksAtSelection) return this.confirmation(armed);
-    return this.buttons(({ name, group, reason }) => name === "create" || (group === "Cluster" && !reason));
+    if (armed?.group === "Cluster") return this.confirmation(armed);
+    const buttons = actions.filter(({ reason }) => !reason).map((action) => this.button(action));
+    if (!this.canAct || this.connection.model.get("only")) return buttons;
+    const create = button("Create…", () => this.selection.open("create"), {
+      "data-action": "create",
+      "data-focus": "create",
+    });
+    return [...buttons, create];
+  }
+
+  /** @param {boolean} isWaiting */
+  forSelection(isWaiting) {
+    const { armed, buttons } = this.state;
+    const { key } = this.selection;
+    if (this.state.for !== key) {
+      const isInNotebook = this.connection.model.get("key") && this.canAct;
+      return isWaiting && isInNotebook ? ["Actions become available when the running cell finishes."] : [];
+    }
+    if (armed && armed.group !== "Cluster") return this.confirmation(armed);
+    // Each checkpoint has its own Restore.
+    const offered = buttons.filter(({ name, group }) => group === kindOf(key) && name !== "restore");
+    const opened = offered.find(({ name }) => name === this.menu.name);
+    return opened ? this.options(opened) : offered.map((action) => this.button(action));
   }
 
   /**
-   * @param {string} why
-   * @param {boolean} isWaiting
+   * @param {Pick<Action, "name" | "target" | "group">} action
+   * @param {{choice?: string, answer?: string}} [reply]
    */
-  forSelection(why, isWaiting) {
-    const { armed, status } = this.state;
-    const { key } = this.selection;
-    if (armed && this.asksAtSelection) return [html("p", {}, status.text), ...this.confirmation(armed)];
-    const reason = why && html("p", {}, why);
-    if (this.state.for === key)
-      return [reason, ...this.buttons(({ name, group }) => group === groupOf(key) && name !== "create")];
-    return [
-      reason,
-      isWaiting ? html("p", {}, "Actions become available when the running cell finishes.") : "",
-    ];
+  press({ name, target, group }, reply) {
+    this.pressedFor = group === "Cluster" ? "" : this.selection.key;
+    this.connection.press(name, target, reply);
+    this.showOptions("");
   }
 
-  /** @param {(action: Action) => boolean} wanted */
-  buttons(wanted) {
-    const actions = this.playback.isLive ? this.state.buttons.filter(wanted) : [];
-    return actions.map(({ name, target, label, title, reason, choices }) => {
-      const options = choices.map(([value, text]) => html("option", { value }, text));
-      const select = html("select", { "aria-label": `${label} ${target}`, "data-choice": name }, ...options);
-      const element = button(label, () => this.connection.press(name, target, { choice: select.value }), {
-        "data-action": name,
-        title: reason || title,
-        "aria-disabled": Boolean(reason),
-      });
-      return choices.length ? html("span", { class: "pair" }, element, select) : element;
-    });
+  /** @param {string} name */
+  showOptions(name) {
+    this.menu = { name, since: this.selection.since };
+    this.draw();
   }
 
   /** @param {Action} action */
-  confirmation({ name, target, label }) {
-    const reply = (/** @type {string} */ answer) => () => this.connection.press(name, target, { answer });
+  button(action) {
+    const { name, label, title, reason, choices } = action;
+    const act = () => (choices.length && !reason ? this.showOptions(name) : this.press(action));
+    return button(choices.length ? `${label}…` : label, act, {
+      "data-action": name,
+      "data-focus": name,
+      title: reason || title,
+      "aria-disabled": Boolean(reason),
+    });
+  }
+
+  /** The button of a fault or an alert. @type {(label: string, name: string, target: string) => Node | string} */
+  inline(label, name, target) {
+    const press = () => this.press({ name, target, group: "Cluster" });
+    return this.canAct ? button(label, press, { "data-action": name, "data-focus": target }) : "";
+  }
+
+  /** @param {Action} action */
+  options(action) {
+    const focus = { "data-focus": action.name };
     return [
-      button(`Yes, ${label.toLowerCase()} ${target}`.trim(), reply("yes"), { class: "sure" }),
-      button("No", reply("no")),
+      html("b", {}, action.label),
+      ...action.choices.map(([choice, label]) => button(label, () => this.press(action, { choice }), focus)),
+      button("Cancel", () => this.showOptions(""), { class: "link", ...focus }),
     ];
   }
 
-  /** If `change` replaces the focused button, focus its successor. @param {() => void} change */
-  keepingFocus(change) {
-    const focused = document.activeElement;
-    const parent = [this.bar, this.clusterActions].find((part) => part.contains(focused));
-    change();
-    const action = focused?.getAttribute("data-action");
-    const successor = action && parent?.querySelector(`.sure, [data-action="${action}"]`);
-    if (successor instanceof HTMLElement) successor.focus();
-    else if (parent === this.bar) {
-      this.bar.focus();
-      this.selection.wantsFocus ||= Boolean(action); // the buttons will be back shortly
-    }
-  }
-
-  /** The selection's place, if the bar is shown. @param {{nodes: Record<string, Box>, bodies: Box[]}} [places] */
-  anchor(places) {
-    const { key } = this.selection;
-    if (this.bar.hidden) return undefined;
-    if (key.startsWith("@")) return places?.nodes[key.slice(1)];
-    return places?.bodies.find((body) => body.key === key.split("/")[0]);
-  }
-
-  /** Update `room` for a bar that does not cover the neighbouring column. @param {Box} [anchor] */
-  measure(anchor) {
-    const limit = anchor?.w ?? 0;
-    if (this.measuredAt === limit) return;
-    this.measuredAt = limit;
-    this.bar.style.maxWidth = anchor ? `${limit}px` : "";
-    this.width = anchor ? this.bar.offsetWidth : 0;
-    this.room = anchor ? this.bar.offsetHeight + 6 : 0;
-  }
-
-  /**
-   * Put the bar below the whole selection, so that none of it is covered.
-   * @param {Box | undefined} anchor
-   * @param {number} stageWidth
-   */
-  place(anchor, stageWidth) {
-    if (!anchor) return;
-    this.bar.style.left = `${Math.max(0, Math.min(anchor.x, stageWidth - this.width))}px`;
-    this.bar.style.top = `${anchor.y + Math.max(anchor.h, 26) + 4}px`;
-    const first = this.selection.wantsFocus && this.bar.querySelector("button");
-    if (!first) return;
-    this.selection.wantsFocus = false;
-    first.focus();
+  /** @param {Action} action */
+  confirmation(action) {
+    const { name, target, label, choice } = action;
+    const reply = (/** @type {string} */ answer) => () => this.press(action, { answer, choice });
+    return [
+      button(`Yes, ${label.toLowerCase()} ${target}`.trim(), reply("yes"), {
+        class: "sure",
+        "data-focus": name,
+      }),
+      button("No", reply("no"), { "data-focus": name }),
+    ];
   }
 }

@@ -1,26 +1,31 @@
 // The data of `StageWidget`. Times are Unix times in seconds, on the cluster's clock.
+import type { State as StageState, View as StageView } from "../stage/types.js";
 
 export interface Problem {
-  key: string;
+  /** The id of an alert. */
+  key?: string;
   text: string;
+  /** The key of its subject on the stage. */
+  about?: string;
   /** Who has acknowledged the alert. */
   known?: string;
 }
 
-export interface State {
+export interface State extends StageState {
   at: number;
   ended?: boolean;
-  glance: { text: string; until?: number; advice?: string };
-  nodes: Record<string, { lease?: number[] }>;
-  sandboxes: Record<string, { status: string; why?: string }>;
+  glance: { text: string; tone?: string; about?: string; until?: number; advice?: string };
+  problems?: Problem[];
   alerts: Problem[];
-  faults: Problem[];
+  faults: { key: string; text: string }[];
 }
 
 export interface Change {
   n: number;
   at: number;
   say: string;
+  sandbox?: string;
+  node?: string;
   doing?: string[];
   /** Seconds for which playback pauses after it. */
   hold?: number;
@@ -42,7 +47,7 @@ export interface View {
   placed?: unknown[];
 }
 
-/** The class in stage/run.js. */
+/** The class in run.js. */
 export interface Run {
   start: State;
   last: State;
@@ -50,13 +55,26 @@ export interface Run {
   first: number;
   count: number;
   changes: Change[];
-  samples: { start: number; add(sample: unknown): void; forget(before: number): void };
+  /** Increases when `homes` or `bands` change. */
+  noted: number;
+  homes: Record<string, { at: number; value: string }[]>;
+  bands: { kind: string; text: string; at: number; end?: number; past?: boolean; about?: string }[];
+  placed: Map<string, { at: number; scores: [node: string, score: number | null, reason: string][] }[]>;
+  samples: {
+    start: number;
+    count: number;
+    of: Record<string, Map<string, unknown>>;
+    add(sample: unknown): void;
+    forget(before: number): void;
+    figure(kind: string, name: string, place: number, at: number): number | null;
+    steps(kind: string, name: string, place: number, from: number, step: number, count: number): Float64Array;
+  };
   add(change: Change): void;
   place(placement: unknown): void;
   moment(number: number): State;
   numberAt(at: number): number;
   notable(number: number, direction: number): Change | null;
-  told(shown: number, most: number): Change[][];
+  told(shown: number, most: number, wanted: (change: Change) => boolean): Change[][];
 }
 
 export interface Action {
@@ -68,6 +86,8 @@ export interface Action {
   /** Why it is not available. */
   reason: string;
   choices: [value: string, label: string][];
+  /** The option that awaits confirmation. */
+  choice?: string;
 }
 
 export interface Traits {
@@ -82,7 +102,8 @@ export interface Traits {
   };
   selected: string;
   past: string;
-  marks?: object;
+  marks?: StageView["marks"];
+  only?: string;
   part?: string;
   key?: string;
   saves?: boolean;

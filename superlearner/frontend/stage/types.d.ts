@@ -5,6 +5,7 @@ export interface NodeRow {
   status: string;
   frozen?: boolean;
   killed?: boolean;
+  why?: string;
   /** Its reports do not arrive, so what is shown of it may be out of date. */
   unheard?: boolean;
   /** What it has rejoined after. */

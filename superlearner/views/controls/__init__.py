@@ -1,1 +1,1 @@
-"""The dashboard's buttons: which are enabled, their state, and what they do to a cluster."""
+"""The dashboard's buttons and its details panel: what they offer, and what they ask of a cluster."""

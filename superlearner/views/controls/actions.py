@@ -19,9 +19,9 @@ from superlearner.views.text.status_marks import mark
 from superlearner.views.text.summary import names
 
 ActionName = Literal[
-    "create", "kill_process", "suspend", "resume", "look", "output", "restart", "move", "kill_sandbox", "destroy",
+    "kill_process", "suspend", "resume", "checkpoint", "restore", "restart", "move", "kill_sandbox", "destroy",
     "pause_node", "partition", "drain", "kill_node", "rebalance", "rebalance_now", "heal", "revert",
-    "acknowledge", "connect",
+    "acknowledge", "add_node", "connect",
 ]  # fmt: skip
 
 #: In these states a sandbox's tree is current, not just the last one known.
@@ -31,7 +31,7 @@ HAS_LIVE_TREE: frozenset[str] = frozenset({"running", "suspended", "migrating"})
 DOWN: frozenset[str] = frozenset({"failed", "stopped"})
 
 #: Irreversible actions, which need a confirming click.
-DANGEROUS: frozenset[str] = frozenset({"destroy", "drain", "kill_node"})
+DANGEROUS: frozenset[str] = frozenset({"destroy", "drain", "kill_node", "restore"})
 
 #: Idempotent actions that are accepted even while another one is running.
 URGENT: frozenset[str] = frozenset({"heal", "revert", "acknowledge"})
@@ -64,6 +64,8 @@ class Action:
     choices: tuple[tuple[str, str], ...] = ()
     #: The sandboxes that would migrate or lose all state. A confirmation covers only these.
     affected: tuple[str, ...] = ()
+    #: While it awaits confirmation: the option that was chosen.
+    choice: str = ""
 
     @property
     def dangerous(self) -> bool:
@@ -156,7 +158,6 @@ def _process_actions(chosen: Selection) -> tuple[Action, ...]:
         Action("resume", "Process", "Resume", target, f"Resuming {name}", "Resume handling messages", why, name)
         if process is not None and process.status == "suspended" else
         Action("suspend", "Process", "Suspend", target, f"Suspending {name}", "Pause message handling", why, name),
-        Action("look", "Process", "Inspect", target, f"Inspecting {name}", "Show its state", why, name),
     )  # fmt: skip
 
 
@@ -169,15 +170,14 @@ def _sandbox_actions(sandbox: SandboxInfo | None, up: Sequence[NodeInfo]) -> tup
     others = [node for node in up if sandbox is None or node.name != sandbox.node]
     lost = _unsaved([sandbox] if sandbox else [])
     return (
-        Action("create", "Sandbox", "Create", "", "Creating a sandbox", "Start the sample shop in a new sandbox",
-               "" if up else "No node is up."),
-        Action("output", "Sandbox", "Output", target, f"Reading the output of {target}",
-               "Show its most recent output", "" if sandbox and sandbox.status in DOWN else idle),
-        Action("restart", "Sandbox", "Restart", target, f"Restarting {target}",
-               "Restart its OS process from the latest checkpoint", none),
         Action("move", "Sandbox", "Migrate", target, f"Migrating {target}", "Migrate it to another node with its state",
                idle or ("" if others else NO_OTHER_NODE),
                choices=(("auto", "to any node"), *((node.name, f"to {node.name}") for node in others))),
+        Action("checkpoint", "Sandbox", "Checkpoint", target, f"Checkpointing {target}", "Save its state now", idle),
+        Action("restore", "Sandbox", "Restore", target, f"Restoring {target}",
+               "It restarts from that checkpoint, without the changes since", none),
+        Action("restart", "Sandbox", "Restart", target, f"Restarting {target}",
+               "Restart its OS process from the latest checkpoint", none),
         Action("kill_sandbox", "Sandbox", "Kill", target, f"Killing sandbox {target}",
                f"Its OS process is killed immediately; the cluster restarts it{_loss_note(lost)}", idle, affected=lost),
         Action("destroy", "Sandbox", "Destroy", target, f"Destroying {target}",
@@ -238,6 +238,7 @@ def _cluster_actions(
         # First, so that its position never changes.
         Action("heal", "Cluster", "Heal", "", "Healing", "Revert all faults, including those injected by other clients",
                "" if faults else "There are no active faults."),
+        Action("add_node", "Cluster", "Add node", "", "Adding a node", "Start another node of a local cluster"),
         Action("rebalance", "Cluster", "Rebalance", "", "Planning migrations",
                "Show the migrations that would balance the nodes, then ask for confirmation",
                "" if len(up) > 1 else NO_OTHER_NODE, shown=fmt.count(len(nodes), "node")),

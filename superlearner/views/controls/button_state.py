@@ -87,9 +87,12 @@ class ButtonState:
             return replace(on, status=StatusLine(f"{action.doing}: cancelled.", "quiet")), None
         if action.reason:
             return replace(on, status=StatusLine(action.reason, "warn")), None
+        if action.dangerous:
+            action = replace(action, choice=press.choice)
         if action.dangerous and not (press.answer == "yes" and self._confirms(action)):
+            option = f" ({action.choice})" if action.choice else ""
             question = StatusLine(
-                f"{action.label} {action.group.lower()} {action.target}? {action.title}.", "warn"
+                f"{action.label} {action.group.lower()} {action.target}{option}? {action.title}.", "warn"
             )
             return replace(on, armed=action, status=question), None
         status = StatusLine(f"{action.doing} …", "busy")
@@ -100,7 +103,7 @@ class ButtonState:
         asked = self.armed
         return (
             asked is not None
-            and (asked.name, asked.target) == (action.name, action.target)
+            and (asked.name, asked.target, asked.choice) == (action.name, action.target, action.choice)
             and set(action.affected) <= set(asked.affected)
         )
 

@@ -9,11 +9,10 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from superlearner.core.info import ProcessInfo
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.views.controls import actions as act
 from superlearner.views.controls import button_state
-from superlearner.views.stage.layout import place_of
+from superlearner.views.controls.details import process_at
 from superlearner.views.text.error_text import explain
 from superlearner.views.text.numbers import seconds
 
@@ -43,7 +42,7 @@ class ButtonController:
         self._lock = threading.Lock()
         self._state = button_state.ButtonState()
         #: ``@node``, a sandbox's id, or ``sandbox/path/of/a/process``; empty for nothing.
-        self.selected = only or ""
+        self.selected = ""
 
     def choose(self, selected: str) -> None:
         """Change the selection."""
@@ -94,13 +93,13 @@ class ButtonController:
 
     def _offered(self, snapshot: ClusterSnapshot, note: str) -> tuple[act.Action, ...]:
         infos = snapshot.nodes()
-        (id, _, path) = self.selected.partition("/")
+        id = self.selected.partition("/")[0]
         sandbox = (
             snapshot.with_measurements(snapshot.sandbox_rows[id]) if id in snapshot.sandbox_rows else None
         )
         offered = act.actions(
             act.Selection(
-                _process(snapshot, id, path) if sandbox and "/" in self.selected else None,
+                process_at(snapshot, self.selected) if sandbox else None,
                 sandbox,
                 next((info for info in infos if f"@{info.name}" == self.selected), None),
                 snapshot.sandboxes(node=self.selected[1:]) if self.selected.startswith("@") else (),
@@ -112,10 +111,5 @@ class ButtonController:
             ended=snapshot.ended,
         )
         # A single sandbox's panel would not show their effect.
-        shown = (one for one in offered if self._only is None or one.name not in {"create", "rebalance"})
+        shown = (one for one in offered if self._only is None or one.name not in {"add_node", "rebalance"})
         return tuple(replace(one, reason=self._forbids(one) or one.reason) for one in shown)
-
-
-def _process(snapshot: ClusterSnapshot, sandbox: str, path: str) -> ProcessInfo | None:
-    tree = snapshot.tree(sandbox)
-    return next((info for info in tree.walk() if place_of(info.path or ()) == path), None) if tree else None

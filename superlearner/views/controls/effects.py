@@ -2,19 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
 from superlearner.core.health.alerts import by_cause
-from superlearner.core.history import Event
 from superlearner.core.info import Migration
 from superlearner.errors import NoAlert
-from superlearner.otp.messages import safe_repr
 from superlearner.views.controls import actions as act
 from superlearner.views.text.alerts import active
-from superlearner.views.text.numbers import count, seconds, shorten, size
-from superlearner.views.text.sentences import crash_details, why
+from superlearner.views.text.numbers import count, seconds, size
 from superlearner.views.text.summary import names
 
 
@@ -27,8 +24,8 @@ def execute(
     """
     target = action.target
     match action.name:
-        case "create":
-            return _create(cluster)
+        case "add_node":
+            return f"{cluster.add_node().name} has joined. Rebalance migrates sandboxes to it."
         case "kill_process":
             cluster.sandbox(sandbox).kill(target)
         case "suspend":
@@ -36,12 +33,11 @@ def execute(
             return "Its messages are queued until it is resumed."
         case "resume":
             cluster.sandbox(sandbox).resume(target)
-        case "look":
-            return f"Its state is {shorten(safe_repr(cluster.sandbox(sandbox).get_state(target)), 300)}."
-        case "output":
-            if cluster.sandbox(target).info().status in act.DOWN:
-                return _final_output(cluster.story(target))
-            return _last_lines(cluster.sandbox(target).logs())
+        case "checkpoint":
+            return _stored(cluster.sandbox(target).checkpoint())
+        case "restore":
+            epoch, seq = map(int, choice.split("-"))
+            cluster.sandbox(target).restore(epoch, seq)
         case "restart":
             cluster.sandbox(target).restart()
         case "move":
@@ -78,26 +74,11 @@ def execute(
     return ""
 
 
-def _last_lines(output: str, most: int = 15) -> str:
-    r"""Return the last lines of a sandbox's output.
-
-    >>> _last_lines("one\ntwo\nthree\n", most=2)
-    'Recent output:\ntwo\nthree'
-    >>> _last_lines("")
-    'No output.'
-    """
-    lines = output.rstrip().splitlines()[-most:]
-    return "\n".join(["Recent output:", *(shorten(line, 200) for line in lines)]) if lines else "No output."
-
-
-def _final_output(story: Sequence[Event]) -> str:
-    """Return the last output or the traceback of a sandbox that has exited."""
-    for event in reversed(story):
-        if output := event.detail.get("output"):
-            return _last_lines(str(output))
-        if steps := crash_details(event):
-            return "\n".join([f"It failed{why(event)}:", *steps])
-    return _last_lines("")
+def _stored(checkpoint: Mapping[str, Any]) -> str:
+    """Describe a new checkpoint, and what it lacks."""
+    text = f"Checkpoint {checkpoint['epoch']}-{checkpoint['seq']} has {size(checkpoint['size'])}."
+    warnings = [f"Warning: {checkpoint[key]}" for key in ("incomplete", "trouble") if checkpoint.get(key)]
+    return " ".join([text, *warnings])
 
 
 def _acknowledge(cluster: Any, alert: str, who: str) -> str:
@@ -121,13 +102,3 @@ def _drain(cluster: Any, node: str) -> str:
             homes.setdefault(info.node, []).append(info.id)
     went = [f"{names(ids)} to {home}" for home, ids in homes.items()]
     return f"{'Migrated ' + ', '.join(went) if went else 'It hosted no sandboxes'}; its worker was retired."
-
-
-def _create(cluster: Any) -> str:
-    from superlearner.views.controls import sample_app
-
-    taken = {info.id for info in cluster.sandboxes()}
-    names = ("shop", *(f"shop-{number}" for number in range(2, len(taken) + 3)))
-    id = next(name for name in names if name not in taken)
-    cluster.create_sandbox(id, sample_app.shop())
-    return f"Its id is {id}."

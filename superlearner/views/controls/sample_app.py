@@ -1,4 +1,4 @@
-"""The application behind the dashboard's Create button: a shop with a counter and a printer that may jam."""
+"""A shop with a counter and a printer that may jam. Sandboxes that earlier dashboards created refer to this module."""
 
 from __future__ import annotations
 

@@ -20,7 +20,9 @@ from superlearner.views.text.sentences import describe
 
 #: Unix time and value; None begins a gap.
 Point = tuple[float, float | None]
-_SANDBOX = ("calls", "latency", "p50", "p99", "mailbox")
+#: The quantities of a sandbox, each with its name in a sample.
+_SANDBOX = {name: name for name in ("calls", "latency", "p50", "p99", "mailbox", "queue")}
+_SANDBOX |= {"errors": "error_rate", "sandbox_memory": "memory"}
 _COLORS = {"fault": GREY, "migration": "#4f9de8", "alert": "#e5534b"}
 #: A line is interrupted where no sample came for this many sampling intervals.
 _GAP = 2.5
@@ -40,6 +42,8 @@ class MetricHistory:
         self.lines: defaultdict[str, dict[str, list[Point]]] = defaultdict(dict)
         #: The latest placement of each sandbox, newest last.
         self.placements: dict[str, Scores] = {}
+        #: The node that last measured each sandbox.
+        self.homes: dict[str, str] = {}
         #: The earliest and the latest time seen.
         self.start = self.end = 0.0
         self._sampled: dict[str, float] = {}
@@ -63,8 +67,9 @@ class MetricHistory:
                 self._append(quantity, node, (at, sample.get(quantity)), gap)
             for id, values in sample.get("sandboxes", {}).items():
                 if self._includes(id):
-                    for quantity in _SANDBOX:
-                        self._append(quantity, id, (at, values.get(quantity)), gap)
+                    self.homes[id] = node
+                    for quantity, name in _SANDBOX.items():
+                        self._append(quantity, id, (at, values.get(name)), gap)
 
     def clear_samples(self) -> None:
         """Forget all samples, so that earlier ones can be added."""
@@ -134,6 +139,7 @@ class MetricHistory:
                     del points[0]
                 if points[-1][0] < before:
                     del lines[name]
+        self.homes = {id: node for id, node in self.homes.items() if id in self.lines["calls"]}
 
     def bands(self) -> list[Band]:
         """Return faults, migrations and alerts. Overlapping ones of a kind are merged, so the shade stays light."""

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from math import inf
 
 from superlearner._util.immutable import immutable
 from superlearner.errors import InvalidSpec
@@ -24,6 +25,8 @@ class Metric:
     factor: float = 1.0
     #: Whether it is a resource of a node, which a simulated cluster does not model.
     physical: bool = False
+    #: Whether the lines that have grown most are shown, instead of the highest.
+    by_growth: bool = False
 
 
 METRICS = {
@@ -40,6 +43,8 @@ METRICS = {
 #: Stands in for percentiles in runs recorded by version 0.1.
 _SLOWEST = Metric("Slowest call", "ms", {"latency": "line"}, 1000)
 _NAME_LENGTH = 24
+#: An index into the palette.
+_RED = 4
 
 
 def choose_metrics(names: Iterable[str] | None, *, physical: bool) -> tuple[str, ...]:
@@ -53,12 +58,21 @@ def choose_metrics(names: Iterable[str] | None, *, physical: bool) -> tuple[str,
 
 
 def metric_plots(
-    history: MetricHistory, names: Sequence[str], *, real: bool, window: float | None = None, placed: str = ""
+    history: MetricHistory,
+    names: Sequence[str],
+    *,
+    real: bool,
+    window: float | None = None,
+    placed: str = "",
+    metrics: Mapping[str, Metric] = METRICS,
+    includes: Callable[[Metric, str], bool] = lambda _metric, _name: True,
+    most: int = len(PALETTE),
 ) -> list[Plot]:
     """Return the plot of each metric.
 
     `window` is the length of the time axis in seconds, by default the whole run. `placed` is the sandbox whose
-    placement is shown, by default the one placed last.
+    placement is shown, by default the one placed last. `includes` says whether a metric shows a node or sandbox, and
+    `most` limits the lines of sandboxes in one plot.
     """
     start = history.start if window is None else max(history.start, history.end - window)
     x_range = start, max(history.end, start + (window or 1))
@@ -66,17 +80,25 @@ def metric_plots(
     measured = {
         key for key in ("latency", "p99") if any(_peak(line, 0) >= 0 for line in history.lines[key].values())
     }
-    metrics = METRICS | {"latency": _SLOWEST} if measured == {"latency"} else METRICS
+    if measured == {"latency"}:
+        metrics = {**metrics, "latency": _SLOWEST}
     return [
         _placement(history, placed, real=real)
         if name == "placement"
-        else _over_time(history, metrics[name], bands, x_range, real=real)
+        else _over_time(history, metrics[name], bands, x_range, real=real, includes=includes, most=most)
         for name in names
     ]
 
 
 def _over_time(
-    history: MetricHistory, metric: Metric, bands: list[Band], x_range: tuple[float, float], *, real: bool
+    history: MetricHistory,
+    metric: Metric,
+    bands: list[Band],
+    x_range: tuple[float, float],
+    *,
+    real: bool,
+    includes: Callable[[Metric, str], bool],
+    most: int,
 ) -> Plot:
     if metric.physical and not real:
         return Plot(f"{metric.title}: only on a real cluster", (), "", metric.unit, (), "time", x_range)
@@ -85,9 +107,15 @@ def _over_time(
         if style == "step":  # a total keeps its last value until the present
             data[quantity] = {name: [*p, (history.end, p[-1][1])] for name, p in data[quantity].items()}
     lines = data[list(metric.lines)[-1]]
-    peaks = {name: (_peak(points, x_range[0]), _peak(points, 0)) for name, points in lines.items()}
+    peaks = {
+        name: (_peak(points, x_range[0]), _peak(points, 0))
+        for name, points in lines.items()
+        if includes(metric, name)
+    }
     ranked = sorted((name for name in peaks if peaks[name][1] >= 0), key=peaks.__getitem__, reverse=True)
-    shown = sorted(ranked[: len(PALETTE) // len(metric.lines)])
+    if metric.by_growth:
+        ranked.sort(key=lambda name: _growth(lines[name], x_range[0]), reverse=True)
+    shown = sorted(ranked[: (len(PALETTE) if metric.physical else most) // len(metric.lines)])
     # A name has the same colour in every plot, as long as there are enough colours.
     known = list(history.lines["cpu"] if metric.physical else history.lines["calls"] | lines)
     order = known if len(known) <= len(PALETTE) else shown
@@ -97,7 +125,8 @@ def _over_time(
             points = data[quantity][name]
             label = f"{name} {quantity}" if len(metric.lines) > 1 else name
             values = [None if value is None else round(value * metric.factor, 3) for _, value in points]
-            series.append(Series(label, [at for at, _ in points], values, style, order.index(name)))
+            color = _RED if quantity == "errors" else order.index(name)
+            series.append(Series(label, [at for at, _ in points], values, style, color))
     in_window = sum(recent >= 0 for recent, _ in peaks.values())
     top = f", top {len(shown)} of {in_window}" if len(shown) < in_window else ""
     return Plot(f"{metric.title}{top} ({origin(real)})", series, "", metric.unit, bands, "time", x_range)
@@ -105,6 +134,11 @@ def _over_time(
 
 def _peak(points: list[Point], since: float) -> float:
     return max((value for at, value in points if value is not None and at >= since), default=-1)
+
+
+def _growth(points: list[Point], since: float) -> float:
+    values = [value for at, value in points if value is not None and at >= since]
+    return values[-1] - values[0] if values else -inf
 
 
 def _placement_kind(rank: int, score: float | None) -> str:

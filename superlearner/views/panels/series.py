@@ -19,6 +19,7 @@ from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import InvalidSpec
 from superlearner.views.charts.chart import Chart
+from superlearner.views.charts.plot import Plot
 from superlearner.views.live.board import Board, is_real, refuse_async
 from superlearner.views.panels.metric_history import MetricHistory
 from superlearner.views.panels.metrics import choose_metrics, metric_plots
@@ -62,8 +63,9 @@ class SeriesPanel(Board):
         self._newest: Event | None = None
         self._collecting = threading.Lock()
         self._placed = ""
+        self._plotted: tuple[str, ...] = ()
         #: The widget with the figures; `stage` is its name in an earlier release.
-        self.chart = self.stage = Chart(height=210)
+        self.chart = self.stage = self._new_chart()
         place = cluster.path if self._recorded else cluster.address
         super().__init__(
             ("series", f"{owner} {place} {self._names} {ids}"), cluster, ipywidgets.VBox([self.chart])
@@ -81,7 +83,7 @@ class SeriesPanel(Board):
     @property
     def figures(self) -> dict[str, Any]:
         """The ``bokeh.plotting.figure`` of each metric, by name."""
-        return dict(zip(self._names, self._current().figures, strict=True))
+        return dict(zip(self._plotted, self._current().figures, strict=True))
 
     def save(self, path: str | Path) -> Path:
         """Write the charts as a web page that works offline, and return its path."""
@@ -167,10 +169,19 @@ class SeriesPanel(Board):
         finally:
             super().close()
 
-    def _show(self) -> None:
-        self.chart.show(
-            metric_plots(self._history, self._names, real=self.real, window=self._window, placed=self._placed)
+    def _new_chart(self) -> Chart:
+        return Chart(height=210)
+
+    def _plots(self) -> dict[str, Plot]:
+        plots = metric_plots(
+            self._history, self._names, real=self.real, window=self._window, placed=self._placed
         )
+        return dict(zip(self._names, plots, strict=True))
+
+    def _show(self) -> None:
+        plots = self._plots()
+        self._plotted = tuple(plots)
+        self.chart.show(plots.values())
         self.chart.note = self.note
 
     def _current(self) -> Chart:

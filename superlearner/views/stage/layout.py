@@ -32,7 +32,7 @@ from superlearner.views.text.faults import describe_fault, endpoints
 from superlearner.views.text.nodes import is_withheld
 from superlearner.views.text.numbers import count, seconds, size
 from superlearner.views.text.sentences import reason, was_intended
-from superlearner.views.text.summary import summarise
+from superlearner.views.text.summary import problems, summarise
 
 #: The stage at one instant: tables of rows by key. A process's key is ``sandbox/path/from/the/root``.
 State = dict[str, Any]
@@ -258,9 +258,9 @@ def stage(
     }
     state["processes"] = _processes(snapshot, state["sandboxes"], recent, {} if known is None else known)
     summary = recent.summary(snapshot.at, state["sandboxes"])
-    return state | {
-        "glance": summarise(state | {"recent": summary}, snapshot.cluster.reachable, snapshot.cluster.known)
-    }
+    facts = state | {"recent": summary, "measured": snapshot.measured}
+    glance = summarise(facts, snapshot.cluster.reachable, snapshot.cluster.known)
+    return state | {"glance": glance, "problems": [] if snapshot.ended else problems(facts)}
 
 
 def _alert(group: Sequence[Alert]) -> dict[str, Any]:
@@ -271,7 +271,8 @@ def _alert(group: Sequence[Alert]) -> dict[str, Any]:
     also = f" Also: {', '.join(others[:MAX_NAMED])}{more}." if others else ""
     known = first.acknowledged and first.acknowledged.by
     past = {"past": True} if first.rule == PAST_RULE else {}
-    return {"key": first.id, "text": f"{first.summary}{also}", "known": known, **past}
+    about = {"about": first.sandbox or f"@{first.node}"} if first.sandbox or first.node else {}
+    return {"key": first.id, "text": f"{first.summary}{also}", "known": known, **past, **about}
 
 
 def _node(row: NodeInfo, snapshot: ClusterSnapshot, recent: RecentEvents) -> dict[str, Any]:

@@ -28,6 +28,7 @@ from superlearner.views.stage.layout import (
     place_of,
     stage,
 )
+from superlearner.views.stage.lesson_look import with_lesson_look
 from superlearner.views.text import sentences
 from superlearner.views.text.placement import Scores, scores
 
@@ -173,6 +174,7 @@ class Playback:
         if event is not None and listed:
             sentence = sentences.describe(event, companion)
             change |= {"kind": event.kind, "say": f"{sentence.symbol} {sentence.text}"}
+            change |= {name: about for name in ("sandbox", "node") if (about := getattr(event, name))}
             if details := sentences.crash_details(event):
                 change["doing"] = details
             if event.cause and event.kind in GROUPED and not lost_its_state(event):
@@ -218,7 +220,7 @@ class Playback:
     def _stage(self, snapshot: ClusterSnapshot) -> State:
         state = stage(snapshot, self._recent, only=self._only, known=self._row_cache)
         self._row_cache = {id: known for id, known in self._row_cache.items() if id in state["sandboxes"]}
-        return state
+        return with_lesson_look(state, self._only)
 
 
 def has_changed(view: Mapping[str, Any], before: Mapping[str, Any]) -> bool:

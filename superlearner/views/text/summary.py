@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import islice
 from typing import Any
 
 from superlearner.core.scheduling.quorum import has_quorum
@@ -11,13 +12,20 @@ State = Mapping[str, Any]
 Headline = dict[str, Any]
 #: A mailbox of this length means that a process is too slow for its callers.
 QUEUE = 20
+#: A sandbox that answers nothing while a call has waited for this many seconds may be stuck.
+STUCK_SECONDS = 5.0
+#: Calls count as failing from this many errors on; a single crash is reported as a crash.
+ERRORS = 3
+MAX_PROBLEMS = 50
+_TOO_SLOW = "It handles one message at a time: do less per message, or spread the work over more processes."
 
 
 def summarise(state: State, reachable: int, known: int) -> Headline:
     """Return the most important fact about a stage, given how many of the known nodes are reachable.
 
     ``{left}`` in ``text`` stands for the seconds until ``until``, a Unix time. ``tone`` is ``well``, ``busy`` if the
-    cluster recovers automatically, or ``wrong`` if the user must act; then ``advice`` says how.
+    cluster recovers automatically, or ``wrong`` if the user must act; then ``advice`` says how. ``about`` is the
+    key of what to select for details, if there is one.
 
     >>> hall = {"node": "beta", "status": "running"}
     >>> frozen = {"nodes": {"beta": {"status": "up", "frozen": True, "lease": [1.0, 4.0]}}, "sandboxes": {"hall": hall}}
@@ -47,8 +55,15 @@ def names(ids: Sequence[str], plural: str = "sandboxes") -> str:
     return " and ".join(ids) if len(ids) < 3 else f"{len(ids)} {plural}"
 
 
-def _wrong(text: str, advice: str) -> Headline:
-    return {"tone": "wrong", "text": text, "advice": advice}
+def problems(state: State) -> list[Headline]:
+    """Return what is wrong with single sandboxes and processes, the most important first."""
+    rules = (_failed, _failing, _suspended, _stuck, _queues, _symptoms)
+    return list(islice((line for rule in rules for line in rule(state)), MAX_PROBLEMS))
+
+
+def _wrong(text: str, advice: str, about: str | None = None) -> Headline:
+    headline = {"tone": "wrong", "text": text, "advice": advice}
+    return headline | {"about": about} if about else headline
 
 
 def _on(state: State, node: str) -> list[str]:
@@ -81,13 +96,13 @@ def _lost_nodes(state: State) -> Iterator[Headline]:
         ]
         if not gone:
             how = "has left" if node.get("why") == "it has left" else f"is {word}"
-            yield {"tone": "busy", "text": f"{name} {how}."}
+            yield {"tone": "busy", "text": f"{name} {how}.", "about": f"@{name}"}
             continue
         homes = sorted({str(state["sandboxes"][id]["node"] or "no node") for id in gone})
         run = all(state["sandboxes"][id]["status"] == "running" for id in gone)
         verb = ("is " if len(gone) == 1 else "are ") + ("now running" if run else "starting")
         outcome = f"{names(gone)} {verb} on {names(homes, 'nodes')}"
-        yield {"tone": "busy", "text": f"{name} is {word}; {outcome}."}
+        yield {"tone": "busy", "text": f"{name} is {word}; {outcome}.", "about": f"@{name}"}
 
 
 def _failed(state: State) -> Iterator[Headline]:
@@ -95,9 +110,9 @@ def _failed(state: State) -> Iterator[Headline]:
         if sandbox["status"] == "failed":
             why = str(sandbox.get("why") or "it exited").rstrip(".")
             advice = f"{why[:1].upper()}{why[1:]}. Fix the cause, then restart {id}."
-            yield _wrong(f"{id} failed and will not be restarted.", advice)
+            yield _wrong(f"{id} failed and will not be restarted.", advice, id)
         elif sandbox["status"] == "lost":
-            yield _wrong(f"{id} is waiting for a node that can host it.", "Add a node.")
+            yield _wrong(f"{id} is waiting for a node that can host it.", "Add a node.", id)
 
 
 def _sandboxes(state: State) -> Iterator[Headline]:
@@ -126,7 +141,7 @@ def _failing(state: State) -> Iterator[Headline]:
     for key, why in state.get("recent", {}).get("failing", {}).items():
         if process := state["processes"].get(key):
             text = f"{process['name']} in {key.partition('/')[0]} keeps crashing."
-            yield _wrong(text, f"{why.rstrip('.')}. The event log shows what it was doing.")
+            yield _wrong(text, f"{why.rstrip('.')}. The event log shows what it was doing.", key)
 
 
 def _storm(state: State) -> Iterator[Headline]:
@@ -145,7 +160,7 @@ def _suspended(state: State) -> Iterator[Headline]:
     for key, process in state["processes"].items():
         if process["status"] == "suspended":
             text = f"{process['name']} in {key.partition('/')[0]} is suspended; its callers are waiting."
-            yield _wrong(text, f"Select {process['name']} and resume it.")
+            yield _wrong(text, f"Select {process['name']} and resume it.", key)
 
 
 def _links(state: State) -> Iterator[Headline]:
@@ -158,22 +173,39 @@ def _links(state: State) -> Iterator[Headline]:
 def _stuck(state: State) -> Iterator[Headline]:
     for id, sandbox in state["sandboxes"].items():
         if sandbox["status"] == "stuck":
-            advice = f"Select {id} and press Output to see what is blocking it."
-            yield _wrong(f"{id} is not responding.", advice)
+            advice = f"Select {id} to see what is blocking it."
+            yield _wrong(f"{id} is not responding.", advice, id)
 
 
 def _queues(state: State) -> Iterator[Headline]:
     for key, process in state["processes"].items():
         if (waiting := process.get("mailbox", 0)) >= QUEUE:
             text = f"{waiting} messages are queued for {process['name']} in {key.partition('/')[0]}."
-            advice = "It handles one message at a time: do less per message, or spread the work over more processes."
-            yield _wrong(text, advice)
+            yield _wrong(text, _TOO_SLOW, key)
+
+
+def _symptoms(state: State) -> Iterator[Headline]:
+    """Report what only the latest samples show."""
+    queued = {line["about"].partition("/")[0] for line in _queues(state)}
+    for id, sandbox in state["sandboxes"].items():
+        if sandbox["status"] != "running":
+            continue
+        sample = state.get("measured", {}).get(sandbox["node"], {}).get("sandboxes", {}).get(id, {})
+        if (sample.get("oldest") or 0) >= STUCK_SECONDS and not sample.get("calls"):
+            text = f"A call to {id} has taken over {STUCK_SECONDS:g} s."
+            yield _wrong(text, f"Select {id} to see what it is running.", id)
+        elif (sample.get("queue") or 0) >= QUEUE and (sample.get("oldest") or 0) >= 1 and id not in queued:
+            yield _wrong(f"Calls to {id} are queueing up.", _TOO_SLOW, id)
+        if sample.get("error_rate") and sample.get("errors", 0) >= ERRORS:
+            yield _wrong(f"Calls to {id} are failing.", f"Select {id} to see the exception.", id)
 
 
 def _alerts(state: State) -> Iterator[Headline]:
     for alert in state["alerts"]:
         if not alert["known"] and not alert.get("past"):
-            yield _wrong(str(alert["text"]), "Acknowledge the alert if you are aware of it.")
+            yield _wrong(
+                str(alert["text"]), "Acknowledge the alert if you are aware of it.", alert.get("about")
+            )
 
 
 def _losses(state: State) -> Iterator[Headline]:
@@ -235,6 +267,7 @@ _RULES: tuple[Callable[[State], Iterator[Headline]], ...] = (
     _alerts,
     _active_faults,
     _losses,
+    _symptoms,
     _recoveries,
     _acknowledged,
 )

@@ -6,37 +6,36 @@ import asyncio
 import json
 import logging
 import time
+from collections import deque
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import suppress
 from functools import partial
-from threading import Lock, Thread
+from threading import Lock
 from typing import Any
 
-from superlearner.arsenal.access import Caller, allows
-from superlearner.arsenal.error_responses import known_error
-from superlearner.arsenal.errors import Forbidden
+from superlearner.arsenal.access import Caller
 from superlearner.arsenal.operation import AwaitedCluster
-from superlearner.arsenal.pipeline import note_call
-from superlearner.arsenal.registry import shared
 from superlearner.views.controls.actions import Action, ActionName, Confirmation
 from superlearner.views.controls.button_state import Press
 from superlearner.views.controls.controller import ButtonController
 from superlearner.views.controls.effects import execute
+from superlearner.views.controls.requests import MAX_PENDING, PanelRequests
 from superlearner.views.stage.playback import Playback, has_changed, live_playback
 from superlearner.views.text.error_text import stale_reason
-from superlearner.views.threads import DEBOUNCE, REDRAW_INTERVAL
+from superlearner.views.threads import DEBOUNCE, REDRAW_INTERVAL, in_background
+from superlearner.views.web.access import CallerAccess
 from superlearner.views.web.page import NO_BUTTONS, recorded
 from superlearner.views.web.page import page as page_of
 
 logger = logging.getLogger(__name__)
 #: The operation behind each button, which defines the required access and the name in the event log.
 OPERATIONS: Mapping[ActionName, str] = {
-    "create": "create_sandbox",
+    "add_node": "add_node",
     "kill_process": "terminate_process",
     "suspend": "suspend_process",
     "resume": "resume_process",
-    "look": "get_process_state",
-    "output": "get_sandbox_logs",
+    "checkpoint": "checkpoint_sandbox",
+    "restore": "restore_sandbox",
     "restart": "restart_sandbox",
     "move": "migrate_sandbox",
     "kill_sandbox": "kill",
@@ -150,9 +149,7 @@ class Broadcast:
         if not self._traits:
             return ""
         with self._recording:
-            return _json(
-                {**self._traits, "toolbar": NO_BUTTONS, "selected": "", "record": self._playback.as_dict()}
-            )
+            return _json({**self._traits, "toolbar": NO_BUTTONS, "record": self._playback.as_dict()})
 
 
 class Page:
@@ -160,7 +157,7 @@ class Page:
 
     def __init__(self, broadcast: Broadcast, caller: Caller, selected: str) -> None:
         self._broadcast = broadcast
-        self.caller = caller
+        self.access = CallerAccess(broadcast.awaited, caller)
         #: Set when there may be something new to send.
         self.changed = asyncio.Event()
         self._wants_record = True
@@ -169,11 +166,13 @@ class Page:
         self._controls = ButtonController(
             self._do,
             # One thread per action: a fault may block it, and that must not delay the others.
-            lambda work, _urgent: Thread(target=work, name="superlearner-action", daemon=True).start(),
-            lambda: self._loop.call_soon_threadsafe(self.changed.set),
+            lambda work, _urgent: in_background(work),
+            self._wake,
             forbids=self._forbids,
         )
         self._controls.choose(selected)
+        self._answers: deque[dict[str, str]] = deque(maxlen=4 * MAX_PENDING)
+        self._requests = PanelRequests(self._answer, self.access)
 
     async def messages(self) -> AsyncIterator[str]:
         """Yield JSON objects with traits or with the record, until the cluster stops."""
@@ -191,6 +190,8 @@ class Page:
                 if update and self._wants_record:
                     self._wants_record = False
                     yield await asyncio.to_thread(self._broadcast.record)
+                while self._answers:
+                    yield _json(self._answers.popleft())
                 if self._wants_page:
                     self._wants_page = False
                     yield await asyncio.to_thread(self._broadcast.page)
@@ -202,12 +203,14 @@ class Page:
             self._broadcast.leave(self)
 
     def receive(self, message: Any) -> None:
-        """Handle a message from the page: a click, a selection, or a request for the record."""
+        """Handle a message from the page: a click, a selection, or a request."""
         press = Press.from_message(message)
         match message:
             case _ if press is not None:
                 live = self._broadcast.cluster.live_snapshot
                 self._controls.press(press, live.snapshot, stale_reason(live))
+            case {"ask": str(), "id": str()}:
+                self._requests.receive(self._broadcast.cluster, message)
             case {"selected": str(selected)}:
                 self._controls.choose(selected)
             case {"record": True}:
@@ -219,38 +222,24 @@ class Page:
 
     def _buttons(self) -> dict[str, Any]:
         live = self._broadcast.cluster.live_snapshot
-        if not self._controls.selected:
-            self._controls.choose(next(iter(live.snapshot.sandbox_rows), ""))
         toolbar = self._controls.as_dict(live.snapshot, stale_reason(live), real=self._broadcast.cluster.real)
-        return {"toolbar": toolbar, "selected": toolbar["for"]}
+        return {"toolbar": toolbar}
+
+    def _answer(self, message: dict[str, str]) -> None:
+        self._answers.append(message)
+        self._wake()
+
+    def _wake(self) -> None:
+        with suppress(RuntimeError):  # the server has stopped meanwhile
+            self._loop.call_soon_threadsafe(self.changed.set)
 
     def _forbids(self, action: Action) -> str:
-        wanted = shared().get(OPERATIONS[action.name]).access if action.name in OPERATIONS else "read"
-        if allows(self.caller.access, wanted):
-            return ""
-        return f"This requires {wanted} access; you have {self.caller.access} access."
-
-    def _check(self, action: Action) -> None:
-        """Refuse a forbidden action, even if it is the follow-up of an allowed one."""
-        if reason := self._forbids(action):
-            raise Forbidden(reason)
+        return self.access.refusal(OPERATIONS[action.name]) if action.name in OPERATIONS else ""
 
     def _do(self, sandbox: str, action: Action, choice: str) -> str | Confirmation:
-        """Execute an action, and log it as a call of its operation."""
-        began = time.perf_counter()
-        outcome = "ok"
-        operation = shared().get(OPERATIONS[action.name])
-        try:
-            self._check(action)
-            return execute(self._broadcast.cluster, sandbox, action, choice, who=self.caller.name)
-        except Exception as error:
-            outcome = known_error(error, operation.name, operation.errors).code
-            raise
-        finally:
-            took = time.perf_counter() - began
-            given = {"target": action.target, "choice": choice}
-            note = note_call(operation, self._broadcast.awaited, self.caller, took, outcome, given)
-            asyncio.run_coroutine_threadsafe(note, self._loop)
+        """Execute an action as a call of its operation, which checks the follow-up of an allowed action too."""
+        with self.access.calling(OPERATIONS[action.name], target=action.target, choice=choice):
+            return execute(self._broadcast.cluster, sandbox, action, choice, who=self.access.caller.name)
 
 
 _json: Callable[[Any], str] = partial(json.dumps, default=str, separators=(",", ":"))

@@ -27,6 +27,7 @@ _PAGE = """<!doctype html>
   --jp-layout-color1: #212121; --jp-ui-font-color1: #fff; --jp-brand-color1: #2196f3;
 }}
 body {{ margin: 0; padding: 16px; background: var(--jp-layout-color1, #fff); }}
+body:has(.sl-dashboard) {{ padding: 0; }}
 {style}
 </style>
 <main>{data}</main>
@@ -70,6 +71,6 @@ def recorded(
     return {
         "view": {"real": real, "live": False, "note": note, "state": state, "record": record, "at": at},
         "toolbar": NO_BUTTONS,
-        "selected": next(iter(record["start"]["sandboxes"]), ""),
+        "selected": "",
         "past": "",
     }

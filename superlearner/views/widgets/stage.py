@@ -9,19 +9,23 @@ import ipywidgets
 import traitlets
 
 from superlearner._util.assets import asset
+from superlearner.cluster.client.checkpoint_watch import CheckpointWatch
 from superlearner.cluster.client.history import History
 from superlearner.cluster.client.manager import Sandbox
 from superlearner.core.health.samples import CompactSample
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import NoSandbox
+from superlearner.views.controls.access import Access
 from superlearner.views.controls.actions import Action, Confirmation
 from superlearner.views.controls.button_state import Press
 from superlearner.views.controls.controller import ButtonController
 from superlearner.views.controls.effects import execute
+from superlearner.views.controls.requests import PanelRequests
 from superlearner.views.display import WIDGET_VIEW
 from superlearner.views.live.base import ViewWidget, close_widget
 from superlearner.views.live.board import Board, is_real, refuse_async
+from superlearner.views.panels.selection import SelectionCharts
 from superlearner.views.panels.series import SeriesPanel
 from superlearner.views.stage import predictions
 from superlearner.views.stage.layout import text
@@ -43,7 +47,7 @@ class StageWidget(ViewWidget):
     """Plays a run; `selected` is ``@node``, a sandbox's id, or ``sandbox/path/of/a/process``.
 
     `view` has the current stage and the last changes; the browser keeps earlier ones, and requests any it lacks.
-    Messages from the browser may arrive on any kernel thread, so `on_press` and `on_ask` must not block.
+    Messages from the browser may arrive on any kernel thread, so the callbacks must not block.
     """
 
     _esm = asset("dashboard.js")
@@ -54,6 +58,8 @@ class StageWidget(ViewWidget):
     marks = traitlets.Dict().tag(sync=True)
     #: ``events`` hides measurements and tables; empty shows all.
     part = traitlets.Unicode("").tag(sync=True)
+    #: The id of the only sandbox that is shown; empty for a whole cluster.
+    only = traitlets.Unicode("").tag(sync=True)
     #: The model's own id, by which the browser finds its comm.
     key = traitlets.Unicode().tag(sync=True)
 
@@ -62,10 +68,12 @@ class StageWidget(ViewWidget):
         traits: Mapping[str, Any],
         on_press: Callable[[Press], None] = lambda _: None,
         on_ask: Callable[[], None] = lambda: None,
+        on_request: Callable[[dict[str, Any]], None] = lambda _: None,
     ) -> None:
         super().__init__(**traits)
         self._on_press = on_press
         self._on_ask = on_ask
+        self._on_request = on_request
         if self.comm is not None:
             self.key = self.model_id
             # Otherwise ipykernel 7.4 queues the browser's messages behind the running cell.
@@ -74,10 +82,13 @@ class StageWidget(ViewWidget):
 
     def _receive(self, _widget: Any, content: Any, _buffers: Any) -> None:
         press = Press.from_message(content)
-        if press is not None:
-            self._on_press(press)
-        elif isinstance(content, dict) and content.get("record"):
-            self._on_ask()
+        match content:
+            case _ if press is not None:
+                self._on_press(press)
+            case {"record": True}:
+                self._on_ask()
+            case {"ask": str(), "id": str()}:
+                self._on_request(content)
 
     @property
     def state(self) -> dict[str, Any]:
@@ -96,14 +107,10 @@ class StageWidget(ViewWidget):
 
 
 def _charts_of(stage: StageWidget, subject: Any, only: str | None = None) -> SeriesPanel:
-    """Open charts that show the placement of the sandbox selected on `stage`."""
-    charts = SeriesPanel(subject, sandboxes=only, owner="dashboard")
-
-    def follow(_change: Any = None) -> None:
-        charts.show_placement(stage.selected.partition("/")[0])
-
-    stage.observe(follow, "selected")
-    follow()
+    """Open charts that follow the selection on `stage`."""
+    charts = SelectionCharts(subject, only)
+    stage.observe(lambda change: charts.follow(change["new"]), "selected")
+    charts.follow(stage.selected)
     return charts
 
 
@@ -157,10 +164,12 @@ class StageBoard(Board):
         self._charts: SeriesPanel | None = None
         #: Samples from before the board was opened, until the charts take them.
         self._earlier: list[CompactSample] = []
+        self._checkpoint_watch = CheckpointWatch()
         self._parts: dict[str, Part] = {}
         traits = recorded(self._playback.as_dict(), real=self.real)
         traits["view"] |= {"live": True}
-        self.stage = StageWidget(traits | {"selected": only or ""}, self._pressed, self._ask)
+        self.stage = StageWidget(traits | {"only": only or ""}, self._pressed, self._ask, self._requested)
+        self._requests = PanelRequests(self._answer, Access())
         super().__init__(subject, cluster, _linked(self.stage), self.stage)
         self._controls = ButtonController(
             self._do, lambda work, urgent: self._live.do(work, urgent=urgent), self._live.draw, only=only
@@ -292,8 +301,8 @@ class StageBoard(Board):
             for id, marks in list(predictions.MARKS.items())
             if id in self._playback.state["sandboxes"]
         }
-        if not self._controls.selected:
-            self.stage.selected = next(iter(self._playback.state["sandboxes"]), "")
+        if self._only:
+            self._checkpoint_watch.renew(self._cluster, self._only)
         self.stage.toolbar = self._controls.as_dict(snapshot, self.note, real=self.real)
         for part in list(self._parts.values()):
             part.update()
@@ -331,6 +340,13 @@ class StageBoard(Board):
 
     def _pressed(self, press: Press) -> None:
         self._controls.press(press, self._cluster.live_snapshot.snapshot, self.note)
+
+    def _requested(self, request: dict[str, Any]) -> None:
+        if not self.closed:
+            self._requests.receive(self._cluster, request)
+
+    def _answer(self, message: dict[str, str]) -> None:
+        self.stage.send(message)  # it changes no trait, so it need not wait for the writer
 
     # -- Actions, on the worker thread
 

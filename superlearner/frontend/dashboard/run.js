@@ -66,11 +66,11 @@ export class Run {
     return this.first + low;
   }
   /** The last `most` lines of the event list up to a change. A line groups related changes, such as the sandboxes of a lost node. */
-  told(shown, most) {
+  told(shown, most, wanted) {
     const lines = [], together = new Map();
     for (let i = shown - this.first - 1; i >= 0 && lines.length < most; i--) {
       const change = this.changes[i];
-      if (!change.say || change.kind === "operation_called") continue; // only its effects are listed
+      if (!change.say || !wanted(change) || change.kind === "operation_called") continue; // only its effects are listed
       if (change.with && together.has(change.with)) { together.get(change.with).unshift(change); continue; }
       lines.push([change]);
       if (change.with) together.set(change.with, lines.at(-1));
@@ -88,7 +88,7 @@ export class Run {
     Object.assign(this, { lives: {}, homes: {}, marks: [], bands: [], noted: (this.noted ?? 0) + 1 });
     this.note({ at: this.start.at, rows: this.start });
   }
-  note({ at, rows = {}, kind, mark, off = rows.ended ? at : 0 }) {
+  note({ at, rows = {}, kind, mark, sandbox, node, off = rows.ended ? at : 0 }) {
     const put = (where, key, value, since = at) => {
       const runs = where[key] ??= [];
       if (runs.at(-1)?.value !== value) runs.push({ at: Math.max(since, runs.at(-1)?.at ?? 0), value });
@@ -109,10 +109,10 @@ export class Run {
     for (const what of ["faults", "alerts"]) if (rows[what]) {
       const open = this.bands.filter(one => one.kind === what && !one.end), now = new Map(rows[what].map(one => [one.key, one]));
       for (const one of open) if (!now.delete(one.key)) one.end = at;
-      for (const [key, { text, past }] of now) this.bands.push({ kind: what, key, text, at, past });
+      for (const [key, { text, past, about }] of now) this.bands.push({ kind: what, key, text, at, past, about });
     }
     if (off) for (const one of this.bands) one.end ??= Math.max(one.at, off);
-    if (mark) this.marks.push({ at, kind, ...mark });
+    if (mark) this.marks.push({ at, kind, sandbox, node, ...mark });
     //: Invalidates the drawn metrics. Process exits and starts do not count, because they come in bursts.
     this.noted += Boolean(rows.sandboxes || rows.faults || rows.alerts || (mark && kind !== "process_exited"));
   }

@@ -1,7 +1,7 @@
-// The metrics: [cpu, memory, network, delay] for each node, and [memory, cpu, calls, latency] for each sandbox.
+// The metrics of nodes and sandboxes, in the order of `superlearner.core.health.samples`.
 // @ts-nocheck
 
-const IDLE = [0, 0, null];
+const IDLE = [0, 0, null, null, null, 0, 0, 0];
 
 export class Samples {
   constructor(samples = []) {
@@ -23,7 +23,7 @@ export class Samples {
     for (const [id, row] of Object.entries(sandboxes)) {
       const one = this.thing("sandbox", id), before = one.rows.at(-1);
       if (at <= one.at.at(-1)) continue; // it has migrated, and its new node has reported first
-      const same = row.length === 1 && before && before[0] === row[0] && before[1] === 0 && before[2] === 0;
+      const same = row.length === 1 && before && before[0] === row[0] && before[1] === 0 && before[2] === 0 && !before[8];
       this.put(one, at, same ? before : row.length === 1 ? [...row, ...IDLE] : row);
     }
     this.count += 1;

@@ -1,0 +1,117 @@
+// The details of a sandbox, or of one of its processes: the last exception, the tabs, and Send.
+import { button, html, setText, uniqueId } from "../../shared/elements.js";
+import { clock } from "../axis.js";
+import { sandboxIn } from "../keys.js";
+import { drawCheckpoints, drawProcesses, drawStory } from "./lists.js";
+import { LogTab } from "./log.js";
+import { Send } from "./send.js";
+import { StateTab } from "./state.js";
+
+/** @import { Toolbar } from "../toolbar.js" */
+/** @import { Poll } from "./poll.js" */
+/** @import { Details } from "./types.js" */
+
+const TABS = ["State", "Processes", "Log", "Checkpoints", "Story"];
+/** @type {Record<string, import("./lists.js").DrawList>} */
+const LISTS = { Processes: drawProcesses, Checkpoints: drawCheckpoints, Story: drawStory };
+
+class LastException {
+  constructor() {
+    this.text = html("b", { class: "bad" });
+    this.where = html("span", { class: "soft" });
+    this.traceback = html("pre", { tabindex: 0, role: "group", "aria-label": "Traceback" });
+    const summary = html("summary", {}, this.text, this.where, html("u", {}, "traceback"));
+    this.element = html("details", { class: "exception", hidden: true }, summary, this.traceback);
+  }
+
+  /** @param {Details} details */
+  draw({ exception, refusal }) {
+    this.element.hidden = !exception;
+    if (!exception) return;
+    setText(this.text, `✕ ${exception.text}`);
+    setText(this.where, `${clock(exception.at)} ${exception.where} · `);
+    setText(this.traceback, exception.traceback || refusal || "There is no traceback.");
+  }
+}
+
+export class SandboxDetails {
+  /**
+   * @param {Toolbar} toolbar
+   * @param {Poll} poll
+   */
+  constructor(toolbar, poll) {
+    const { redraw } = poll;
+    this.toolbar = toolbar;
+    this.redraw = redraw;
+    this.key = toolbar.selection.key;
+    this.tab = toolbar.playback.isLive ? "State" : "Processes";
+    this.exception = new LastException();
+    this.state = new StateTab(redraw);
+    this.log = new LogTab(redraw);
+    this.list = html("div");
+    this.send = new Send(sandboxIn(this.key), toolbar.connection, () => {
+      poll.isDue = true;
+      redraw();
+    });
+    this.message = html("p", { class: "soft" });
+    const id = uniqueId();
+    const panes = [this.message, this.state.element, this.log.element, this.list];
+    this.content = html("div", { id, class: "content", role: "tabpanel", tabindex: 0 }, ...panes);
+    this.tabs = TABS.map((name) => button(name, () => this.open(name), { role: "tab", "aria-controls": id }));
+    const tabList = html("div", { role: "tablist" }, ...this.tabs);
+    tabList.addEventListener("keydown", (event) => this.onKey(event));
+    this.element = html(
+      "div",
+      { class: "tabbed" },
+      this.exception.element,
+      tabList,
+      this.content,
+      this.send.element,
+    );
+  }
+
+  get question() {
+    return { key: this.key, tab: this.tab, expand: [...this.state.expanded] };
+  }
+
+  /** @param {string} tab */
+  open(tab) {
+    this.tab = tab;
+    this.redraw();
+  }
+
+  /** @param {KeyboardEvent} event */
+  onKey(event) {
+    const here = TABS.indexOf(this.tab);
+    const next = { ArrowRight: here + 1, ArrowLeft: here - 1, Home: 0, End: -1 }[event.key];
+    if (next === undefined) return;
+    event.preventDefault();
+    const index = (next + TABS.length) % TABS.length;
+    this.open(TABS[index]);
+    this.tabs[index].focus();
+  }
+
+  /** @type {(details: Details | null, whyNone: string) => void} */
+  draw(details, whyNone) {
+    const { tab } = this;
+    const known = details ?? {};
+    for (const [index, element] of this.tabs.entries()) {
+      element.ariaSelected = String(TABS[index] === tab);
+      element.tabIndex = TABS[index] === tab ? 0 : -1;
+    }
+    this.content.ariaLabel = tab;
+    const hasArrived =
+      { Log: known.log, Checkpoints: known.checkpoints, Story: known.story, State: known.summary }[tab] !==
+      undefined;
+    setText(this.message, tab === "Processes" || hasArrived ? "" : (known.error ?? whyNone));
+    this.state.element.hidden = tab !== "State";
+    this.log.element.hidden = tab !== "Log" || !hasArrived;
+    this.list.hidden = !(tab in LISTS);
+
+    this.exception.draw(known);
+    this.send.draw(details);
+    this.state.draw(known);
+    this.log.draw(tab === "Log" ? known : {});
+    LISTS[tab]?.(this.list, sandboxIn(this.key), this.toolbar, known);
+  }
+}

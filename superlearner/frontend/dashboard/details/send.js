@@ -1,0 +1,66 @@
+// Calls an actor's method, or a GenServer with a message.
+import { html } from "../../shared/elements.js";
+import { refill } from "../refill.js";
+import { lasting } from "../units.js";
+
+/** @import { Connection } from "../connection.js" */
+/** @import { Details, Inspection } from "./types.js" */
+
+export class Send {
+  /**
+   * @param {string} sandbox
+   * @param {Connection} connection
+   * @param {() => void} onReply
+   */
+  constructor(sandbox, connection, onReply) {
+    this.sandbox = sandbox;
+    this.connection = connection;
+    this.onReply = onReply;
+    /** @type {Inspection | undefined} As last seen, so that the form stays during a restart. */
+    this.process = undefined;
+    this.title = html("h4");
+    this.method = html("select", { "aria-label": "Method" });
+    this.text = html("input", { autocomplete: "off", autocapitalize: "off", spellcheck: "false" });
+    this.call = html("button", { class: "primary" }, "Call");
+    this.reply = html("div", { class: "reply", role: "status", tabindex: 0 });
+    const row = html("div", { class: "row" }, this.method, this.text, this.call);
+    this.element = html("form", { class: "send", hidden: true }, this.title, row, this.reply);
+    this.element.addEventListener("submit", (event) => {
+      event.preventDefault();
+      this.submit();
+    });
+  }
+
+  /** @param {Details | null} details */
+  draw(details) {
+    this.process = details?.process ?? this.process;
+    const { kind, name, methods = [] } = this.process ?? {};
+    const isActor = kind === "actor";
+    this.element.hidden = !details || Boolean(details.refusal) || !(methods.length || kind === "server");
+    this.method.hidden = !isActor;
+    this.text.ariaLabel = isActor ? "Arguments" : "Message";
+    this.text.placeholder = isActor ? "arguments, as literals" : 'a literal, such as "buy" or ("add", 5)';
+    refill(this.title, [isActor, name], () => [isActor ? "Send" : `Send to ${name}`]);
+    refill(this.method, methods, () =>
+      methods.map(({ name, signature, doc }) =>
+        html("option", { value: name, title: doc, selected: name === this.method.value }, signature),
+      ),
+    );
+  }
+
+  async submit() {
+    const { process, call, sandbox } = this;
+    if (!process || call.ariaDisabled) return;
+    call.ariaDisabled = "true";
+    this.reply.replaceChildren("Waiting for the reply …");
+    const receiver = process.kind === "actor" ? { method: this.method.value } : { process: process.name };
+    const sent = await this.connection.ask("send", { sandbox, text: this.text.value, ...receiver });
+    call.ariaDisabled = null;
+    this.reply.replaceChildren(
+      html("span", { class: !sent.ok && "bad" }, `${sent.ok ? "→" : "✕"} ${sent.error ?? sent.text}`),
+      sent.seconds === undefined ? "" : html("span", { class: "soft" }, ` in ${lasting(sent.seconds)}`),
+      html("code", { class: "soft" }, sent.python ?? ""),
+    );
+    this.onReply();
+  }
+}

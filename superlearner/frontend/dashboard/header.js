@@ -1,0 +1,98 @@
+// The top of the dashboard: the headline, the totals, the search and the cluster's actions.
+import { button, html, setText } from "../shared/elements.js";
+import { METRICS } from "./charts.js";
+import { refill } from "./refill.js";
+import { plural } from "./units.js";
+
+/** @import { Playback } from "./playback.js" */
+/** @import { Selection } from "./selection.js" */
+/** @import { Toolbar } from "./toolbar.js" */
+
+/** @type {(value: number | string, label: string) => (Node | string)[]} */
+const total = (value, label) => [html("b", {}, value.toLocaleString("en")), ` ${label}`];
+
+export class Header {
+  /**
+   * @param {Playback} playback
+   * @param {Selection} selection
+   * @param {Toolbar} toolbar
+   */
+  constructor(playback, selection, toolbar) {
+    this.playback = playback;
+    this.selection = selection;
+    this.headline = html("h2");
+    this.status = html("span", { role: "status", class: "unseen" });
+    this.origin = html("span", { class: "soft origin" });
+    this.counts = html("span", { class: "counts" });
+    this.problems = button("", () => selection.open("problems"), { class: "link problem-count" });
+    const label = "Find a sandbox or process";
+    this.search = html("input", { type: "search", placeholder: label, "aria-label": label });
+    this.search.addEventListener("input", selection.redraw);
+    this.search.addEventListener("keydown", (event) => {
+      const match = event.key === "Enter" && this.firstMatch();
+      if (match) selection.show(match);
+    });
+    this.element = html(
+      "header",
+      {},
+      html("div", {}, this.headline, this.status, this.search, toolbar.clusterActions),
+      html(
+        "div",
+        {},
+        toolbar.advice,
+        html("span", { class: "totals" }, this.counts, this.problems, this.origin),
+      ),
+    );
+  }
+
+  get filter() {
+    return this.search.value.trim().toLowerCase();
+  }
+
+  /** The key of what the search names exactly, or else of the first name that contains it. */
+  firstMatch() {
+    const { filter } = this;
+    const { sandboxes, processes, nodes } = this.playback.state;
+    const named = [
+      ...Object.keys(sandboxes).map((id) => [id, id]),
+      ...Object.entries(processes).map(([key, { name }]) => [key, String(name)]),
+      ...Object.keys(nodes).map((name) => [`@${name}`, name]),
+    ].filter(([, name]) => filter && name.toLowerCase().includes(filter));
+    return (named.find(([, name]) => name.length === filter.length) ?? named[0])?.[0];
+  }
+
+  draw() {
+    const { state, now, isLost, kernelEnded, model } = this.playback;
+    const notice = kernelEnded ? "The kernel has stopped." : "Reconnecting …";
+    const { text, tone, about, until } = isLost && !state.ended ? { text: notice } : state.glance;
+    const shown = text.replace("{left}", `${Math.max(1, Math.ceil((until ?? now) - now))} s`);
+    refill(this.headline, [shown, about], () => [about ? this.selection.link(about, shown) : shown]);
+    this.headline.classList.toggle("bad", tone === "wrong");
+    setText(this.status, text.replace(" in {left}", ""));
+    setText(this.origin, model.get("view").real ? "real" : "simulated");
+    this.drawTotals();
+  }
+
+  drawTotals() {
+    const { state, now, run } = this.playback;
+    const nodes = Object.values(state.nodes);
+    const up = state.ended ? 0 : nodes.filter(({ status }) => ["up", "draining"].includes(status)).length;
+    const ids = Object.keys(state.sandboxes);
+    const rates = ids.flatMap(
+      (id) => run.samples.figure("sandbox", id, METRICS.sandbox[0].lines.calls, now) ?? [],
+    );
+    const calls = rates.length ? Math.round(rates.reduce((sum, rate) => sum + rate)) : "–";
+    const faults = state.faults.length;
+    refill(this.counts, [up, nodes.length, ids.length, calls, faults], () =>
+      [
+        total(`${up}/${nodes.length}`, "nodes"),
+        total(ids.length, plural(ids.length, "sandbox", "sandboxes")),
+        total(calls, "calls/s"),
+        total(faults, plural(faults, "fault")),
+      ].map((parts) => html("span", {}, ...parts)),
+    );
+    const problems = state.alerts.length + (state.problems?.length ?? 0);
+    refill(this.problems, problems, () => total(problems, plural(problems, "problem")));
+    this.problems.classList.toggle("bad", problems > 0);
+  }
+}

@@ -1,0 +1,193 @@
+"""The content of the details panel, as plain data. Reading a sandbox's details calls the cluster, and may block."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import asdict
+from typing import Any
+
+from superlearner.cluster.client.checkpoint_watch import CheckpointWatch
+from superlearner.core.history import Event
+from superlearner.core.info import CheckpointListing, NodeInfo, ProcessInfo, SandboxInfo
+from superlearner.core.inspection import Inspection, last_exception, why_here
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.errors import SuperlearnerError, UnknownNode
+from superlearner.views.controls.access import Access
+from superlearner.views.controls.actions import DOWN
+from superlearner.views.stage.layout import place_of
+from superlearner.views.text import numbers as fmt
+from superlearner.views.text import sentences
+
+#: The number of a story's newest events that are shown.
+STORY_LINES = 200
+
+
+def process_at(snapshot: ClusterSnapshot, key: str) -> ProcessInfo | None:
+    """Return the process with a key of the stage; None if the key is not that of a known process."""
+    sandbox, slash, path = key.partition("/")
+    tree = snapshot.tree(sandbox) if slash else None
+    return next((info for info in tree.walk() if place_of(info.path or ()) == path), None) if tree else None
+
+
+def node_details(snapshot: ClusterSnapshot, name: str) -> dict[str, Any]:
+    """Return the facts about a node, and the sandboxes of other nodes whose latest checkpoint it holds."""
+    node = next((node for node in snapshot.nodes() if node.name == name), None)
+    if node is None:
+        raise UnknownNode(name, tuple(snapshot.node_rows))
+    facts = {
+        "CPU": fmt.percent(node.cpu),
+        "Memory": f"{fmt.size(node.memory)} of {fmt.size(node.memory_limit)}",
+        "Network": fmt.rate(node.network),
+        "Lease": _lease(node, snapshot),
+        "Labels": ", ".join(f"{key}={value}" for key, value in node.labels.items()) or "none",
+        "Address": node.address,
+        "OS process": str(node.pid or fmt.UNKNOWN),
+    }
+    is_down = node.status == "down"
+    if is_down or not snapshot.real:
+        facts = {label: facts[label] for label in ("Lease", "Labels")}
+    return {
+        "summary": [] if is_down else [f"joined {fmt.age(node.joined_at, snapshot.at)}"],
+        "facts": list(facts.items()),
+        "replicas": [
+            row.id
+            for row in snapshot.sandbox_rows.values()
+            if not is_down and row.node != name and row.checkpoint and name in row.checkpoint.nodes
+        ],
+    }
+
+
+def _lease(node: NodeInfo, snapshot: ClusterSnapshot) -> str:
+    if node.lease is None:
+        return "none"
+    return f"{fmt.seconds(snapshot.cluster.lease)}, last seen renewed at {fmt.clock(node.lease.heard_at)[:8]}"
+
+
+class SandboxDetails:
+    """Reads the details of one selected sandbox or process, repeatedly."""
+
+    def __init__(self, cluster: Any, key: str, access: Access) -> None:
+        self.cluster = cluster
+        self.key = key
+        self._id = key.partition("/")[0]
+        self._sandbox = cluster.sandbox(self._id)
+        self._access = access
+        self._checkpoint_watch = CheckpointWatch()
+        self._recorded: set[str] = set()
+        self._story: Sequence[Event] = ()
+        self._story_ends_with: Event | None = None
+
+    def read(self, tab: str, expand: Sequence[str]) -> dict[str, Any]:
+        """Return the panel's heading and one tab; `expand` has the paths of the open rows of the state."""
+        snapshot: ClusterSnapshot = self.cluster.live_snapshot.snapshot
+        info = snapshot.sandbox(self._id)
+        self._checkpoint_watch.renew(self.cluster, self._id)  # for the stage
+        story = self._read_story()
+        # Whoever may call an actor's methods may also see its attributes.
+        refusal = self._access.refusal("call_actor")
+        details: dict[str, Any] = {"summary": _summary(info, snapshot.at), "refusal": refusal}
+
+        found = self._inspect(snapshot, info, expand if tab == "State" else ())
+        inspection = None
+        if isinstance(found, str):
+            details["unavailable"] = found
+        else:
+            inspection = found.redacted(_listed_value(snapshot, self._id, found.pid)) if refusal else found
+            details["process"] = asdict(inspection)
+        if exception := last_exception(story, inspection):
+            details["exception"] = asdict(exception) | ({"traceback": ""} if refusal else {})
+        try:
+            return details | self._tab(tab, info, story)
+        except SuperlearnerError as error:
+            return details | {"error": error.what()}
+
+    def _inspect(
+        self, snapshot: ClusterSnapshot, info: SandboxInfo, expand: Sequence[str]
+    ) -> Inspection | str:
+        """Return what the process is doing, or why that is unknown."""
+        if info.status != "running":
+            return f"{info.id} is {info.status}, so its state cannot be read."
+        process = process_at(snapshot, self.key)
+        pid = process.pid if process else None
+        if self.key != self._id and pid is None:
+            return "This process is not running."
+        try:
+            with self._reading("get_process_state"):
+                inspection: Inspection = self._sandbox.inspect(pid, tuple(expand))
+        except SuperlearnerError as error:
+            return error.what()
+        return inspection
+
+    def _tab(self, tab: str, info: SandboxInfo, story: Sequence[Event]) -> dict[str, Any]:
+        match tab:
+            case "Log":
+                with self._reading("get_sandbox_logs"):
+                    return {"log": final_output(story) if info.status in DOWN else self._sandbox.logs()}
+            case "Checkpoints":
+                with self._reading("list_checkpoints"):
+                    return _checkpoints(self._sandbox.checkpoints(), info)
+            case "Story":
+                return {"why": why_here(story), "story": _story_lines(story)}
+            case _:
+                return {}
+
+    def _read_story(self) -> Sequence[Event]:
+        """Return the story, which is requested again only after a new event."""
+        events = reversed(list(self.cluster.live_snapshot.events))
+        own = (event for event in events if event.sandbox == self._id and sentences.is_notable(event))
+        newest = next(own, None)
+        if not self._story or newest is not self._story_ends_with:
+            self._story = self.cluster.story(self._id)
+            self._story_ends_with = newest
+        return self._story
+
+    def _reading(self, operation: str) -> AbstractContextManager[object]:
+        """Record only the first read of each kind: an open panel would otherwise fill the event log."""
+        if operation in self._recorded and not self._access.refusal(operation):
+            return nullcontext()
+        self._recorded.add(operation)
+        return self._access.calling(operation, target=self.key)
+
+
+def _listed_value(snapshot: ClusterSnapshot, sandbox: str, pid: str) -> str:
+    """Return the summary of a state that the stage shows to everyone."""
+    return next((row.value for row in snapshot.tree_rows.get(sandbox, {}).values() if row.pid == pid), "")
+
+
+def _summary(info: SandboxInfo, now: float) -> list[str]:
+    created = f"created {fmt.age(info.created_at, now)}"
+    return [created, fmt.size(info.memory)] if info.memory else [created]
+
+
+def _checkpoints(listing: CheckpointListing, info: SandboxInfo) -> dict[str, Any]:
+    rows = [
+        {
+            "id": f"{one.epoch}-{one.seq}",
+            "at": one.at,
+            "text": fmt.size(one.size)
+            + (f" on {', '.join(one.nodes)}" if one.nodes else "")
+            + (", set aside" if one.set_aside else ""),
+        }
+        for one in listing.found
+    ]
+    warnings = [f"{place} did not respond, and may hold more: {why}" for place, why in listing.failed.items()]
+    if info.unsaved:
+        warnings.append(f"Not saved: {info.unsaved}")
+    return {"checkpoints": rows, "warnings": warnings}
+
+
+def _story_lines(story: Sequence[Event]) -> list[tuple[float, str]]:
+    pairs = list(sentences.joined(filter(sentences.is_notable, story)))[-STORY_LINES:]
+    described = ((event.at, sentences.describe(event, companion)) for event, companion in reversed(pairs))
+    return [(at, f"{sentence.symbol} {sentence.text}") for at, sentence in described]
+
+
+def final_output(story: Sequence[Event]) -> str:
+    """Return the last output or the traceback of a sandbox that has exited."""
+    for event in reversed(story):
+        if output := event.detail.get("output"):
+            return str(output)
+        if steps := sentences.crash_details(event):
+            return "\n".join([f"It failed{sentences.why(event)}:", *steps])
+    return ""

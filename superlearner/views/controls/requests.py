@@ -1,0 +1,92 @@
+"""Answers the details panel, in the widget and on the served page.
+
+The page sends ``{"ask": kind, "id": ..., ...}`` and gets ``{"answer": id, "body": JSON}``. Only an open panel asks,
+so a closed one costs the cluster nothing.
+"""
+
+from __future__ import annotations
+
+import json
+import threading
+from collections.abc import Callable, Mapping
+from dataclasses import asdict
+from typing import Any
+
+from superlearner.cluster.client.literal_calls import send
+from superlearner.errors import InvalidSpec
+from superlearner.examples import catalog
+from superlearner.views.controls.access import Access
+from superlearner.views.controls.details import SandboxDetails, node_details
+from superlearner.views.text.error_text import explain
+from superlearner.views.threads import in_background
+
+#: The most requests of one view that may wait for the cluster.
+MAX_PENDING = 8
+
+
+class PanelRequests:
+    """The requests of one view. `reply` sends a message to its page, from any thread."""
+
+    def __init__(self, reply: Callable[[dict[str, str]], object], access: Access) -> None:
+        self._reply = reply
+        self._access = access
+        self._slots = threading.Semaphore(MAX_PENDING)
+        self._details: SandboxDetails | None = None
+
+    def receive(self, cluster: Any, request: Mapping[str, Any]) -> None:
+        """Start to answer a request. Each has a thread, so that a frozen sandbox does not delay the next selection."""
+
+        def reply(body: Mapping[str, Any]) -> None:
+            # As text: Pyodide's comms drop the keys whose value is None.
+            self._reply({"answer": request["id"], "body": json.dumps(body)})
+
+        def work() -> None:
+            try:
+                body = self._answer(cluster, request)
+            except Exception as error:
+                body = {"error": explain(error)}
+            finally:
+                self._slots.release()
+            reply(body)
+
+        if self._slots.acquire(blocking=False):
+            in_background(work)
+        else:
+            reply(
+                {"error": "Earlier requests are still waiting for the cluster; nothing was done. Try again."}
+            )
+
+    def _answer(self, cluster: Any, request: Mapping[str, Any]) -> dict[str, Any]:
+        match request:
+            case {"ask": "details", "key": str(key)} if key.startswith("@"):
+                return node_details(cluster.live_snapshot.snapshot, key[1:])
+            case {"ask": "details", "key": str(key), "tab": str(tab), "expand": list(expand)}:
+                details = self._details
+                if details is None or details.key != key or details.cluster is not cluster:
+                    details = self._details = SandboxDetails(cluster, key, self._access)
+                return details.read(tab, expand)
+            case {"ask": "send", "sandbox": str(id), "method": str(method), "text": str(text)}:
+                return self._send("call_actor", cluster.sandbox(id), text, method=method)
+            case {"ask": "send", "sandbox": str(id), "process": str(process), "text": str(text)}:
+                return self._send("send_message", cluster.sandbox(id), text, process=process)
+            case {"ask": "examples"}:
+                return {"examples": catalog.EXAMPLES, "refusal": self._access.refusal("create_sandbox")}
+            case {
+                "ask": "create",
+                "what": str(what),
+                "name": str(name),
+                "node": str(node),
+                "durable": bool(durable),
+            }:
+                with self._access.calling(
+                    "create_sandbox", application=what, id=name, node=node, durable=durable
+                ):
+                    return {"created": catalog.create(cluster, what, name, node=node, durable=durable)}
+            case _:
+                raise InvalidSpec("The dashboard sent an unknown request; nothing was done. Reload the page.")
+
+    def _send(self, operation: str, sandbox: Any, text: str, **receiver: str) -> dict[str, Any]:
+        with self._access.calling(operation, target=sandbox.id, **receiver) as call:
+            sent = send(sandbox, text, **receiver)
+            call.outcome = sent.outcome
+        return asdict(sent)

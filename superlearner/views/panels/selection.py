@@ -1,0 +1,76 @@
+"""The dashboard's Bokeh charts, which follow its selection."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import traitlets
+
+from superlearner.views.charts.chart import Chart
+from superlearner.views.charts.plot import Plot
+from superlearner.views.panels.metrics import METRICS, Metric, metric_plots
+from superlearner.views.panels.series import SeriesPanel
+
+_OF_SANDBOXES = ("calls", "latency", "queue", "sandbox_memory")
+_OF_NODE = ("cpu", "memory", "network", "delay")
+_METRICS = METRICS | {
+    "queue": Metric("Queue", "calls", {"queue": "line"}),
+    "sandbox_memory": Metric("Memory", "MiB", {"sandbox_memory": "line"}, 2**-20, by_growth=True),
+}
+_WITH_ERRORS = _METRICS | {"calls": replace(METRICS["calls"], lines={"errors": "dashed", "calls": "line"})}
+#: The most lines of sandboxes in one chart, so that its legend stays short.
+_LINES = 3
+
+
+class _FeaturingChart(Chart):
+    #: The indexes of the plots that are drawn inside a dashboard.
+    featured = traitlets.List().tag(sync=True)
+
+
+class SelectionCharts(SeriesPanel):
+    """Has a figure for every metric; inside a dashboard, it shows those that concern the selection."""
+
+    def __init__(self, subject: Any, only: str | None) -> None:
+        self._only = only or ""
+        self._selected = self._only
+        self._featured: list[int] = []
+        super().__init__(subject, sandboxes=only, owner="dashboard")
+
+    def follow(self, key: str) -> None:
+        """Show what a key of the stage selects; an empty one selects everything."""
+        self._selected = key.partition("/")[0] or self._only
+        self.show_placement(self._selected)
+
+    def _new_chart(self) -> Chart:
+        return _FeaturingChart(height=150)
+
+    def _show(self) -> None:
+        super()._show()
+        self.chart.featured = self._featured  # after the plots to which it refers
+
+    def _plots(self) -> dict[str, Plot]:
+        selected = self._selected
+        node = selected[1:] if selected.startswith("@") else ""
+        sandbox = "" if node else selected
+        names = [*self._names, "queue", *(["sandbox_memory"] if self.real else [])]
+        # Without the node's own metrics, the charts show its sandboxes.
+        shown = _OF_NODE if node and "cpu" in names else _OF_SANDBOXES
+        self._featured = [names.index(name) for name in shown if name in names]
+
+        def includes(metric: Metric, name: str) -> bool:
+            if metric.physical:
+                return node in {"", name}
+            return self._history.homes.get(name) == node if node else sandbox in {"", name}
+
+        plots = metric_plots(
+            self._history,
+            names,
+            real=self.real,
+            window=self._window,
+            placed=self._placed,
+            metrics=_WITH_ERRORS if sandbox else _METRICS,
+            includes=includes,
+            most=_LINES,
+        )
+        return dict(zip(names, plots, strict=True))

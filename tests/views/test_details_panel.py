@@ -1,0 +1,94 @@
+"""What the widget's details panel and its charts are told, on a simulated cluster."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+pytest.importorskip("anywidget")
+
+from panel_kit import ask
+
+from superlearner.testing import VirtualCluster
+from superlearner.views import Dashboard
+from superlearner.views.stage.layout import stage
+
+
+@pytest.fixture
+def cluster():
+    with VirtualCluster() as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def dashboard(cluster):
+    with Dashboard(cluster) as dashboard:
+        for what, node in (("counter", "alpha"), ("hall", "beta")):
+            assert ask(dashboard, "create", what=what, name="", node=node, durable=True) == {
+                "created": [what]
+            }
+        cluster.sleep(3)
+        yield dashboard
+
+
+def details(dashboard, key, tab="State"):
+    return ask(dashboard, "details", key=key, tab=tab, expand=[])
+
+
+def increment(dashboard, text):
+    return ask(dashboard, "send", sandbox="counter", method="increment", text=text)
+
+
+def test_an_actor_is_called_and_shows_its_state_and_its_last_exception(dashboard):
+    assert increment(dashboard, "by=5")["text"] == "5"
+    assert "literal" in increment(dashboard, "len('abc')")["error"]
+    assert not increment(dashboard, "'one'")["ok"]
+    shown = details(dashboard, "counter")
+    assert [(row["key"], row["text"]) for row in shown["process"]["state"]] == [("count", "5")]
+    assert shown["exception"]["text"].startswith("TypeError")
+
+
+def test_each_process_has_its_own_state(dashboard):
+    assert ask(dashboard, "send", sandbox="hall", process="hall_b", text="'buy'")["text"] == "'seat 1'"
+    states = [
+        details(dashboard, f"hall/{name}")["process"]["state"][0]["text"] for name in ("hall_a", "hall_b")
+    ]
+    assert states == ["0", "1"]
+    assert details(dashboard, "hall/hall_c")["unavailable"] == "This process is not running."
+    assert "no sandbox 'nowhere'" in details(dashboard, "nowhere")["error"]
+
+
+def test_the_story_and_the_replicas_follow_a_migration(cluster, dashboard):
+    assert details(dashboard, "counter", "Story")["why"].startswith("It was created on alpha")
+    cluster.migrate_sandbox("counter", "gamma")
+    increment(dashboard, "")
+    cluster.sleep(3)
+    assert details(dashboard, "counter", "Story")["why"].startswith("It migrated from alpha to gamma")
+    assert "counter" in details(dashboard, "@alpha")["replicas"]
+    assert "counter" not in details(dashboard, "@gamma")["replicas"]
+
+
+def test_the_charts_follow_the_selection(cluster, dashboard):
+    def lines(key):
+        dashboard.stage.selected = key
+        dashboard.charts.text()  # draws now
+        chart = dashboard.charts.chart
+        return [series.label for series in chart.plots[chart.featured[0]].series]
+
+    cluster.sleep(6)
+    assert lines("") == ["counter", "hall"]
+    assert lines("hall/hall_a") == ["hall errors", "hall calls"]
+    assert lines("@alpha") == ["counter"]
+
+
+def test_samples_reveal_problems(cluster, dashboard):
+    def problems(**sample):
+        state = stage(replace(cluster.snapshot(), measured={"alpha": {"sandboxes": {"counter": sample}}}))
+        assert state["glance"].get("about") == ("counter" if state["problems"] else None)
+        return [problem["text"] for problem in state["problems"]]
+
+    assert problems(error_rate=1.5, errors=3) == ["Calls to counter are failing."]
+    assert problems(oldest=6, calls=0) == ["A call to counter has taken over 5 s."]
+    assert problems(oldest=6, calls=2, queue=30) == ["Calls to counter are queueing up."]
+    assert problems(error_rate=0, errors=3) == problems(oldest=0.01, calls=9000, queue=90) == []
