@@ -126,7 +126,10 @@ def test_missing_solution_is_reported(tmp_path):
     ("text", "problem"),
     [
         (TEXT.replace("x = 1", "### BEGIN SOLUTION", 1), "02_two/lesson.md:15: .*END SOLUTION is missing"),
-        (TEXT.replace("x = 1", "y = 1\n# BEGIN SOLUTION", 1), "02_two/lesson.md:16: .*another tool"),
+        (
+            TEXT.replace("x = 1", "y = 1\n# BEGIN SOLUTION NO PROMPT", 1),
+            "02_two/lesson.md:16: .*another tool",
+        ),
         (TEXT.replace("x = 1", "### BEGIN HIDDEN TESTS", 1), "02_two/lesson.md:15: .*another tool"),
         ("\ufeff" + TEXT, "02_two/lesson.md:1: .*byte order mark"),
         (TEXT.replace("# Two", "#\u00a0Two"), "02_two/lesson.md:12: .*non-breaking space"),
@@ -137,7 +140,7 @@ def test_leaked_solution_is_reported_with_its_line(text, problem, tmp_path):
 
 
 def test_broken_markers_skip_only_that_lesson(tmp_path):
-    broken = write_lesson(tmp_path, TEXT.replace("x = 1", "# BEGIN SOLUTION", 1))
+    broken = write_lesson(tmp_path, TEXT.replace("x = 1", "# BEGIN TESTS", 1))
     fine = Lesson(tmp_path / "lessons" / "03_three")
     fine.folder.mkdir()
     (fine.folder / "lesson.md").write_text(TEXT)

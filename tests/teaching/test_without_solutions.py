@@ -6,6 +6,7 @@ import ast
 import asyncio
 import gzip
 import io
+import itertools
 import json
 import shutil
 import zipfile
@@ -21,7 +22,7 @@ from superlearner._util.garbage import parse
 from superlearner.cli.lessons import lessons
 from superlearner.teaching import Exercise, Mistake, Prediction
 from superlearner.teaching.authoring import build
-from superlearner.teaching.authoring.assignment import without_solutions
+from superlearner.teaching.authoring.assignment import without_solutions, without_written_solutions
 from superlearner.teaching.authoring.mistake_examples import mistakes_with_examples, without_examples
 from superlearner.teaching.authoring.new_lesson import create_lesson
 from superlearner.teaching.authoring.spoilers import answers, give_aways, reveals, solution_lines
@@ -45,7 +46,13 @@ from superlearner.testing import VirtualCluster
 COURSE = {lesson.name: lesson for lesson in find_lessons(Path(__file__).parents[2] / "lessons")}
 WITH_EXERCISES = [lesson for lesson in COURSE.values() if answers(lesson)]
 #: Pieces of the protocol template's solution and of its mistakes' examples.
-SECRETS = (b'if version > node["version"]', b'node["version"] = version', b"version[0] >")
+SECRETS = (
+    b'if version > node["version"]',
+    b'node["version"] = version',
+    b"version[0] >",
+    b"Versions are totally ordered",
+)
+ANSWER = "Versions are totally ordered."
 
 
 @pytest.fixture
@@ -109,6 +116,76 @@ def test_a_solution_that_only_reorders_the_starter_is_removed(own, tmp_path):
     text = without_solutions(Lesson(own.folder), tmp_path / "copies").text()
     assert "reply()\nsave()" in text
     assert "save()\nreply()" not in text
+
+
+def append(lesson: Lesson, text: str) -> None:
+    with (lesson.folder / "lesson.md").open("a", encoding="utf-8") as file:
+        file.write(f"\n{text}\n")
+
+
+def test_a_marked_solution_is_removed_in_any_cell_and_comment_style(own):
+    styles = [
+        "### {}",
+        "#{}",
+        "<!-- {} -->",
+        "=== {} ===",
+        "% {}",
+        "// {}",
+        "/* {} */",
+        "> **{}**",
+        "[//]: # ({})",
+    ]
+    cells = ["{}", "```python\n{}\n```", "```{{raw-cell}}\n{}\n```", "```{{code-cell}}\n{}\n```"]
+    (own.folder / "answer.svg").write_text(ANSWER)
+    for style, cell, case in itertools.product(styles, cells, [str.upper, str.lower]):
+        begin, end = (style.format(case(f"{edge} solution")) for edge in ("begin", "end"))
+        append(own, cell.format(f"# Why?\n{begin}\n# {ANSWER}\n{end}\n# Go on."))
+    append(own, "Write `### BEGIN SOLUTION`.\n\n### BEGIN SOLUTION\n![Order](answer.svg)\n### END SOLUTION")
+    run("pack", "25", "--without-solutions")
+    assert with_secrets([Path("25_replicas.zip")]) == []
+    with zipfile.ZipFile("25_replicas.zip") as package:
+        text = package.read("25_replicas/lesson.md").decode().replace("\r", "")
+    assert text.count("# Why?\n# Go on.") == len(styles) * len(cells) * 2
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "### BEGIN SOLUTION\nYes.",
+        "### END SOLUTION",
+        "### BEGIN SOLUTON\nYes.\n### END SOLUTON",
+        "### BEGIN SOLUTION\n### BEGIN SOLUTION\n### END SOLUTION",
+        "Why? <!-- begin solution --> Yes. <!-- end solution -->",
+        "=== BEGIN MARK SCHEME ===\nYes.\n=== END MARK SCHEME ===",
+        "**SOLUTION:** Yes.",
+        "```{code-cell}\nx = 1  # SOLUTION\n```",
+        "```\n### BEGIN SOLUTION\n```\n### END SOLUTION",
+        "### BEGIN SOLUTION\n```{code-cell}\n:tags: [exercise-more]\nx = 1\n```\n### END SOLUTION",
+    ],
+)
+def test_a_marker_that_is_not_understood_is_refused(own, text):
+    append(own, text)
+    done = CliRunner().invoke(lessons, ["pack", "25", "--without-solutions"])
+    assert done.exit_code != 0
+    assert "25_replicas/lesson.md:" in done.output + str(done.exception)
+    assert not Path("25_replicas.zip").exists()
+
+
+def test_a_marker_in_a_module_is_refused(own, tmp_path):
+    (own.folder / "steps.py").write_text("### BEGIN SOLUTION\nx = 1\n### END SOLUTION\n")
+    with pytest.raises(InvalidLesson, match=r"steps\.py:1: "):
+        without_solutions(own, tmp_path / "copies")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["design_numbers", "design_seats", "design_stream", "design_failover"])
+def test_the_discussion_of_a_design_problem_is_withheld(name, tmp_path):
+    copy = without_solutions(COURSE[name], tmp_path)
+    for text in ("Two designs", "<summary>Discussion", r"q.walkthrough(\"b\")"):
+        assert text in render(COURSE[name])
+        assert text not in render(copy)
+    with pytest.raises(NoWorkedSolution, match="this walkthrough"):
+        Questions(copy, Progress()).walkthrough("b")
 
 
 def test_an_added_assignment_checks_and_hints(own):
@@ -227,6 +304,7 @@ def test_a_site_has_no_trace_of_the_solution(own, tmp_path):
     pytest.importorskip("jupyterlite_pyodide_kernel")
     if shutil.which("npm") is None:
         pytest.skip("needs npm")
+    append(own, f"### BEGIN SOLUTION\n{ANSWER}\n### END SOLUTION")
     site = tmp_path / "site"
     assert build_site(site, [own], solutions=False) == ""
     assert with_secrets(path for path in site.rglob("*") if path.is_file()) == []
@@ -250,7 +328,7 @@ def feedback_of(lesson: Lesson) -> list[str]:
 @pytest.mark.parametrize("lesson", WITH_EXERCISES, ids=lambda lesson: lesson.name)
 def test_a_lesson_of_the_course_loses_its_solutions_and_nothing_else(lesson, tmp_path):
     copy = without_solutions(lesson, tmp_path / "lessons")
-    assert render(copy) == render(lesson)
+    assert render(copy) == render(without_written_solutions(lesson, tmp_path / "readable"))
     assert notebook_files(copy).keys() == notebook_files(lesson).keys()
     assert feedback_of(copy) == feedback_of(lesson)
     for id, question in lesson.questions().items():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import tokenize
 import zipfile
@@ -10,33 +11,55 @@ from pathlib import Path
 
 from superlearner.teaching.authoring.lint import place_in_checks
 from superlearner.teaching.authoring.mistake_examples import mistakes_with_examples, without_examples
+from superlearner.teaching.authoring.written_solutions import written_solutions
 from superlearner.teaching.definition.lesson import RECORDINGS, InvalidLesson, Lesson
 from superlearner.teaching.definition.lesson_files import files_in, notebook_files
 from superlearner.teaching.definition.lesson_text import Cell
 from superlearner.teaching.definition.notebook import PROOF
 from superlearner.teaching.definition.walkthroughs import walkthroughs_of
 
+_IMAGES = (".gif", ".jpeg", ".jpg", ".png", ".svg", ".webp")
+
 
 def without_solutions(lesson: Lesson, parent: Path) -> Lesson:
-    """Copy a lesson into the folder `parent`, without worked solutions, proofs and mistakes' examples.
+    """Copy a lesson into the folder `parent`, without marked solutions, proofs and mistakes' examples.
 
-    The walkthroughs that play a worked solution are recorded. The learner's notebook is the same for both.
+    The walkthroughs that play a worked solution are recorded.
 
     Raises
     ------
     InvalidLesson
-        If a walkthrough fails, or an example cannot be removed.
+        If a marker is not understood, a walkthrough fails, or an example cannot be removed.
     """
+    if not lesson.has_solutions:
+        return _copy(lesson, parent)
+    for cell in lesson.cells():
+        lesson.cut(cell, solution=False)  # here, an error has the author's line number
+    copy = _copy(lesson, parent)
+    (copy.folder / "lesson.md").write_text(_text(copy), "utf-8")
+    (copy.folder / RECORDINGS).write_text(json.dumps({"walkthroughs": _recordings(lesson, copy)}), "utf-8")
+    _remove_examples(lesson, copy)
+    return copy
+
+
+def without_written_solutions(lesson: Lesson, parent: Path) -> Lesson:
+    """Return a lesson with an assignment's text that still has its worked solutions; if needed, a copy in `parent`."""
+    return _copy(lesson, parent) if written_solutions(lesson) else lesson
+
+
+def _copy(lesson: Lesson, parent: Path) -> Lesson:
+    """Copy a lesson without its written solutions, and without the images that only those show."""
+    hidden = written_solutions(lesson)
+    whole = lesson.text()
+    text = "".join(f"{line}\n" for number, line in enumerate(whole.splitlines(), 1) if number not in hidden)
     copy = Lesson(parent / lesson.name)
     for name, path in (notebook_files(lesson) | files_in(lesson.folder)).items():
-        if _is_our_archive(path):
+        is_withheld = path.suffix.lower() in _IMAGES and name in whole and name not in text
+        if is_withheld or _is_our_archive(path):
             continue
         (copy.folder / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(path, copy.folder / name)
-    if lesson.has_solutions:
-        (copy.folder / "lesson.md").write_text(_text(lesson), "utf-8")
-        (copy.folder / RECORDINGS).write_text(json.dumps({"walkthroughs": _recordings(lesson)}), "utf-8")
-        _remove_examples(lesson, copy)
+    (copy.folder / "lesson.md").write_text(text, "utf-8")
     return copy
 
 
@@ -68,12 +91,21 @@ def _source(lesson: Lesson, cell: Cell) -> str:
     return cell.source if is_prediction else blank
 
 
-def _recordings(lesson: Lesson) -> dict[str, dict[str, str]]:
+def _recordings(lesson: Lesson, copy: Lesson) -> dict[str, dict[str, str]]:
     from superlearner.teaching.questions.walkthroughs import show_walkthrough  # loads the debugger
 
+    withheld = _walkthroughs_in(lesson) - _walkthroughs_in(copy)
     with lesson.importing():
-        shown = {id: show_walkthrough(lesson, id) for id, one in walkthroughs_of(lesson).items() if one.of}
+        shown = {
+            id: show_walkthrough(lesson, id)
+            for id, one in walkthroughs_of(lesson).items()
+            if one.of and id not in withheld
+        }
     return {id: {"text": one.text, "html": one.html} for id, one in shown.items()}
+
+
+def _walkthroughs_in(lesson: Lesson) -> set[str]:
+    return set(re.findall(r"""q\.walkthrough\(\s*["']([^"']+)""", lesson.text()))
 
 
 def _remove_examples(lesson: Lesson, copy: Lesson) -> None:

@@ -51,7 +51,8 @@ from superlearner.teaching.definition.lesson_text import Cell, UnreadableOptions
 LESSONS_VARIABLE = "SUPERLEARNER_LESSONS"
 #: The file that only a lesson without solutions has. It holds the walkthroughs that needed them.
 RECORDINGS = "without_solutions.json"
-_MARKER = re.compile(r"\s*### (BEGIN|END) (SOLUTION|STARTER)\s*$")
+#: A line with a marker, in any comment style. One in quotes is a string or a mention.
+MARKER = re.compile(r"""(?:[^\w"'`]|_)*(BEGIN|END)\s+(SOLUTION|STARTER)(?:[^\w"'`]|_)*$""", re.IGNORECASE)
 #: Markers of other tools, which would not be cut: nbgrader's tests, and those of otter-grader.
 _FOREIGN = re.compile(r"\s*#+\s*((BEGIN|END)\s+[A-Z]{4}|SOLUTION\b)")
 
@@ -288,7 +289,7 @@ def _strip(source: str, *, keep: str) -> str:
     kept: list[str] = []
     inside: str | None = None
     for number, line in enumerate(source.splitlines()):
-        marker = _MARKER.match(line)
+        marker = MARKER.match(line.upper())
         if marker is not None:
             inside = _step_over(marker.group(1), marker.group(2), inside, line, number)
         elif _FOREIGN.match(line):

@@ -49,6 +49,8 @@ def notebook(
         source = lesson.cut(cell, solution=solution)
         if cell.kind == "markdown":
             source = for_notebook(source)
+            if not source:
+                continue
         if cell.kind == "code":
             after_experiment = after_experiment or "with q.experiment(" in source
         elif after_experiment:

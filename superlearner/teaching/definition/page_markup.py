@@ -1,6 +1,7 @@
-"""The markup of ``lesson.md`` that only matters to the lesson's web page. Notebooks never contain it.
+"""The markup of ``lesson.md`` that only matters to a web page or an assignment. Notebooks never contain it.
 
 The page leaves out text within ``<notebook-only>``, and unfolds a ``<details data-print>`` on paper.
+Comments that mark a solution are for ``--without-solutions``.
 
 >>> text = "Each point is one run.<notebook-only> Press **Run all**.</notebook-only>"
 >>> for_notebook(text), for_page(text)
@@ -16,8 +17,9 @@ import re
 #: A code span or a fenced block, in which a tag is ordinary text.
 _CODE = r"(?P<code>(?P<fence>`++|~{3,}+).*?(?P=fence))"
 _TAG = "</?notebook-only>"
-_MARKUP = re.compile(rf"{_CODE}|{_TAG}|(?<=<details) data-print\b", re.DOTALL)
-_PASSAGE = re.compile(rf"{_CODE}|<notebook-only>(?:(?!{_TAG}).)*</notebook-only>", re.DOTALL)
+_MARKER = r"<!-- (?:BEGIN|END) SOLUTION -->\n*"
+_MARKUP = re.compile(rf"{_CODE}|{_MARKER}|{_TAG}|(?<=<details) data-print\b", re.DOTALL)
+_PASSAGE = re.compile(rf"{_CODE}|{_MARKER}|<notebook-only>(?:(?!{_TAG}).)*</notebook-only>", re.DOTALL)
 
 
 def for_notebook(markdown: str) -> str:

@@ -18,7 +18,7 @@ from typing import Any
 
 import superlearner
 from superlearner._util.install_command import install_command
-from superlearner.teaching.authoring.assignment import without_solutions
+from superlearner.teaching.authoring.assignment import without_solutions, without_written_solutions
 from superlearner.teaching.authoring.figures import outdated_figures
 from superlearner.teaching.authoring.spoilers import give_aways
 from superlearner.teaching.definition.course import REAL_ONLY, course_folder, needs_real_cluster
@@ -112,6 +112,9 @@ def build_site(
             shared = [without_solutions(lesson, Path(work) / "lessons") for lesson in lessons]
             needed = {name: path for lesson in shared for name, path in notebook_files(lesson).items()}
             warnings += give_aways(shared, lessons)
+            # The readable pages are recorded with the worked solutions, but must have the assignment's text.
+            lessons = [without_written_solutions(lesson, Path(work) / "readable") for lesson in lessons]
+            notebooks = {f"{lesson.name}.ipynb": published_notebook(lesson) for lesson in lessons}
             if any(lesson.part == 1 for lesson in lessons):
                 warnings.append("Warning: the library's superlearner.examples gives away lessons 1 to 12.")
         lite = Path(work) / "lite"
