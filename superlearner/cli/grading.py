@@ -43,7 +43,7 @@ _seed_option = click.option(
 @click.option(
     "--roster",
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
-    help="Write the marks in the format of this CSV file from Canvas or Moodle, or any with a column of ids. "
+    help="Write the marks in the format of this CSV file from your platform, or any with a column of ids. "
     "Without --gradebook, the file itself is updated.",
 )
 @click.option("--column", metavar="NAME", help="The roster's column that takes the marks.")
@@ -91,8 +91,9 @@ def grade(
 
     For one file, the exit code is 0 if all exercises pass, and otherwise 1.
 
-    A class is several files, folders or zip archives, such as a download from Canvas, Moodle, Blackboard or
-    Gradescope. The exit code is then 0 if every student has a mark, and otherwise 1.
+    A class is several files, folders or zip archives, such as a download from Canvas, Moodle, Blackboard,
+    Brightspace or Gradescope. The exit code is then 0 if every student has a mark, and otherwise 1. Without --points,
+    an existing table keeps its points.
 
     The code runs as you: its limits contain accidents, not attackers.
     """
@@ -125,11 +126,10 @@ def grade(
     worth = _points(points, grader.exercises)
     if is_class:
         from superlearner.cli.marking import Outputs, mark_class
-        from superlearner.teaching.marking.marks import Scheme
 
         outputs = Outputs(gradebook, roster, column or "", id_column, html, as_json)
         with stops_cleanly(), _writing_reports():
-            ok = mark_class(grader, paths, Scheme(grader.lesson.name, worth), outputs, jobs)
+            ok = mark_class(grader, paths, worth if points else {}, outputs, jobs)
     else:
         ok = _grade_one(grader, paths[0], worth, gradescope=gradescope, html=html, as_json=as_json)
     if not ok:

@@ -10,7 +10,7 @@ import click
 
 from superlearner._util.paths import local_path
 from superlearner.cli.grading import autograder, grade
-from superlearner.cli.output import json_option, print_json, write_file
+from superlearner.cli.output import json_option, print_json, warn_unless_csv, write_file
 from superlearner.cli.signals import stops_cleanly
 from superlearner.errors import SuperlearnerError
 from superlearner.views.text import numbers as fmt
@@ -28,7 +28,7 @@ class LessonsBroken(SuperlearnerError):
 _without_solutions = click.option(
     "--without-solutions",
     is_flag=True,
-    help="Leave out the worked solutions and the mistakes' examples, as for an assignment.",
+    help="Leave out the worked solutions, marked answers and the mistakes' examples, as for an assignment.",
 )
 
 
@@ -328,6 +328,7 @@ def show_class(
     if save is not None:
         write_file(save, classroom.to_html())
     if gradebook is not None:
+        warn_unless_csv(gradebook)
         write_file(gradebook, f"\ufeff{classroom.gradebook()}")  # Excel needs the mark to recognise UTF-8
     notes = {"left_out": classroom.left_out, "warnings": classroom.warnings}
     if as_json:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
@@ -11,21 +11,25 @@ from pathlib import Path
 import click
 
 from superlearner._util.immutable import immutable
-from superlearner.cli.output import print_json
-from superlearner.teaching.marking.marks import Scheme
+from superlearner.cli.output import print_json, warn_unless_csv
+from superlearner.teaching.marking import own_table, roster_table
+from superlearner.teaching.marking.marks import Mark, Scheme
 from superlearner.teaching.marking.own_table import OwnTable
 from superlearner.teaching.marking.pages import Pages
 from superlearner.teaching.marking.results import Results
 from superlearner.teaching.marking.roster import Roster
 from superlearner.teaching.marking.roster_table import RosterTable
 from superlearner.teaching.marking.sheets import InvalidTable
-from superlearner.teaching.marking.table_file import TableFile, exclusive, read_table
+from superlearner.teaching.marking.table_file import TableFile, exclusive, read_record, read_table
+from superlearner.teaching.submissions.attempts import Submission
 from superlearner.teaching.submissions.class_run import ClassRun, default_jobs
 from superlearner.teaching.submissions.collection import Collector
 from superlearner.teaching.submissions.files import Handout
 from superlearner.teaching.submissions.grader import Grader
 
 _announce = partial(click.echo, err=True)
+#: The most students that an error names.
+_NAMED = 5
 
 
 @immutable
@@ -46,19 +50,30 @@ class Outputs:
 
 
 def mark_class(
-    grader: Grader, paths: Sequence[Path], scheme: Scheme, outputs: Outputs, jobs: int | None
+    grader: Grader, paths: Sequence[Path], points: Mapping[str, float], outputs: Outputs, jobs: int | None
 ) -> bool:
-    """Show the table of marks, and return whether every student has one."""
+    """Show the table of marks, and return whether every student has one. `points` is empty if none were given."""
     if outputs.pages is not None and outputs.pages.is_file():
         raise click.UsageError(
             f"For a class, --html names a folder, but {outputs.pages} is a file. Nothing was graded."
         )
     with exclusive(outputs.table, _announce) if outputs.table else nullcontext():
-        return _mark(grader, paths, scheme, outputs, jobs)
+        return _mark(grader, paths, points, outputs, jobs)
 
 
-def _mark(grader: Grader, paths: Sequence[Path], scheme: Scheme, outputs: Outputs, jobs: int | None) -> bool:
-    gradebook = _open_gradebook(scheme, outputs)
+def _mark(
+    grader: Grader, paths: Sequence[Path], points: Mapping[str, float], outputs: Outputs, jobs: int | None
+) -> bool:
+    scheme = Scheme(grader.lesson.name, points or dict.fromkeys(grader.exercises, 1))
+    roster = _read_roster(outputs.roster, outputs) if outputs.roster else None
+    with _refusing(
+        outputs.table, "fix that, choose a new --gradebook, or give a platform's export as --roster"
+    ):
+        recorded = _recorded_scheme(scheme, roster, outputs.table)
+        if not points and recorded != scheme:
+            scheme = recorded
+            _announce(f"Using the points of the earlier marks: {_as_options(scheme)}")
+        gradebook = _open_gradebook(scheme, roster, outputs)
     with tempfile.TemporaryDirectory(prefix="class-", ignore_cleanup_errors=True) as spool:
         collector = Collector(
             Path(spool),
@@ -74,9 +89,11 @@ def _mark(grader: Grader, paths: Sequence[Path], scheme: Scheme, outputs: Output
             _announce(warning)
         if not submissions:
             raise click.ClickException("No Python file or notebook was found, so nothing was graded.")
-        pages = Pages(outputs.pages, grader.lesson.title) if outputs.pages else None
+        pages = Pages(outputs.pages, grader.lesson, has_roster=roster is not None) if outputs.pages else None
         with _refusing(outputs.roster, "check --column"):
             results = Results(scheme, collector, submissions, gradebook=gradebook, pages=pages)
+        if gradebook is not None:
+            _refuse_other_points(gradebook, submissions, scheme, recorded)
         jobs = min(jobs or default_jobs(grader), len(submissions))
         _announce(f"Submissions to grade: {len(submissions)}, {jobs} at a time.")
         run = ClassRun(grader, lambda one, grades: _announce(results.add(one, grades)), _announce)
@@ -94,6 +111,8 @@ def _mark(grader: Grader, paths: Sequence[Path], scheme: Scheme, outputs: Output
             else:
                 click.echo(results.table().encode(errors="replace"))
             _announce(results.summary())
+            if pages is not None:
+                _finish_pages(pages, gradebook)
     if gradebook is not None and gradebook.problem:
         _announce(
             f"{gradebook.path.name} {gradebook.problem}, so it is not up to date. The results are kept: "
@@ -112,26 +131,65 @@ def _refusing(path: Path | None, advice: str) -> Iterator[None]:
         raise click.UsageError(f"{path} {error}. Nothing was graded; {advice}.") from None
 
 
-def _open_gradebook(scheme: Scheme, outputs: Outputs) -> TableFile | None:
-    path = outputs.table
-    if path is None:
-        return None
-    with _refusing(path, "fix that, choose a new --gradebook, or give a platform's export as --roster"):
-        if outputs.roster is None:
-            return TableFile(path, OwnTable(scheme, read_table(path)), _announce)
-        roster = _read_roster(outputs.roster, scheme, outputs)
-        table = RosterTable(scheme, roster, in_place=path.resolve() == outputs.roster.resolve())
-        return TableFile(path, table, _announce)
-
-
-def _read_roster(path: Path, scheme: Scheme, outputs: Outputs) -> Roster:
+def _read_roster(path: Path, outputs: Outputs) -> Roster:
     with _refusing(path, "check --roster, --column and --id-column"):
         roster = Roster(read_table(path), outputs.column, outputs.id_column)
     if roster.is_new_column:
         _announce(f"{outputs.column!r} is a new column: {path} has none of that name.")
+    return roster
+
+
+def _recorded_scheme(scheme: Scheme, roster: Roster | None, table: Path | None) -> Scheme:
+    """Return `scheme` with the points of the lesson's earlier marks in `table`, if it has any."""
+    if table is None:
+        return scheme
+    if roster is None:
+        recorded = own_table.recorded_points(scheme, read_table(table))
+    else:
+        recorded = roster_table.recorded_points(scheme, roster, read_record(table))
+    return Scheme(scheme.lesson, {id: recorded.get(id, points) for id, points in scheme.points.items()})
+
+
+def _as_options(scheme: Scheme) -> str:
+    return " ".join(f"--points {id}={points:g}" for id, points in scheme.points.items())
+
+
+def _open_gradebook(scheme: Scheme, roster: Roster | None, outputs: Outputs) -> TableFile | None:
+    path = outputs.table
+    if path is None:
+        return None
+    warn_unless_csv(path)
+    if roster is None or outputs.roster is None:
+        return TableFile(path, OwnTable(scheme, read_table(path)), _announce)
     if (maximum := roster.maximum()) not in (None, scheme.most):
         _announce(
-            f"{path} allows {maximum:g} points, but the exercises add up to {scheme.most:g}. "
+            f"{outputs.roster} allows {maximum:g} points, but the exercises add up to {scheme.most:g}. "
             "Marks are not scaled: set them with --points."
         )
-    return roster
+    table = RosterTable(scheme, roster, in_place=path.resolve() == outputs.roster.resolve())
+    return TableFile(path, table, _announce)
+
+
+def _refuse_other_points(
+    gradebook: TableFile, submissions: Sequence[Submission], scheme: Scheme, recorded: Scheme
+) -> None:
+    students = gradebook.with_other_points([Mark(scheme, one, ()) for one in submissions if one.file])
+    if not students:
+        return
+    names = ", ".join(students[:_NAMED]) + (
+        f" and {len(students) - _NAMED} more" if students[_NAMED:] else ""
+    )
+    alternative = f", or keep the earlier points: {_as_options(recorded)}" if recorded != scheme else "."
+    raise click.UsageError(
+        f"{gradebook.path.name} has marks with other points, for {names}. Nothing was graded or changed. "
+        f"Mark their work in the same run{alternative}"
+    )
+
+
+def _finish_pages(pages: Pages, gradebook: TableFile | None) -> None:
+    if gradebook is not None:
+        pages.withdraw_totals(gradebook.overruled, gradebook.declined)
+    if archive := pages.pack_for_moodle():
+        _announce(
+            f'\nTo return the feedback, give {archive} to Moodle\'s "Upload multiple feedback files in a zip".'
+        )

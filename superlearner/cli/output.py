@@ -45,3 +45,13 @@ def write_file(path: Path, text: str) -> None:
         path.write_text(text, encoding="utf-8")
     except OSError as error:
         raise click.FileError(str(path), error.strerror) from error
+
+
+def warn_unless_csv(path: Path) -> None:
+    """Warn if a CSV file is about to be written under the name of a workbook."""
+    if path.suffix.lower() in (".xlsx", ".xlsm", ".ods", ".numbers"):
+        click.echo(
+            f"Warning: {path} is written as CSV, which a spreadsheet may not open under that name. "
+            f"Name it {path.with_suffix('.csv').name} instead.",
+            err=True,
+        )

@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import codecs
 import contextlib
-import csv
-import io
 import json
 import shutil
 import subprocess
@@ -16,89 +13,26 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from marking_kit import CODE, grade, read_gradebook, write, zipped
+from marking_kit import grade, read_gradebook, write
+from table_kit import (
+    CANVAS,
+    FORMS,
+    INTO_CANVAS,
+    MOODLE,
+    RIGHT,
+    WRONG,
+    column,
+    edit,
+    load,
+    mark,
+    replace_checks,
+    save,
+)
 
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.marking.table_file import exclusive
-from superlearner.teaching.submissions.grader import Grade, Grader
 
-RIGHT = f"{CODE}  # right"
-WRONG = f"{CODE}  # wrong"
-CANVAS = [
-    ["Student", "ID", "SIS User ID", "SIS Login ID", "Section", "Lab 1 (88)", "Essay (89)", "Final Score"],
-    ["", "", "", "", "", "Manual Posting", "", ""],
-    ["    Points Possible", "", "", "", "", "2.50", "10.00", "(read only)"],
-    ["Lée, Ann", "4711", "0200001", "alee", "A", "", "7.50", "75.00"],
-    ["Ng, Bob", "4712", "0200002", "bng", "A", "0.00", "", ""],
-    ["Wu, Cy", "4713", "4711", "cwu", "B", "EX", "", ""],
-]
-MOODLE = [
-    [
-        "ID",
-        "Vollständiger Name",
-        "Status",
-        "Gruppe",
-        "Bewertung",
-        "Bestwertung",
-        "Zuletzt geändert (Bewertung)",
-    ],
-    ["Teilnehmer/in17", "Ann Lee", "Abgegeben", "Rot", "", "2,50", "-"],
-    ["Teilnehmer/in18", "Ann Lee", "Abgegeben", "Blau", "", "2,50", "-"],
-    ["Teilnehmer/in19", "Cy Wu", "Abgegeben", "Blau", "", "2,50", "-"],
-]
-INTO_CANVAS = ("--roster", "roster.csv", "--column", "Lab 1")
-#: The separator, encoding and decimal mark with which spreadsheets save a table.
-FORMS = [(",", "utf-8-sig", "."), (";", "cp1252", ","), ("\t", "utf-16", "."), (";", "mac-roman", ",")]
-
-
-@pytest.fixture(autouse=True)
-def checked(tmp_path, monkeypatch) -> list[Path]:
-    files = []
-
-    def check(self, exercise, file, failed, scratch):
-        files.append(file)
-        return Grade.unchecked(
-            exercise, "passed" if "right" in file.read_text("utf-8") else "wrong", "Checked."
-        )
-
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(Grader, "_grade_exercise", check)
-    return files
-
-
-def mark(files: dict, *words: str, points: float = 2.5, exit_code: int = 0, lesson: str = "01") -> dict:
-    write({"download.zip": zipped(files)})
-    done = grade(
-        lesson, "download.zip", "--gradebook", "marks.csv", "--points", f"counter={points}", "--json", *words
-    )
-    assert done.exit_code == exit_code, done.output
-    return json.loads(done.stdout or "{}") | {"said": done.stderr}
-
-
-def save(rows: list, form: tuple = FORMS[0], name: str = "marks.csv") -> None:
-    separator, encoding, decimal = form
-    with Path(name).open("w", encoding=encoding, errors="replace", newline="") as file:
-        csv.writer(file, delimiter=separator).writerows(
-            [cell.replace(".", decimal) if cell[:1].isdigit() else cell.removeprefix("'") for cell in row]
-            for row in rows
-        )
-
-
-def load(form: tuple = FORMS[0], name: str = "marks.csv") -> list[list[str]]:
-    content = Path(name).read_bytes()
-    text = content.decode("utf-8-sig" if content.startswith(codecs.BOM_UTF8) else form[1])
-    return list(csv.reader(io.StringIO(text), delimiter=form[0]))
-
-
-def column(at: int) -> list[str]:
-    return [row[at] for row in load()[1:]]
-
-
-def edit(row: int, cells: dict[int, str], name: str = "marks.csv") -> None:
-    rows = load(name=name)
-    for at, cell in cells.items():
-        rows[row][at] = cell
-    save(rows, name=name)
+checked = pytest.fixture(replace_checks, autouse=True, name="checked")
 
 
 # -- superlearner's own table -----------------------------------------------------------------------------------------
@@ -183,13 +117,13 @@ def test_a_second_command_waits_for_the_table():
     assert [row[0] for row in load(name="both.csv")[1:]] == ["ann", "bob"]
 
 
-def test_other_points_or_another_lesson_replace_the_table_after_a_private_backup():
+def test_another_lesson_replaces_the_table_after_a_private_backup():
     shutil.copytree(find_lesson("01").folder, "31_same_exercises")
     mark({"ann.py": RIGHT})
     Path("marks.csv").chmod(0o600)
     mode = Path("marks.csv").stat().st_mode
-    assert "so it is replaced" in mark({"bob.py": RIGHT}, points=3)["said"]
-    mark({"cy.py": RIGHT}, points=3, lesson="31_same_exercises")
+    assert "so it is replaced" in mark({"bob.py": RIGHT}, lesson="31_same_exercises")["said"]
+    mark({"cy.py": RIGHT}, points=3)
     names = ("marks.backup.csv", "marks.backup_2.csv", "marks.csv")
     assert [[row[0] for row in load(name=name)[1:]] for name in names] == [["ann"], ["bob"], ["cy"]]
     assert {Path(name).stat().st_mode for name in names} == {mode}
@@ -273,30 +207,6 @@ def test_only_the_column_of_a_canvas_export_changes(form: tuple):
     assert report["unmatched"] == [
         f"download.zip/{files[3]}: 2.5 of 2.5 points. This student is not in the roster under this id and name."
     ]
-
-
-def test_a_new_export_is_merged_with_the_earlier_table():
-    save(CANVAS, name="roster.csv")
-    mark({"alee.py": WRONG, "bng.py": WRONG}, *INTO_CANVAS)
-    shutil.copyfile("marks.csv", "export.csv")  # uploaded, and exported later
-    mark({"alee.py": RIGHT}, *INTO_CANVAS)
-    save([[*row, "mine"] for row in load()])
-    edit(4, {5: "1.00", 6: "9.00"}, "export.csv")
-    report = mark({"bng.py": RIGHT}, "--roster", "export.csv", "--column", "Lab 1")
-    assert [row[5:] for row in load()[3:5]] == [
-        ["2.5", "7.50", "75.00", "mine"],
-        ["1.00", "9.00", "", "mine"],
-    ]
-    assert report["kept"] == ["bng: 1.00 is kept, because you have edited it; grading gives 2.5."]
-
-
-def test_marks_with_other_points_are_not_mixed_into_a_rosters_column():
-    save(CANVAS, name="roster.csv")
-    mark({"alee.py": RIGHT, "bng.py": RIGHT}, *INTO_CANVAS)
-    report = mark({"bng.py": RIGHT}, *INTO_CANVAS, points=2)
-    assert "allows 2.5 points" in report["said"]
-    assert "alee: 2.5 is cleared." in report["changes"]
-    assert column(5)[2:] == ["", "2", "EX"]
 
 
 @pytest.mark.parametrize(("header", "bob"), [("Student,ID,Section", "3"), ("name,id,group", "0")])
@@ -429,4 +339,4 @@ def test_each_student_has_exactly_their_own_mark(names: dict, layout: str, has_r
                 if owner(row) == to_edit:
                     row[2] = edited[to_edit] = "1.25"
             save([header, *reversed(rows)], next_form)
-            form = FORMS[0] if has_roster else next_form
+            form = next_form

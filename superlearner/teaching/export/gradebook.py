@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import PurePath
 
 from superlearner._util.immutable import immutable
+from superlearner.teaching.export.inputs import WORK_ARCHIVE
 from superlearner.teaching.export.rows import Course, Row, course_order, merge, to_rows
 
 #: The first columns of a gradebook. One column per lesson follows.
@@ -41,6 +42,8 @@ class Learner:
 def _name_of(file: str) -> str:
     path = PurePath(file)
     name = path.parent.name.removesuffix(".zip") if _GENERIC.fullmatch(path.stem) else path.stem
+    if WORK_ARCHIVE.fullmatch(name):
+        name = path.parent.parent.name.removesuffix(".zip") or name
     return _SUFFIX.sub("", name) or path.stem
 
 

@@ -17,6 +17,10 @@ from superlearner.teaching.export.parsing import FILE_LIMIT
 
 #: The most bytes that are unpacked from one archive, including archives inside it.
 ARCHIVE_LIMIT = 64 * 2**20
+#: The file that identifies an archive from the site's *Download my work*, which is one learner's.
+WORK_MANIFEST = "superlearner-work.json"
+#: The name of such an archive without its extension, also after a browser has numbered it.
+WORK_ARCHIVE = re.compile(r"superlearner-work(-\d{4}-\d\d-\d\d)?(\W+\d{1,3}\)?)?")
 #: The largest index of an archive, in bytes: about 10,000 files. `zipfile` loads it whole.
 _INDEX_LIMIT = 2**20
 _UTF8_FLAG = 0x800

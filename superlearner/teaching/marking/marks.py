@@ -66,6 +66,11 @@ class Mark:
         return self.student.is_generic or (is_exercise and not self.student.id)
 
     @property
+    def identity(self) -> str:
+        """What tells this student's feedback page from the others."""
+        return with_slashes(self.submission.origin) if self.is_anonymous else self.student.label
+
+    @property
     def scores(self) -> list[float]:
         """The total, and the points of each exercise; empty unless all were judged."""
         is_complete = self.grades and all(one.judged for one in self.grades)

@@ -6,7 +6,7 @@ import hashlib
 import re
 import unicodedata
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from urllib.parse import quote
 
 from superlearner.teaching.export.gradebook import as_text
@@ -26,9 +26,15 @@ from superlearner.teaching.submissions.platforms import Student, canvas_name
 
 #: Plain ASCII without separators, which no spreadsheet changes. Tables of version 0.4 have no such column.
 _RECORD = re.compile(
-    r"(?P<scheme>lesson=\S+ points=\w+) student=(?P<student>\w+) attempt=(?P<attempt>\d{1,20}) "
+    r"(?P<scheme>lesson=(?P<lesson>\S+) points=\w+) student=(?P<student>\w+) attempt=(?P<attempt>\d{1,20}) "
     r"passed=(?P<passed>[yn]*) notes=(?P<notes>\w+)"
 )
+
+
+def recorded_points(scheme: Scheme, content: bytes) -> Mapping[str, float]:
+    """Return the points with which the lesson was marked into a table; nothing if it never was."""
+    earlier = _earlier_scheme(scheme, _read(content))
+    return earlier.points if earlier else {}
 
 
 class OwnTable:
@@ -36,7 +42,7 @@ class OwnTable:
 
     def __init__(self, scheme: Scheme, content: bytes) -> None:
         self._scheme = scheme
-        rows = _Rows(scheme, content)
+        rows = _open(scheme, content)
         self._known = set(rows.by_student)
         self._courses = {_course(rows.student(row)) for row in rows.sheet.rows} - {""}
         self._submitted: Counter[str] = Counter()
@@ -50,15 +56,23 @@ class OwnTable:
         self._submitted = Counter(map(_key, students))
         return {}
 
-    def update(self, content: bytes, record: bytes, marks: Sequence[Mark]) -> Update:
-        """Enter marks into a table, or replace a table of another lesson or with other points."""
-        rows = _Rows(self._scheme, content)
+    def with_other_points(self, content: bytes, record: bytes, planned: Sequence[Mark]) -> list[str]:
+        """Return the students who were marked with other points, and whom the `planned` marks do not cover."""
+        rows = _open(self._scheme, content)
+        if rows.scheme.columns == self._scheme.columns:
+            return []
+        covered = [rows.find(one, has_namesake=self._submitted[_key(one.student)] > 1) for one in planned]
+        return [rows.student(row).label for row in rows.marked() if row not in covered]
+
+    def update(self, content: bytes, record: bytes, marks: Sequence[Mark], backup: str) -> Update:
+        """Enter marks into a table, or replace a table of another lesson."""
+        rows = _open(self._scheme, content)
         update = Update()
-        if rows.replaces_other:
-            update.changes.append(
-                "The table was for another lesson or other points, so it is replaced. "
-                "To add to it instead, restore the backup and give the same lesson and --points."
-            )
+        if content and (rows.is_new or list(rows.scheme.points) != list(self._scheme.points)):
+            rows = _Rows(self._scheme, Sheet([]))
+            update.changes.append("The table was for another lesson or other exercises, so it is replaced.")
+        elif rows.scheme.columns != self._scheme.columns:
+            update.changes += rows.change_points(self._scheme)
         for mark in marks:
             row = rows.find(mark, has_namesake=self._submitted[_key(mark.student)] > 1)
             if row is None:
@@ -72,6 +86,7 @@ class OwnTable:
                         f"{mark.submission.origin} names no student, so it gets its own row."
                     )
                 rows.write(rows.add(mark.student), mark)
+                update.entered += mark.total is not None
             elif update.replaces(rows.student(row).label, rows.entry(row, mark.submission.origin), mark):
                 if not mark.student.id and rows.names_other_file(row, mark):
                     update.changes.append(
@@ -79,7 +94,9 @@ class OwnTable:
                         "If these are two people, rename one file and mark both again."
                     )
                 rows.write(row, mark)
-        update.edited = rows.edited()
+        for row, entry in rows.edited():
+            update.edited[rows.student(row).label] = entry
+            update.overruled |= {rows.student(row).label, with_slashes(rows.file(row))}
         update.content = rows.sheet.encode()
         return update
 
@@ -87,15 +104,10 @@ class OwnTable:
 class _Rows:
     """One version of the table."""
 
-    def __init__(self, scheme: Scheme, content: bytes) -> None:
-        self._scheme = scheme
-        self._scheme_record = f"lesson={quote(scheme.lesson).lower()} points={_digest(*scheme.columns)}"
-        self.sheet = read_sheet(content, _is_header) if content else Sheet([])
-        if content and not _is_header(self.sheet.header):
-            raise InvalidTable("exists and is not an earlier table of marks")
-        self.replaces_other = bool(content) and not self._has_this_scheme()
-        if self.replaces_other:
-            self.sheet = Sheet([])
+    def __init__(self, scheme: Scheme, sheet: Sheet) -> None:
+        self.scheme = scheme
+        self.sheet = sheet
+        self.is_new = not sheet.header
         self._name = self.sheet.column("student")
         self._id = self.sheet.column("id")
         self._scores = [self.sheet.column(as_text(name)) for name in scheme.columns]
@@ -110,12 +122,35 @@ class _Rows:
                 row
             )
 
-    def _has_this_scheme(self) -> bool:
-        at = self.sheet.find("record")
-        records = [] if at is None else [_parse(row[at]) for row in self.sheet.rows]
-        if schemes := {record["scheme"] for record in records if record}:
-            return schemes == {self._scheme_record}
-        return all(self.sheet.find(name) is not None for name in self._scheme.columns)
+    def marked(self) -> list[Row]:
+        """Return the rows of graded files whose total is a number."""
+        graded = (row for row in self.sheet.rows if row[self._record] or row[self._file])
+        return [row for row in graded if number(row[self._scores[0]]) is not None]
+
+    def change_points(self, scheme: Scheme) -> list[str]:
+        """Convert all unedited marks at once, so that an interrupted run mixes no points. Return what has changed."""
+        changes = []
+        for row in self.marked():
+            entry = self.entry(row, "")
+            if entry.edited:
+                continue
+            scores = scheme.scores(self._passed(row))
+            for at, score in zip(self._scores, scores, strict=False):
+                row[at] = self.sheet.format(score)
+            if not equals(entry.cell, scores[0]):
+                changes.append(f"{self.student(row).label}: {entry.cell} -> {scores[0]:g}")
+        for row in self.sheet.rows:
+            if record := _parse(row[self._record]):
+                row[self._record] = record[0].replace(record["scheme"], _scheme_record(scheme))
+        for at, name in zip(self._scores, scheme.columns, strict=True):
+            self.sheet.header[at] = as_text(name)
+        self.scheme = scheme
+        return changes
+
+    def _passed(self, row: Row) -> list[bool]:
+        if record := _parse(row[self._record]):
+            return [flag == "y" for flag in record["passed"]]
+        return [bool(number(row[at])) for at in self._scores[1:]]
 
     def student(self, row: Row) -> Student:
         return Student(_text(row[self._name]), _text(row[self._id]))
@@ -158,10 +193,8 @@ class _Rows:
     def entry(self, row: Row, origin: str) -> Entry:
         cells = [row[at] for at in self._scores]
         record = _parse(row[self._record])
-        passed = (
-            [flag == "y" for flag in record["passed"]] if record else [bool(number(one)) for one in cells[1:]]
-        )
-        written = zip(cells, self._scheme.scores(passed), strict=False)
+        passed = self._passed(row)
+        written = zip(cells, self.scheme.scores(passed), strict=False)
         edited = not passed or any(cell.strip() and not equals(cell, score) for cell, score in written)
         if record:
             return Entry(cells[0], edited, int(record["attempt"]))
@@ -176,9 +209,9 @@ class _Rows:
         plain = {self._name, self._id, *self._scores, self._file, self._page}
         return any(cell.strip() not in ("", "Late.") for at, cell in enumerate(row) if at not in plain)
 
-    def edited(self) -> dict[str, str]:
-        entries = {self.student(row).label: self.entry(row, "") for row in self.sheet.rows if row[self._file]}
-        return {who: entry.cell for who, entry in entries.items() if entry.edited and entry.cell.strip()}
+    def edited(self) -> list[tuple[Row, Entry]]:
+        entries = [(row, self.entry(row, "")) for row in self.sheet.rows if row[self._file]]
+        return [(row, entry) for row, entry in entries if entry.edited and entry.cell.strip()]
 
     def write(self, row: Row, mark: Mark) -> None:
         record = _parse(row[self._record])
@@ -196,7 +229,7 @@ class _Rows:
         key = record["student"] if record else _key(mark.student)
         passed = "".join("y" if score else "n" for score in mark.scores[1:])
         row[self._record] = (
-            f"{self._scheme_record} student={key} attempt={mark.student.attempt} "
+            f"{_scheme_record(self.scheme)} student={key} attempt={mark.student.attempt} "
             f"passed={passed} notes={_digest(own_notes)}"
         )
 
@@ -208,6 +241,45 @@ class _Rows:
         if is_same_person or not total or mark.total is None or equals(total, mark.total):
             return ""
         return f"Earlier mark: {total} for {self.file(row)}."
+
+
+def _read(content: bytes) -> Sheet:
+    sheet = read_sheet(content, _is_header) if content else Sheet([])
+    if content and not _is_header(sheet.header):
+        raise InvalidTable("exists and is not an earlier table of marks")
+    return sheet
+
+
+def _open(scheme: Scheme, content: bytes) -> _Rows:
+    """Return a table with the points that it has; an empty one if it is for another lesson."""
+    sheet = _read(content)
+    earlier = _earlier_scheme(scheme, sheet)
+    return _Rows(earlier, sheet) if earlier else _Rows(scheme, Sheet([]))
+
+
+def _earlier_scheme(scheme: Scheme, sheet: Sheet) -> Scheme | None:
+    """Return the lesson's exercises and points as a table has them; None if it is for another lesson."""
+    at = sheet.find("record")
+    records = [] if at is None else list(filter(None, (_parse(row[at]) for row in sheet.rows)))
+    if {record["scheme"] for record in records} == {_scheme_record(scheme)}:
+        return scheme
+    matches = (re.fullmatch(r"(.+) \(of (\S+)\)", heading(cell)) for cell in sheet.header)
+    stated = {match[1]: value for match in matches if match and (value := number(match[2])) is not None}
+    # The lesson's author may have added, renamed or removed exercises since.
+    earlier = Scheme(
+        scheme.lesson, {id: stated[heading(id)] for id in scheme.points if heading(id) in stated}
+    )
+    if not equals(str(stated.get("total")), earlier.most):
+        earlier = Scheme(scheme.lesson, {**earlier.points, "others": stated.get("total", 0) - earlier.most})
+    if records:
+        return (
+            earlier if any(record["lesson"] == quote(scheme.lesson).lower() for record in records) else None
+        )
+    return earlier if earlier.points.keys() == scheme.points.keys() else None
+
+
+def _scheme_record(scheme: Scheme) -> str:
+    return f"lesson={quote(scheme.lesson).lower()} points={_digest(*scheme.columns)}"
 
 
 def _without_own_notes(cell: str, digest: str) -> str:

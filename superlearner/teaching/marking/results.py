@@ -17,6 +17,7 @@ from superlearner.views.text import numbers as fmt
 _HEADINGS = {
     "changes": "Changes to the table:",
     "kept": "Marks that were kept (to replace one, clear its cell and mark again):",
+    "missing": "Earlier marks that the export lacks (to restore one, mark that work again or type it in):",
     "unmatched": "Not entered (name the file after the student's id, or pass --id-column):",
     "review": "To review, since missing points may not be the student's fault:",
 }
@@ -75,6 +76,8 @@ class Results:
         """Return what has become of the files and of the table, and the rows to review."""
         counts = [f"{len(names)} {fate}" for fate, names in self._collector.files().items()]
         lines = ["", f"Files: {', '.join(counts)}."]
+        if self._gradebook is not None and not self._gradebook.entered:
+            lines.append(f"No mark was entered into {self._gradebook.path.name}.")
         for name, items in self._lists().items():
             if items:
                 lines += ["", _HEADINGS[name], *(f"  {item}" for item in items)]
@@ -88,6 +91,7 @@ class Results:
             "students": [mark.document() for mark in self.marks],
             "warnings": self._collector.warnings,
             "files": self._collector.files(),
+            "entered": self._gradebook.entered if self._gradebook else 0,
             "not_written": self._gradebook.problem if self._gradebook else "",
             **self._lists(),
         }
@@ -96,6 +100,7 @@ class Results:
         return {
             "changes": self._gradebook.changes if self._gradebook else [],
             "kept": self._gradebook.kept if self._gradebook else [],
+            "missing": self._gradebook.missing if self._gradebook else [],
             "unmatched": [
                 f"{mark.submission.origin}: {mark.result}. {self._unmatched[mark.student]}"
                 for mark in self.marks

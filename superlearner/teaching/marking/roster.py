@@ -5,13 +5,19 @@ The rules follow Canvas's ``gradebook_importer.rb``, and Moodle's ``importgrades
 
 from __future__ import annotations
 
+import html
 import re
 from collections.abc import Iterable
+from functools import cached_property
+from itertools import combinations
 
 from superlearner.teaching.export.gradebook import as_text
 from superlearner.teaching.export.parsing import fold
+from superlearner.teaching.marking.headings import assignment, same_assignment
 from superlearner.teaching.marking.sheets import (
     InvalidTable,
+    Row,
+    Sheet,
     heading,
     identifier,
     letters,
@@ -36,6 +42,13 @@ _PARTICIPANT = re.compile(r"(\D{2,})(\d+)")
 _ID_DIGITS = 5
 #: The columns of a Moodle worksheet before that of the group: at least the identifier and the status.
 _BEFORE_GROUP = 2
+#: What Moodle's ``clean_filename`` removes.
+_NOT_IN_FILE_NAME = re.compile(r"""[&<>"`|':\\/]""")
+
+
+def points_possible(sheet: Sheet) -> Row | None:
+    """Return the row in which Canvas has the points of each assignment."""
+    return next((row for row in sheet.rows if "points possible" in map(fold, row)), None)
 
 
 class Roster:
@@ -53,7 +66,7 @@ class Roster:
         headings = [heading(cell) for cell in self.sheet.header]
         self.is_canvas = {"id", "section"} <= set(headings) and bool({"student", "lastname"} & set(headings))
         self._canvas_id = headings.index("id") if self.is_canvas else None
-        self._possible = next((row for row in self.sheet.rows if "points possible" in map(fold, row)), None)
+        self._possible = points_possible(self.sheet)
         #: The rows of each id, for each column.
         self._index = [self._rows_by_id(at) for at in range(len(headings))]
         self._participant_column, self._participants = self._find_participants()
@@ -74,7 +87,7 @@ class Roster:
         found: dict[str, list[int]] = {}
         for at, row in enumerate(self.sheet.rows):
             if row[column].strip() and row is not self._possible and row != self.sheet.header:
-                found.setdefault(identifier(row[column]), []).append(at)
+                found.setdefault(_id_in(row[column]), []).append(at)
         return found
 
     def _find_participants(self) -> tuple[int | None, dict[str, list[int]]]:
@@ -88,16 +101,15 @@ class Roster:
         return at, {match[2]: ids[match[0]] for match in matches}
 
     def _find_marks(self, name: str) -> int | None:
-        """Return the index of a column. Canvas appends the assignment's id to its title."""
-        found = self.sheet.find(name)
-        titles = [re.sub(r" \(\d+\)$", "", heading(cell)) for cell in self.sheet.header]
-        if found is not None or heading(name) not in titles:
-            return found
-        if titles.count(heading(name)) > 1:
-            raise InvalidTable(
-                f"has two assignments named {name!r}: give --column with the number in parentheses"
-            )
-        return titles.index(heading(name))
+        """Return the index of a column, given its heading or its assignment's title."""
+        if (exact := self.sheet.find(name)) is not None:
+            return exact
+        headings = [heading(cell) for cell in self.sheet.header]
+        found = [one for one in headings if re.sub(r" \(\d+\)$", "", one) == heading(name)]
+        found = found or same_assignment(heading(name), headings, is_canvas=self.is_canvas)
+        if len(found) > 1:
+            raise InvalidTable(f"has two assignments named {name!r}: give --column with the whole heading")
+        return headings.index(found[0]) if found else None
 
     def _require(self, name: str) -> int:
         found = self.sheet.find(name)
@@ -126,21 +138,22 @@ class Roster:
         return student.platform == "moodle" and bool(self._participants)
 
     def maximum(self) -> float | None:
-        """Return the points that Canvas or Moodle allows in the column of marks, if the roster says so."""
+        """Return the points that the platform allows in the column of marks, if the roster says so."""
         if self._possible is not None:
             return number(self._possible[self.marks])
+        if (points := assignment(self.sheet.header[self.marks], is_canvas=False).points) is not None:
+            return points
         following = {cell for row in self.sheet.rows for cell in row[self.marks + 1 : self.marks + 2] if cell}
         return number(following.pop()) if self._participant_column == 0 and len(following) == 1 else None
-
-    def set_maximum(self, points: float) -> None:
-        """Give Canvas the points of a new assignment."""
-        if self._possible is not None:
-            self._possible[self.marks] = self.sheet.format(points)
 
     def candidates(self, student: Student) -> list[list[int]]:
         """Return, for the student or for each member of a group, the rows that may be theirs."""
         if self.is_worksheet_for(student) and (not self._is_explicit or self.key == self._participant_column):
             return self._in_worksheet(student)
+        if student.platform == "brightspace":
+            return [self._in_brightspace(student)]
+        if student.platform == "canvas" and (pair := self._pair_named_like_canvas(student)):
+            return pair
         if student.platform == "canvas" and self._canvas_id is not None and not self._is_explicit:
             return [self._index[self._canvas_id].get(identifier(student.id), [])]
         if student.platform:
@@ -148,8 +161,46 @@ class Roster:
         if student.id:  # the number of an upload to Gradescope
             return [[]]
         name = student.name.rpartition("/")[2]
-        ids = [word for word in re.split(r"[\W_]+", name) if sum(map(str.isdigit, word)) >= _ID_DIGITS]
-        return [self._look_up([name], self._id_columns) or self._look_up(ids, self._id_columns)]
+        whole = self._look_up([name], self._id_columns)
+        return [whole] if whole else self._by_ids(re.split(r"[\W_]+", name))
+
+    def _by_ids(self, words: Iterable[str]) -> list[list[int]]:
+        """Return the rows of each student whose id is among the words of a file's name."""
+        ids = [word for word in words if sum(map(str.isdigit, word)) >= _ID_DIGITS]
+        found = {id: tuple(self._look_up([id], self._id_columns)) for id in ids}
+        # An unknown number of the same length may be a partner's mistyped id, so it is reported.
+        lengths = {len(id) for id in ids if found[id]}
+        members = dict.fromkeys(found[id] for id in ids if len(id) in lengths)
+        return [list(rows) for rows in members] or [[]]
+
+    def _pair_named_like_canvas(self, student: Student) -> list[list[int]]:
+        """Return the rows of a pair whose ids, as in ``team_200001_200002_work.py``, look like a user and a file."""
+        if self._canvas_id is not None and identifier(student.id) in self._index[self._canvas_id]:
+            return []
+        members = self._by_ids([student.id, str(student.attempt)])
+        return members if len(members) > 1 and all(members) else []
+
+    def _in_brightspace(self, student: Student) -> list[int]:
+        """Its export lacks the number in its file names, so find the rows whose cells make up the student's name."""
+        if self._is_explicit and (rows := self._look_up([student.id], self._id_columns)):
+            return rows
+        words = _words(student.name)
+        covered: dict[int, set[int]] = {}
+        for start, end in combinations(range(len(words) + 1), 2):
+            for row in self._rows_by_words.get(words[start:end], ()):
+                covered.setdefault(row, set()).update(range(start, end))
+        named = sorted(row for row, places in covered.items() if len(places) == len(words))
+        # Some sites put the username before the name.
+        username = "#" + student.name.partition(" ")[0]
+        return named or [at for at, row in enumerate(self.sheet.rows) if username in row]
+
+    @cached_property
+    def _rows_by_words(self) -> dict[tuple[str, ...], list[int]]:
+        found: dict[tuple[str, ...], list[int]] = {}
+        for at, row in enumerate(self.sheet.rows):
+            for cell in row:
+                found.setdefault(_words(cell), []).append(at)
+        return found
 
     def _by_platform_id(self, student: Student) -> list[list[int]]:
         columns = [at for at in self._id_columns if at != self._canvas_id or self._is_explicit]
@@ -163,23 +214,34 @@ class Roster:
 
     def _look_up(self, ids: Iterable[str], columns: list[int]) -> list[int]:
         rows: set[int] = set()
-        for id in map(identifier, ids):
+        for id in map(_id_in, ids):
             is_short = id.isdigit() and len(id) < _ID_DIGITS
             for at in columns:
+                rows.update(self._index[at].get(f"#{id}", ()))
                 if not is_short or self._is_id(at):
                     rows.update(self._index[at].get(id, ()))
         return sorted(rows)
 
     def _in_worksheet(self, student: Student) -> list[list[int]]:
         """A group's folder has the group's number, which may also be a participant's."""
+        groups = self._groups.get(heading(student.name), {})
+        members = sorted({row for rows in groups.values() for row in rows})
+        if len(groups) > 1:  # their names differ only in what Moodle has removed
+            return [members]
+        own = [row for row in self._participants.get(student.id, ()) if self.has_name(row, student.name)]
+        return [[row] for row in members] or [own]
+
+    @cached_property
+    def _groups(self) -> dict[str, dict[str, list[int]]]:
+        """The rows of each possible group, by its name in a download and then by its name in the worksheet."""
         columns = [at for at in range(_BEFORE_GROUP, len(self._index)) if not self._holds_names(at)]
-        name = heading(student.name)
-        members = [
-            [n] for n, row in enumerate(self.sheet.rows) if any(heading(row[at]) == name for at in columns)
-        ]
-        return members or [
-            [n for n in self._participants.get(student.id, ()) if self.has_name(n, student.name)]
-        ]
+        found: dict[str, dict[str, list[int]]] = {}
+        for place, row in enumerate(self.sheet.rows):
+            for name in (row[at] for at in columns):
+                cleaned = [_NOT_IN_FILE_NAME.sub("", one) for one in (name, html.escape(name, quote=False))]
+                for folder in {name, *cleaned}:
+                    found.setdefault(heading(folder), {}).setdefault(heading(name), []).append(place)
+        return found
 
     def _holds_names(self, column: int) -> bool:
         return re.search(r"name|nom|naam|^student$", self.sheet.header[column].lower()) is not None
@@ -198,3 +260,13 @@ class Roster:
         return any(
             "".join(one).startswith(own) or (one and all(word in own for word in one)) for one in words
         )
+
+
+def _id_in(cell: str) -> str:
+    """Return the `identifier` of a cell, after the ``#`` with which Brightspace starts its ids."""
+    id = identifier(cell)
+    return f"#{identifier(id[1:])}" if id.startswith("#") else id
+
+
+def _words(name: str) -> tuple[str, ...]:
+    return tuple(re.sub(r"[^\w\s]", "", fold(name)).split())

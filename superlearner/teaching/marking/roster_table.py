@@ -1,16 +1,19 @@
-"""A table of marks in the format of a roster. It has no room for a record of what was written, so that is a file."""
+"""A table of marks in the format of a roster.
+
+The platform's export is the truth. While it stays the same, marks are added to the earlier table. Any other export
+replaces that table whole, so that an upload cannot undo what was changed on the platform.
+"""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
-from typing import Literal
 
-from pydantic import BaseModel, ValidationError
-
+from superlearner.teaching.marking.headings import same_assignment
 from superlearner.teaching.marking.marks import Mark, Scheme
-from superlearner.teaching.marking.roster import Roster
+from superlearner.teaching.marking.roster import Roster, points_possible
+from superlearner.teaching.marking.roster_record import Cells, Given, Record
 from superlearner.teaching.marking.sheets import (
     InvalidTable,
     Row,
@@ -20,37 +23,17 @@ from superlearner.teaching.marking.sheets import (
     number,
     read_sheet,
 )
-from superlearner.teaching.marking.updates import Entry, Update, equals
+from superlearner.teaching.marking.updates import Entry, Lacking, Update, equals, mark_in, same_mark
 from superlearner.teaching.submissions.platforms import Student
 
 
-class _Written(BaseModel):
-    student: str
-    total: float
-    attempt: int
-    #: Every total that was written, since the platform may still have an earlier one.
-    history: set[float]
-
-
-class _Column(BaseModel):
-    lesson: str
-    points: dict[str, float]
-    #: By the key of their row.
-    marks: dict[str, _Written] = {}
-
-
-class _Record(BaseModel):
-    version: Literal[1] = 1
-    columns: dict[str, _Column] = {}
-    #: The filled cells of the last roster, by row and column, to find what a new export changes.
-    roster: dict[str, dict[str, str]] = {}
-
-    def is_news(self, key: str, column: str, cell: str) -> bool:
-        """Return whether a roster's cell was changed on the platform, other than by uploading our marks."""
-        written = self.columns[column].marks.get(key) if column in self.columns else None
-        if written and (not cell or any(equals(cell, total) for total in written.history)):
-            return False
-        return cell != self.roster.get(key, {}).get(column, "")
+def recorded_points(scheme: Scheme, roster: Roster, record: bytes) -> Mapping[str, float]:
+    """Return the points with which the lesson was last marked into the roster's column; nothing if it never was."""
+    known = Record.read(record)
+    columns = _column_keys(roster.sheet)
+    known.follow(columns, is_canvas=roster.is_canvas)
+    marks = reversed(known.marks(columns[roster.marks]).values())
+    return next((one.points for one in marks if one.lesson == scheme.lesson), {})
 
 
 class RosterTable:
@@ -63,13 +46,10 @@ class RosterTable:
         self._key_name = roster.sheet.header[roster.key]
         self._marks_name = roster.sheet.header[roster.marks]
         self._keys: dict[Student, list[str]] = {}
-        if roster.is_new_column:
-            roster.set_maximum(scheme.most)
         columns = _column_keys(roster.sheet)
-        self._cells = {
-            key: {column: cell for column, cell in zip(columns, row, strict=True) if cell}
-            for key, row in self._rows(roster.sheet).items()
-        }
+        self._column = columns[roster.marks]
+        self._headings = columns[:-1] if roster.is_new_column else columns
+        self._export = self._cells(roster.sheet)
 
     def knows(self, student: Student) -> bool:
         """Return whether the roster has a student, under the same name."""
@@ -85,7 +65,7 @@ class RosterTable:
             )
         found = {student: roster.candidates(student) for student in students}
         claims = Counter(rows[0] for student in students for rows in found[student] if len(rows) == 1)
-        keys = list(self._cells)
+        keys = list(self._export)
         problems = {}
         for student, members in found.items():
             who = "A member of this group" if len(members) > 1 else "This student"
@@ -102,118 +82,182 @@ class RosterTable:
                     self._keys.setdefault(student, []).append(keys[rows[0]])
         return problems
 
-    def update(self, content: bytes, record: bytes, marks: Sequence[Mark]) -> Update:
-        """Enter marks into the roster, merged with the table of an earlier run."""
+    def with_other_points(self, content: bytes, record: bytes, planned: Sequence[Mark]) -> list[str]:
+        """Return the students who were marked with other points, and whom the `planned` marks do not cover."""
+        known = Record.read(record)
+        cells = self._cells(self._start(content, known, Update(), backup=""))
+        attempts = {key: one.student.attempt for one in planned for key in self._keys.get(one.student, ())}
+        students = []
+        for key, given in known.marks(self._column).items():
+            if key not in cells or given.lesson != self._scheme.lesson or given.points == self._scheme.points:
+                continue
+            entry = self._entry(key, cells[key].get(self._column, ""), given)
+            is_covered = key in attempts and not 0 < attempts[key] < given.attempt
+            if number(entry.cell) is not None and not is_covered:
+                students.append(given.student)
+        return students
+
+    def update(self, content: bytes, record: bytes, marks: Sequence[Mark], backup: str) -> Update:
+        """Enter marks into the export, or into the earlier table if that was made from the same export."""
         update = Update()
-        known = _read_record(record)
-        sheet = self._sheet(content, known, update)
+        known = Record.read(record)
+        sheet = self._start(content, known, update, backup)
         at = sheet.column(self._marks_name)
         rows = self._rows(sheet)
-        written = self._written(known, rows, at, update)
+        given = known.marks(self._column)
         for mark in marks:
             for key in self._keys.get(mark.student, ()):
                 if key not in rows:
                     raise InvalidTable(f"has lost the row of {mark.student.label}")
-                who = mark.student.label + (f", {key}" if len(self._keys[mark.student]) > 1 else "")
-                if (
-                    update.replaces(who, self._entry(rows[key][at], written.get(key)), mark)
-                    and mark.total is not None
-                ):
-                    if not equals(rows[key][at], mark.total):
-                        rows[key][at] = sheet.format(mark.total)
-                    history = {mark.total, *(written[key].history if key in written else ())}
-                    written[key] = _Written(
-                        student=who, total=mark.total, attempt=mark.student.attempt, history=history
-                    )
-        for key, one in written.items():
-            if key in rows and rows[key][at].strip() and not equals(rows[key][at], one.total):
-                update.edited[one.student] = rows[key][at]
+                total = self._give(mark, key, rows[key][at], known, update)
+                if total is not None and not equals(rows[key][at], total):
+                    rows[key][at] = sheet.format(total)
+        if self._roster.is_new_column and (possible := points_possible(sheet)):
+            others = [sum(one.points.values()) for one in given.values() if one.lesson != self._scheme.lesson]
+            possible[at] = sheet.format(max([self._scheme.most, *others]))
+        self._report(self._cells(sheet), known, update)
         update.content = sheet.encode()
-        update.record = known.model_dump_json().encode()
+        update.record = known.model_dump_json(exclude_none=True).encode()
         return update
 
-    def _entry(self, cell: str, written: _Written | None) -> Entry:
-        if written is not None:
-            return Entry(cell, not equals(cell, written.total), written.attempt)
-        if self._roster.is_canvas and equals(cell, 0):  # its policy for missing work gives this
-            return Entry(cell, edited=False)
-        return Entry(cell, None if any(equals(cell, total) for total in self._scheme.totals()) else True)
+    def _give(self, mark: Mark, key: str, cell: str, known: Record, update: Update) -> float | None:
+        """Record a mark, and return its total if that replaces the `cell`."""
+        who = mark.student.label + (f", {key}" if len(self._keys[mark.student]) > 1 else "")
+        given = known.marks(self._column)
+        entry = self._entry(key, cell, given.get(key))
+        if key not in given and not entry.edited and self._may_be_renamed(key, known):
+            entry = replace(entry, edited=None)
+        replaces = update.replaces(who, entry, mark)
+        if mark.total is None:
+            return None
+        if replaces or key not in given:
+            is_exported = equals(self._export[key].get(self._column, ""), mark.total)
+            given.pop(key, None)
+            given[key] = Given(
+                student=who,
+                total=mark.total,
+                attempt=mark.student.attempt,
+                lesson=self._scheme.lesson,
+                points=dict(self._scheme.points),
+                state="written" if replaces and not is_exported else "settled",
+            )
+        elif entry.edited and not entry.other_lesson:
+            given[key].points = dict(self._scheme.points)
+        return mark.total if replaces else None
 
-    def _written(
-        self, known: _Record, rows: Mapping[str, Row], at: int, update: Update
-    ) -> dict[str, _Written]:
-        """Return the record of the column of marks, after clearing the marks of another lesson or other points."""
-        fresh = _Column(lesson=self._scheme.lesson, points=dict(self._scheme.points))
-        column = known.columns.setdefault(heading(self._marks_name), fresh)
-        if (column.lesson, column.points) == (fresh.lesson, fresh.points):
-            return column.marks
-        update.changes.append("The column was for another lesson or other points, so its marks are replaced.")
-        for key, one in column.marks.items():
-            if key in rows and rows[key][at]:
-                update.changes.append(f"{one.student}: {rows[key][at]} is cleared.")
-                rows[key][at] = ""
-        known.columns[heading(self._marks_name)] = fresh
-        return fresh.marks
+    def _may_be_renamed(self, key: str, known: Record) -> bool:
+        """Return whether a student's mark for this lesson is in a column that the export lacks.
+
+        That may be this column, if its assignment was renamed before an export had shown its id.
+        """
+        marks = (
+            column.marks.get(key) for name, column in known.columns.items() if name not in self._headings
+        )
+        return any(one and one.state == "missing" and one.lesson == self._scheme.lesson for one in marks)
+
+    def _entry(self, key: str, cell: str, given: Given | None) -> Entry:
+        cell = mark_in(cell)
+        is_exported = same_mark(cell, self._export.get(key, {}).get(self._column, ""))
+        on_platform = is_exported and not self._in_place
+        if given is not None:
+            if self._is_missing(key, self._column, cell, given):
+                cell = f"{given.total:g}"
+            other_lesson = "" if given.lesson == self._scheme.lesson else given.lesson
+            return Entry(cell, not equals(cell, given.total), given.attempt, other_lesson, on_platform)
+        if self._roster.is_canvas and equals(cell, 0):  # its policy for missing work gives this
+            return Entry(cell, edited=not is_exported)
+        could_be_graded = any(equals(cell, total) for total in self._scheme.totals())
+        return Entry(cell, None if could_be_graded else True, is_exported=on_platform)
+
+    def _is_missing(self, key: str, column: str, cell: str, given: Given) -> bool:
+        """Return whether a mark was never uploaded, and the teacher has not typed another into its cell."""
+        return given.state == "missing" and same_mark(cell, self._export.get(key, {}).get(column, ""))
+
+    def _report(self, cells: Cells, known: Record, update: Update) -> None:
+        """List the marks that were given, and that the table does not have."""
+        for key, column, given in known.all_marks():
+            if key not in cells:
+                continue
+            cell = mark_in(cells[key].get(column, ""))
+            if self._is_missing(key, column, cell, given) or (self._in_place and not cell):
+                update.missing.append(Lacking(column, given.student, f"{given.total:g}", given.backup))
+            elif column == self._column and cell and not equals(cell, given.total):
+                update.edited[given.student] = self._entry(key, cell, given)
+                update.overruled.add(given.student.removesuffix(f", {key}"))
+
+    def _start(self, content: bytes, known: Record, update: Update, backup: str) -> Sheet:
+        """Return the sheet that takes the marks, and bring the record up to date with the export."""
+        export = self._roster.sheet
+        earlier = self._read(content) if content else None
+        if earlier is not None and (self._in_place or self._continues(earlier, known)):
+            sheet = earlier
+            sheet.column(self._marks_name)
+            known.follow(_column_keys(sheet), is_canvas=self._roster.is_canvas)
+            if not self._in_place:
+                update.start = (
+                    "The export is the same as last time, so this continues from the earlier table."
+                )
+        else:
+            sheet = replace(export, header=list(export.header), rows=[list(row) for row in export.rows])
+            names = known.follow(_column_keys(sheet), is_canvas=self._roster.is_canvas)
+            known.roster = _renamed(known.roster, names)
+            table = _renamed(self._cells(earlier), names) if earlier else {}
+            update.dropped = known.compare(self._export, table, backup)
+            if earlier is not None:
+                update.start = (
+                    "The earlier table does not match this export, so this starts from the export alone."
+                )
+        known.roster = self._export
+        known.headings = self._headings
+        return sheet
+
+    def _continues(self, earlier: Sheet, known: Record) -> bool:
+        """Return whether the export is the recorded one, and the earlier table still has its rows and columns."""
+        columns = set(_column_keys(earlier))
+        added = columns - set(self._headings)
+        recorded = known.roster
+        if known.headings is None:
+            # Version 1 recorded a new assignment's points with the export, and could give an assignment two columns.
+            if any(same_assignment(name, self._headings, is_canvas=self._roster.is_canvas) for name in added):
+                return False
+            new = {name for name in added if not name.endswith(")")}
+            recorded = {key: {name: row[name] for name in row.keys() - new} for key, row in recorded.items()}
+        is_same = recorded == self._export and known.headings in (None, self._headings)
+        filled = {key for key, row in self._export.items() if heading(self._key_name) in row}
+        return is_same and columns >= set(self._headings) and self._rows(earlier).keys() >= filled
+
+    def _read(self, content: bytes) -> Sheet:
+        sheet = read_sheet(content, lambda row: heading(self._key_name) in map(heading, row))
+        columns = set(_column_keys(sheet))
+        is_own_table = any(
+            name.startswith("total (of ") for name in columns - {*self._headings, self._column}
+        )
+        if heading(self._key_name) not in columns or is_own_table:
+            raise InvalidTable("exists and is not an earlier table in the roster's format")
+        return sheet
 
     def _rows(self, sheet: Sheet) -> dict[str, Row]:
         at = sheet.column(self._key_name)
         return dict(zip(_distinct(identifier(row[at]) for row in sheet.rows), sheet.rows, strict=True))
 
-    def _sheet(self, content: bytes, known: _Record, update: Update) -> Sheet:
-        original = self._roster.sheet
-        sheet = replace(original, header=list(original.header), rows=[list(row) for row in original.rows])
-        if content:
-            earlier = read_sheet(content, lambda row: heading(self._key_name) in map(heading, row))
-            shared = set(_column_keys(earlier)) & set(_column_keys(sheet))
-            is_own_table = any(name.startswith("total (of ") for name in set(_column_keys(earlier)) - shared)
-            if heading(self._key_name) not in shared or is_own_table:
-                raise InvalidTable("exists and is not an earlier table in the roster's format")
-            if self._in_place and heading(self._marks_name) in shared:
-                return earlier
-            self._merge(sheet, earlier, _Record(roster=self._cells) if self._in_place else known, update)
-        known.roster = self._cells
-        return sheet
-
-    def _merge(self, sheet: Sheet, earlier: Sheet, known: _Record, update: Update) -> None:
-        """Copy the earlier table into the roster, except where the roster has news."""
-        rows = self._rows(sheet)
-        exported = {name: at for at, name in enumerate(_column_keys(sheet))}
-        names = _column_keys(earlier)
-        places = [
-            exported[name] if name in exported else sheet.add_column(title)
-            for name, title in zip(names, earlier.header, strict=True)
-        ]
-        for key, cells in self._rows(earlier).items():
-            row = rows.get(key) or sheet.add_row()
-            for name, at, cell in zip(names, places, cells, strict=True):
-                if cell == row[at]:
-                    continue
-                is_exported = key in rows and name in exported
-                if not is_exported or not known.is_news(key, name, row[at]):
-                    row[at] = row[at] if _is_resaved(row[at], cell) else cell
-                elif at == self._roster.marks and cell.strip() and not _is_resaved(row[at], cell):
-                    update.changes.append(f"{key}: {cell} -> {row[at] or 'no mark'}, as in the new roster")
+    def _cells(self, sheet: Sheet) -> Cells:
+        columns = _column_keys(sheet)
+        return {
+            key: {column: cell for column, cell in zip(columns, row, strict=True) if cell}
+            for key, row in self._rows(sheet).items()
+        }
 
 
-def _is_resaved(original: str, cell: str) -> bool:
-    """Return whether a spreadsheet may have made `cell` of `original`, by formatting a number or losing characters."""
-    value = number(original)
-    if value is not None:
-        return value == number(cell)
-    return cell == original.strip() or cell == original.encode("cp1252", "replace").decode("cp1252")
+def _renamed(cells: Cells, names: Mapping[str, str]) -> Cells:
+    """Rename columns. Of two that get one name, the first has priority."""
+    return {
+        key: {names.get(column, column): cell for column, cell in reversed(row.items())}
+        for key, row in cells.items()
+    }
 
 
 def _column_keys(sheet: Sheet) -> list[str]:
     return _distinct(map(heading, sheet.header))
-
-
-def _read_record(content: bytes) -> _Record:
-    try:
-        return _Record.model_validate_json(content or b"{}")
-    except ValidationError:
-        raise InvalidTable(
-            "has a damaged or newer .record.json file next to it: restore or delete that"
-        ) from None
 
 
 def _distinct(names: Iterable[str]) -> list[str]:

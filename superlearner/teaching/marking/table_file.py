@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import glob
 import hashlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from itertools import chain, count
 from pathlib import Path
 
 from superlearner._util import new_files
@@ -14,7 +15,7 @@ from superlearner._util.paths import state_dir
 from superlearner.teaching.export.parsing import FILE_LIMIT
 from superlearner.teaching.marking.marks import Mark
 from superlearner.teaching.marking.sheets import InvalidTable
-from superlearner.teaching.marking.updates import Table, Update
+from superlearner.teaching.marking.updates import Lacking, Table, Update
 
 
 def read_table(path: Path) -> bytes:
@@ -24,6 +25,16 @@ def read_table(path: Path) -> bytes:
             return file.read(FILE_LIMIT + 1)
     except FileNotFoundError:
         return b""
+
+
+def read_record(table: Path) -> bytes:
+    """Return the content of the file that records what was written into a table; nothing if there is none."""
+    path = _record_of(table)
+    return path.read_bytes() if path.exists() else b""
+
+
+def _record_of(table: Path) -> Path:
+    return Path(f"{table.resolve()}.record.json")
 
 
 @contextmanager
@@ -55,12 +66,17 @@ class TableFile:
         self.path = path.resolve()
         self.table = table
         self._announce = announce
-        self._record = self.path.with_name(f"{self.path.name}.record.json")
+        self._record = _record_of(path)
         self._pending: list[Mark] = []
         self._written = b""
         self._reasons: dict[str, str] = {}
-        self._edited = self._update(read_table(self.path)).edited
-        self.changes: list[str] = []
+        self._dropped: list[Lacking] = []
+        self._latest = self._update(read_table(self.path))
+        self.changes = [self._latest.start] if self._latest.start else []
+        #: How many marks this run has entered.
+        self.entered = 0
+        #: The `Mark.identity` of the students whose new mark was not entered, because another is kept.
+        self.declined: set[str] = set()
         #: Why marks are still to be written, as the rest of a sentence that starts with the file's name.
         self.problem = ""
 
@@ -72,8 +88,29 @@ class TableFile:
     @property
     def kept(self) -> list[str]:
         """A sentence for each mark that the teacher has edited, or that this run has not replaced."""
-        edited = {who: f"{cell} is kept, because you have edited it." for who, cell in self._edited.items()}
+        edited = {
+            who: f"{entry.cell} is kept, because {entry.edit}." for who, entry in self._latest.edited.items()
+        }
         return [f"{who}: {reason}" for who, reason in sorted((edited | self._reasons).items())]
+
+    @property
+    def overruled(self) -> set[str]:
+        """The `Mark.identity` of the students whose mark the teacher has edited."""
+        return self._latest.overruled
+
+    @property
+    def missing(self) -> list[str]:
+        """The earlier marks that the export lacks, in a sentence for each column and backup."""
+        places: dict[str, list[str]] = {}
+        for one in (*self._dropped, *self._latest.missing):
+            is_saved = one.backup and (self.path.parent / one.backup).exists()
+            place = f"{one.column}, saved in {one.backup}" if is_saved else one.column
+            places.setdefault(place, []).append(f"{one.student}: {one.mark}")
+        return [f"Column {place}. {'; '.join(marks)}." for place, marks in places.items()]
+
+    def with_other_points(self, planned: Sequence[Mark]) -> list[str]:
+        """Return the students who were marked with other points, and whom the `planned` marks do not cover."""
+        return self.table.with_other_points(read_table(self.path), read_record(self.path), planned)
 
     def add(self, mark: Mark) -> None:
         """Enter a mark now, or else with the next one."""
@@ -90,8 +127,12 @@ class TableFile:
             self._announce(f"{self.path.name} {self.problem}. Grading continues.")
 
     def _update(self, content: bytes) -> Update:
-        record = self._record.read_bytes() if self._record.exists() else b""
-        return self.table.update(content, record, self._pending)
+        return self.table.update(content, read_record(self.path), self._pending, self._next_backup().name)
+
+    def _next_backup(self) -> Path:
+        endings = chain([""], (f"_{number}" for number in count(2)))
+        paths = (self.path.with_stem(f"{self.path.stem}.backup{ending}") for ending in endings)
+        return next(path for path in paths if not path.exists())
 
     def _write(self) -> None:
         path = self.path
@@ -103,7 +144,7 @@ class TableFile:
         update = self._update(content)
         if update.content != content:
             if content and content != self._written:
-                backup = new_files.create_numbered(path.with_stem(f"{path.stem}.backup"), content, like=path)
+                backup = new_files.create_numbered(self._next_backup(), content, like=path)
                 self._written = content
                 self.changes.append(f"The earlier table is saved as {backup.name}.")
             new_files.replace(path, update.content, like=path)
@@ -112,5 +153,8 @@ class TableFile:
         if update.record:
             new_files.replace(self._record, update.record, like=path)
         self._reasons |= update.kept
-        self._edited = update.edited
+        self._dropped += update.dropped
+        self.entered += update.entered
+        self.declined |= update.declined
+        self._latest = update
         self._pending.clear()

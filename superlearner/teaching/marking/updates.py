@@ -3,30 +3,37 @@
 What happens to a mark in the table:
 
 - A mark from an earlier run: replaced, and printed if it changes.
-- A mark that the teacher has edited: kept and listed, unless the total was cleared.
-- A mark for a later attempt on Canvas or Blackboard, or for a student whose new upload cannot be graded: kept and
-  listed. Its feedback page is kept too.
-- A mark that came with the roster: kept and listed if it differs. A zero in Canvas's export is replaced and printed,
-  since Canvas can give it to missing work automatically.
+- A mark that was edited, in the table or on the platform: kept and listed, unless the total was cleared.
+- A mark for a later attempt, or for a student whose new upload cannot be graded: kept and listed. Its feedback page is
+  kept too.
+- A mark that came with the roster: kept and listed if it differs. A zero in Canvas's export is replaced and printed
+  if the student has never been marked, since Canvas can give it to missing work automatically.
 - A mark from version 0.4, which has no record: kept and listed if it differs. A mark that grading can give is
   replaced if it was for another file, or is a zero without a remark in its row.
-- Marks of another lesson, or with other points: the table is replaced. In a roster, the marks written to that column
-  are cleared.
+- A mark for another lesson in a roster's column: kept and listed if this lesson gives 0, since students may have
+  chosen different projects.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
 from superlearner._util.immutable import immutable
+from superlearner.teaching.export.parsing import fold
 from superlearner.teaching.marking.marks import Mark
 from superlearner.teaching.marking.sheets import number
 from superlearner.teaching.submissions.platforms import Student
 
 #: The platforms export marks with two decimal places.
 _ROUNDING = 0.00501
+#: What Blackboard exports for an attempt without a mark, followed by the mark of an earlier attempt, if any.
+_PLACEHOLDER = re.compile(
+    r"(needs (grading|marking)|in progress|necesita calificación|(bewertung|benotung) erforderlich"
+    r"|not(e|ation) requise|(beoordeling|cijfer) vereist|precisa de (nota|avaliação)) ?(\((?P<mark>.*)\))?"
+)
 
 
 @immutable
@@ -38,6 +45,42 @@ class Entry:
     edited: bool | None
     #: The upload that it was given for.
     attempt: int = 0
+    #: The lesson that it was given for, unless that is the one being marked.
+    other_lesson: str = ""
+    #: Whether the platform's export has this cell.
+    is_exported: bool = False
+
+    @property
+    def edit(self) -> str:
+        """Where an edit comes from, as a clause."""
+        return "it was set on the platform" if self.is_exported else "you have edited it"
+
+
+@immutable
+class Lacking:
+    """An earlier mark that the platform's export does not have."""
+
+    column: str
+    student: str
+    mark: str
+    #: The name of the file that has it, if there is one.
+    backup: str
+
+
+def mark_in(cell: str) -> str:
+    """Return a cell without a platform's placeholder.
+
+    >>> [mark_in(cell) for cell in ("Needs Grading", "Needs Grading(2.00)", "EX")]
+    ['', '2.00', 'EX']
+    """
+    match = _PLACEHOLDER.fullmatch(fold(cell))
+    return (match["mark"] or "") if match else cell.strip()
+
+
+def same_mark(cell: str, other: str) -> bool:
+    """Return whether two cells hold the same number or text."""
+    value = number(mark_in(other))
+    return fold(mark_in(cell)) == fold(mark_in(other)) if value is None else equals(mark_in(cell), value)
 
 
 def equals(cell: str, points: float) -> bool:
@@ -57,7 +100,9 @@ def why_kept(entry: Entry, total: float | None, attempt: int) -> str | None:
     if total is None:
         return "this submission could not be graded"
     if entry.edited:
-        return f"you have edited it; grading gives {total:g}"
+        return f"{entry.edit}; grading gives {total:g}"
+    if entry.other_lesson and total == 0:
+        return f"it is for {entry.other_lesson}; this lesson gives 0"
     if 0 < attempt < entry.attempt:
         return f"it is for a later attempt; this one gets {total:g}"
     if entry.edited is None and not equals(entry.cell, total):
@@ -77,15 +122,30 @@ class Update:
     #: Why a mark stays, by student.
     kept: dict[str, str] = field(default_factory=dict)
     #: The marks that the teacher has edited, by student, whether or not this run has graded them.
-    edited: dict[str, str] = field(default_factory=dict)
+    edited: dict[str, Entry] = field(default_factory=dict)
+    #: The `Mark.identity` of those students.
+    overruled: set[str] = field(default_factory=set)
+    #: The `Mark.identity` of the students whose new mark was not entered, because another is kept.
+    declined: set[str] = field(default_factory=set)
+    #: How many marks were entered.
+    entered: int = 0
+    #: A sentence that says whether the earlier table or the export is the starting point.
+    start: str = ""
+    #: The marks that are still to reach the platform, and are not in the table.
+    missing: list[Lacking] = field(default_factory=list)
+    #: The other marks that this update leaves behind, such as those of a deleted assignment.
+    dropped: list[Lacking] = field(default_factory=list)
 
     def replaces(self, who: str, entry: Entry, mark: Mark) -> bool:
         """Apply the rule to one row, and report its outcome."""
         cell = entry.cell.strip()
         if reason := why_kept(entry, mark.total, mark.student.attempt):
             self.kept[who] = f"{cell} is kept, because {reason}."
-        elif cell and mark.total is not None and not equals(cell, mark.total):
-            self.changes.append(f"{who}: {cell} -> {mark.total:g}")
+            self.declined.add(mark.identity)
+        elif mark.total is not None:
+            self.entered += 1
+            if cell and not equals(cell, mark.total):
+                self.changes.append(f"{who}: {cell} -> {mark.total:g}")
         return reason is None
 
 
@@ -98,5 +158,11 @@ class Table(Protocol):
     def match(self, students: Sequence[Student]) -> dict[Student, str]:
         """Prepare for these students, and return why some of them can have no row."""
 
-    def update(self, content: bytes, record: bytes, marks: Sequence[Mark]) -> Update:
-        """Enter marks into a table, which may be empty. Raise `InvalidTable` if it is another kind of file."""
+    def with_other_points(self, content: bytes, record: bytes, planned: Sequence[Mark]) -> list[str]:
+        """Return the students who were marked with other points, and whom the `planned` marks do not cover."""
+
+    def update(self, content: bytes, record: bytes, marks: Sequence[Mark], backup: str) -> Update:
+        """Enter marks into a table, which may be empty. Raise `InvalidTable` if it is another kind of file.
+
+        `backup` is the name under which `content` is saved if it changes.
+        """

@@ -1,6 +1,7 @@
 """Chooses which of a student's files to grade, and puts it into a folder with the others.
 
-The latest attempt is graded: Blackboard dates them, and Canvas numbers its uploads. Among differently named files in
+The latest attempt is graded: Blackboard and Brightspace date them, and Canvas numbers its uploads.
+Among differently named files in
 a Canvas download or a folder, an untouched starter, another lesson's notebook and an imported module do not count as
 attempts. If the order is unknown, the most complete file is graded, and among equals the newest. The notes say so,
 and name the others. A module can be imported even if Canvas has appended ``-1`` to its name.
@@ -10,6 +11,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Literal
 
@@ -41,6 +43,8 @@ class Submission:
 
 def assemble(student: Student, files: Sequence[File], folder: Path) -> tuple[Submission, dict[Path, Fate]]:
     """Fill `folder`. Return the submission, and the fate of each file that is not ignored, by its copy."""
+    if not all(file.attempt for file in files):
+        files = [_undated(file) for file in files]
     notes = [f"{file.name} {file.problem}." for file in files if file.problem]
     placed = {}
     for file in sorted(files, key=lambda file: (file.attempt, file.modified), reverse=True):
@@ -66,6 +70,13 @@ def assemble(student: Student, files: Sequence[File], folder: Path) -> tuple[Sub
         fates[file.copy] = "graded"
     student = chosen.owner or student
     return Submission(student, folder, placed[chosen], chosen.origin, tuple(notes), chosen.outline), fates
+
+
+def _undated(file: File) -> File:
+    """Forget a date from Brightspace, since another of the student's is unreadable and may be later."""
+    if file.owner and file.owner.platform == "brightspace":
+        return replace(file, owner=replace(file.owner, attempt=0))
+    return file
 
 
 def _own_parts(file: File) -> tuple[str, ...]:

@@ -11,7 +11,7 @@ from dataclasses import replace
 from itertools import count
 from pathlib import Path
 
-from superlearner.teaching.export.inputs import Input, InputReader, decode_name
+from superlearner.teaching.export.inputs import WORK_MANIFEST, Input, InputReader, decode_name
 from superlearner.teaching.export.parsing import FILE_LIMIT
 from superlearner.teaching.loader.source import Unreadable
 from superlearner.teaching.submissions.attempts import Fate, Submission, assemble
@@ -89,7 +89,12 @@ class Collector:
                 for file in unnamed:
                     self._assign(student, file, (file_name,) if file.parts == (own_name,) else file.parts)
             elif len(paths) > 1:
-                name = path.resolve().parent.name if stems[_stem(own_name)] > 1 else _stem(own_name)
+                name = _stem(own_name)
+                folder = path.resolve().parent.name
+                if stems[name] > 1 or (
+                    _is_from_site(files) and Student(name).is_generic and self._knows(Student(folder))
+                ):
+                    name = folder
                 groups += self._one_of_several(
                     _printable(name), unnamed, is_file=CODE.search(entry) is not None
                 )
@@ -111,7 +116,8 @@ class Collector:
             return found
         [(student, own)] = found
         outer = Student(_stem(path.resolve().name))
-        inner = [Student(_stem(part)) for part in files[0].parts[:-1]]
+        first = next((file for file in files if file.parts[-1] == WORK_MANIFEST), files[0])
+        inner = [Student(_stem(part)) for part in first.parts[:-1]]
         if not path.is_dir():
             folder = Student(_printable(path.parent.name))
             names = [outer, *inner, student, *filter(self._knows, [folder])]
@@ -126,7 +132,7 @@ class Collector:
     ) -> list[tuple[Student, list[File]]]:
         """Return the student `name`; for a folder or archive with several solutions, a student for each entry."""
         rest = files if is_file else self._assign_download(files)
-        if len(_solutions(rest)) > 1 or len(rest) < len(files):
+        if _has_several_authors(rest) or len(rest) < len(files):
             return [(Student(f"{name}/{student.name}"), own) for student, own in self._by_layout(rest)]
         return [(Student(name), rest)] if rest else []
 
@@ -148,7 +154,7 @@ class Collector:
         """
         *wrapped, innermost = _unwrappings(files)
         named = [level for level in wrapped if self._listing(level)]
-        is_one_student = named and len(_solutions(innermost)) <= 1
+        is_one_student = named and not _has_several_authors(innermost)
         return self._assign_by_listing(named[0] if is_one_student else innermost)
 
     def _assign_by_listing(self, files: list[File]) -> list[File]:
@@ -204,6 +210,8 @@ class Collector:
 
     def _by_layout(self, files: list[File]) -> list[tuple[Student, list[File]]]:
         """Make a student of each folder, inner archive and loose code file."""
+        if _is_from_site(files):
+            return [(Student(Path(WORK_MANIFEST).stem), files)]
         folders: dict[str, list[File]] = {}
         loose = []
         for file in files:
@@ -234,6 +242,14 @@ class Collector:
 def _solutions(files: list[File]) -> set[str]:
     """Return the top-level entries that hold a solution."""
     return {file.entry for file in files if file.outline.is_solution}
+
+
+def _is_from_site(files: list[File]) -> bool:
+    return any(file.parts == (WORK_MANIFEST,) for file in files)
+
+
+def _has_several_authors(files: list[File]) -> bool:
+    return len(_solutions(files)) > 1 and not _is_from_site(files)
 
 
 def _unwrappings(files: list[File]) -> Iterator[list[File]]:

@@ -1,9 +1,10 @@
-"""How Canvas, Moodle, Blackboard and Gradescope name the files in a download of submissions.
+"""How Canvas, Moodle, Blackboard, Brightspace and Gradescope name the files in a download of submissions.
 
 - Canvas: ``leeann_LATE_4711_90210_work-1.ipynb`` is by ``leeann``, id 4711, and noted as late.
 - A Canvas quiz: ``lee_ann4711_question_55_90210_work.ipynb`` is by ``lee_ann``, id 4711.
 - Moodle: ``Ann Lee_17_assignsubmission_file/work.ipynb`` is by ``Ann Lee``, id 17.
 - Blackboard: ``Lab 1_alee_attempt_2026-10-01-12-00-00_work.ipynb`` is by ``alee``, which is also the id.
+- Brightspace: ``4711-88 - Ann Lee - Oct 1, 2026 915 AM - work.ipynb`` is by ``Ann Lee``, id 4711.
 - Gradescope: ``submission_7/work.ipynb`` has its name and id in ``submission_metadata.yml``.
 
 Where a name may not be Canvas's, as with ``cs_425_200001_lab1.py``, each file counts as one student, with a warning.
@@ -21,8 +22,9 @@ import yaml
 
 from superlearner._util.immutable import immutable
 from superlearner.teaching.definition.course import PART_FOUR
+from superlearner.teaching.export.inputs import WORK_ARCHIVE
 
-Platform = Literal["", "canvas", "moodle", "blackboard", "gradescope"]
+Platform = Literal["", "canvas", "moodle", "blackboard", "brightspace", "gradescope"]
 
 #: The file of a Gradescope export that says who handed in each folder.
 GRADESCOPE_ROSTER = "submission_metadata.yml"
@@ -36,8 +38,17 @@ _LOADER = getattr(yaml, "CBaseLoader", yaml.BaseLoader)
 _MOODLE = re.compile(r"(?P<name>.+?)(_(?P<id>\d+))?_assignsubmission_[a-z]+_?(?P<file>.*)")
 #: Blackboard: a file or its attempt's receipt. Only the receipt says for certain where the assignment's title ends.
 _BLACKBOARD = re.compile(
-    r"(?P<prefix>[^_]+(_\d{1,2})*_(?P<user>.+?))_attempt_(?P<date>\d{4}(-\d\d){5})(_(?P<file>.+)|\.txt)"
+    r"(?P<prefix>[^_]+(_\d{1,2})*_(?P<user>.+?))_(?P<word>[^\d_]+)_"
+    r"(?P<date>\d{4}(-\d\d){5})(_(?P<file>.+)|\.txt)"
 )
+#: Its word for an attempt is in the site's language. Any other word counts only if there is a receipt.
+_ATTEMPT = re.compile(r"attempt|intento|poging|tentativ[aeo]|versuch|f[oö]rs[øö][gk]", re.IGNORECASE)
+#: Brightspace: a folder, or a prefix. The second number is the assignment's.
+_BRIGHTSPACE = re.compile(
+    r"(?P<id>\d+)-\d+ ?- (?P<name>.+?) ?- (?P<date>((?! - ).)*\b20\d\d\b((?! - ).)*\d\d((?! - ).)*)( - (?P<file>.+))?"
+)
+_BRIGHTSPACE_TIME = re.compile(r"(?P<year>\d{4}),? (?P<hour>\d\d?)[:_]?(?P<minute>\d\d)\s?(?P<half>[ap]m)?")
+_MONTHS = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
 #: Gradescope: a folder, whose name here ends in a slash.
 _GRADESCOPE = re.compile(r"(?P<name>submission_(?P<id>\d+))/")
 _UPLOAD = r"((?P<attempt>\d{3,20})_|(?=(text|link)\.html))(?P<file>[^/]+)"
@@ -54,7 +65,7 @@ _COURSE = re.compile(r"[A-Za-z]{2,4}_\d{3,4}_\d{6,}_")
 _GENERIC = re.compile(
     r"(?!.*\d{3})((all|archive|assignment|class|code|download|exercise|homework|hw|lab|late|lesson|main|notebook"
     r"|regrade|(re)?submission|solution|src|untitled|upload|week|work)s?[\W\d_]*)+|\d\d(_[a-z]+){2,}[\W\d]*"
-    rf"|({'|'.join(PART_FOUR)})[\W\d]*",
+    rf"|({'|'.join(PART_FOUR)})[\W\d]*|{WORK_ARCHIVE.pattern}",
     re.IGNORECASE,
 )
 
@@ -83,7 +94,7 @@ class Student:
 
 
 def in_path(parts: Sequence[str], roster: Mapping[str, Student]) -> tuple[Student, tuple[str, ...]] | None:
-    """Return the student whom Moodle, Blackboard or Gradescope names anywhere in a path, and the path below.
+    """Return the student whom a platform other than Canvas names anywhere in a path, and the path below.
 
     `roster` has the results of `gradescope_roster` and `blackboard_receipt`.
 
@@ -96,13 +107,37 @@ def in_path(parts: Sequence[str], roster: Mapping[str, Student]) -> tuple[Studen
             return roster.get(part, _student(match, "")), tuple(parts[place + 1 :])
         if match := _MOODLE.fullmatch(part):
             student = _student(match, "moodle")
-        elif match := _BLACKBOARD.fullmatch(part):
+        elif match := _BRIGHTSPACE.fullmatch(part):
+            student = Student(
+                match["name"], match["id"], platform="brightspace", attempt=_minute(match["date"])
+            )
+        elif (match := _BLACKBOARD.fullmatch(part)) and (
+            _ATTEMPT.fullmatch(match["word"]) or match["prefix"] in roster
+        ):
             user = roster[match["prefix"]].id if match["prefix"] in roster else match["user"]
             student = Student(user, user, platform="blackboard", attempt=int(match["date"].replace("-", "")))
         else:
             continue
         return student, tuple(filter(None, (match["file"], *parts[place + 1 :])))
     return None
+
+
+def _minute(date: str) -> int:
+    """Return a number that orders Brightspace's dates; 0 for one that is not in English.
+
+    >>> _minute("Oct 5, 2026 115 PM"), _minute("5 October, 2026 1205 AM")
+    (202610051315, 202610050005)
+    """
+    date = date.lower()
+    month = next((number for number, name in enumerate(_MONTHS, 1) if name in date), None)
+    day = re.search(r"\b\d\d?\b", date)
+    time = _BRIGHTSPACE_TIME.search(date)
+    if not (month and day and time):
+        return 0
+    hour = int(time["hour"])
+    if time["half"]:
+        hour = hour % 12 + (12 if time["half"] == "pm" else 0)
+    return int(f"{time['year']}{month:02}{int(day[0]):02}{hour:02}{time['minute']}")
 
 
 def in_listing(

@@ -19,7 +19,7 @@ from superlearner.teaching.definition.check import Exercise, Puzzle, Question, t
 from superlearner.teaching.definition.course import short_name
 from superlearner.teaching.definition.lesson import all_lessons
 from superlearner.teaching.export.gradebook import COLUMNS, attribution_warnings, gradebook, group
-from superlearner.teaching.export.inputs import read_inputs
+from superlearner.teaching.export.inputs import WORK_MANIFEST, read_inputs
 from superlearner.teaching.export.parsing import InvalidProgress, parse
 from superlearner.teaching.export.rows import course_order, load_course
 from superlearner.teaching.ui.feedback import Shown
@@ -90,17 +90,24 @@ class Classroom:
     def __init__(self, files: Iterable[str | Path], *, names: bool = False, by_folder: bool = False) -> None:
         self._course = load_course(all_lessons())
         self._names = names
-        #: One sentence for each file that was skipped, with the cause.
-        self.left_out: list[str] = []
         parsed = {}
+        problems = {}
+        from_site = set()
         for file in read_inputs([files] if isinstance(files, str | Path) else files):
             if file.problem:
-                self.left_out.append(f"{file.name} {file.problem}.")
+                problems[Path(file.name)] = f"{file.name} {file.problem}."
+            elif Path(file.name).name == WORK_MANIFEST:
+                from_site.add(Path(file.name).parent)
             elif not is_report(file.content):
                 try:
                     parsed[file.name] = parse(file.name, file.content, self._course)
                 except InvalidProgress as error:
-                    self.left_out.append(error.what())
+                    problems[Path(file.name)] = error.what()
+        # An archive from the site also has the learner's notebooks, which need no mention.
+        complete = from_site & {Path(name).parent for name in parsed}
+        #: One sentence for each file that was skipped, with the cause.
+        self.left_out = [text for path, text in problems.items() if complete.isdisjoint(path.parents)]
+        self.left_out += [f"{path} has no readable progress file." for path in sorted(from_site - complete)]
         if self.left_out and not parsed:
             raise InvalidProgress(" ".join(self.left_out))
         #: Each learner's files and merged rows.
