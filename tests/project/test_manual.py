@@ -255,6 +255,7 @@ DOCSTRINGS = (
     "superlearner:Checkpoint",
     "superlearner:DurableDict",
     "superlearner:Sandbox.checkpoints",
+    "superlearner:Sandbox.inspect",
     "superlearner:Cluster.actor",
     "superlearner:Cluster.alerts",
     "superlearner:Cluster.migrate_sandbox",
