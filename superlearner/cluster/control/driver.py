@@ -70,6 +70,7 @@ from superlearner.core.message_reports import split_reports
 from superlearner.core.plain_data import from_plain
 from superlearner.core.scheduling.placement import Domain
 from superlearner.core.snapshot.rows import MEASURED, EventWithRows, Rows
+from superlearner.core.snapshot.saved_values import Saved
 from superlearner.core.snapshot.trees import TreeRows
 from superlearner.core.supervision.restart import LEFT
 from superlearner.errors import StartFailed, UnknownNode, Unsupported, no_such_node
@@ -237,13 +238,11 @@ class ControlDriver(Effects):
             case "settle":
                 self.send_to_node(worker, SETTLED_OP, number=fields["number"])
             case "values_stored" | "values_restored":
-                record = self.state.sandboxes.get(fields["sandbox"])
-                if record is not None and fields["epoch"] >= record.epoch:
-                    self._push_rows(
-                        self.snapshots.note_values(record.id, fields["saved"], fields.get("nodes"))
-                    )
+                self._on_values(**fields)
             case "events":
-                self._on_events(fields["events"], fields.get("sandbox"), fields.get("tree"))
+                self._on_events(
+                    fields["events"], fields.get("sandbox"), fields.get("tree"), fields.get("epoch")
+                )
             case _:
                 self.handle(control_event(kind, fields, cause, now))
                 if kind == "checkpoint_stored" and "trouble" not in fields:
@@ -306,7 +305,7 @@ class ControlDriver(Effects):
             self.send_to_node(other.address, NODE_LOST_OP, address=address)
 
     def _on_events(
-        self, plain: list[dict[str, Any]], sandbox: str | None, tree: dict[str, Any] | None
+        self, plain: list[dict[str, Any]], sandbox: str | None, tree: dict[str, Any] | None, epoch: int | None
     ) -> None:
         """Record the events of a sandbox or a node, with what they changed in the sandbox's process tree."""
         plain, messages = split_reports(plain)
@@ -316,7 +315,10 @@ class ControlDriver(Effects):
         if sandbox is not None and tree is not None:
             rows = from_plain(TreeRows, tree)
             self._unused.note_tree(sandbox, rows)
-            if all(map(is_routine, events)):  # there is no event to carry the rows
+            record = self.state.sandboxes.get(sandbox)
+            if record is not None and epoch is not None and epoch < record.epoch:
+                pass  # delayed by a partition: it must not replace the tree of the instance that has taken over
+            elif all(map(is_routine, events)):  # there is no event to carry the rows
                 self._push_rows(self.snapshots.change_tree(sandbox, rows), messages)
                 messages = []
             else:
@@ -325,6 +327,18 @@ class ControlDriver(Effects):
             self._push_rows(Rows(self.now()), messages)
         if events:
             self.record(*events)
+
+    def _on_values(
+        self, sandbox: str, epoch: int, saved: Saved, nodes: tuple[str, ...] | None = None
+    ) -> None:
+        """Push the values of a checkpoint that `nodes` hold, or else that was restored, unless they are stale."""
+        if (record := self.state.sandboxes.get(sandbox)) is None:
+            return
+        # The source of a migration completes its replicas after it has handed over.
+        moved = record.moved
+        from_source = moved and nodes and (moved.source, moved.epoch) == (nodes[0], record.epoch)
+        if epoch >= record.epoch or from_source:
+            self._push_rows(self.snapshots.note_values(sandbox, saved, nodes))
 
     def _note_health(self, event: Event) -> None:
         """Update the newest sample's responsiveness from a later event."""

@@ -109,7 +109,7 @@ class States:
         sandboxes = {}
         for id, row in state["sandboxes"].items():
             marks = next(marks for since, marks in reversed(self._saved[id]) if since <= at)
-            sandboxes[id] = row | {"saved": marks}
+            sandboxes[id] = row | {"saved": marks} if marks else row
         return state | {"sandboxes": sandboxes}
 
     def _stage(self) -> State:
