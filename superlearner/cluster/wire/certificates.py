@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import ssl
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from superlearner.cluster.dask_compat.helpers import parse_address
 from superlearner.errors import ClusterNotFound
 
 if TYPE_CHECKING:
@@ -20,7 +18,11 @@ RENEW = "check the clock; if it is right, renew the certificate and restart the 
 
 def is_encrypted(address: str) -> bool:
     """Return whether connections to `address` need TLS keys."""
-    scheme, _ = parse_address(address)
+    scheme, _, _ = address.rpartition("://")
+    if not scheme:  # Dask's configuration decides
+        from superlearner.cluster.dask_compat.helpers import parse_address
+
+        scheme, _ = parse_address(address)
     return "tls" in scheme or scheme in {"wss", "gateway"}
 
 
@@ -30,6 +32,8 @@ def why_expired(
     """Return which certificate has expired, after a client's connection failed with `error`; None if none has."""
     if not is_encrypted(address):
         return None  # Dask's configuration may name certificates anyway
+    import ssl  # on use, like Dask: a browser has neither
+
     # The client's own files come first: a server that rejects them may close the connection without saying why.
     files = {} if security is None else security.get_tls_config_for_role("client")
     own = _expiry_dates(files.get("cert"))[:1]  # the others are its issuers
