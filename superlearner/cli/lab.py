@@ -224,21 +224,33 @@ def jupyterlab(root: Path, *, port: int, browser: bool, simulated: bool = False)
     try:
         yield JupyterLab(server, token, simulated)
     finally:
-        assert server.stdin is not None
         assert server.stderr is not None
         with server.stderr:
-            server.stdin.close()
-            try:
-                server.wait(timeout=SHUTDOWN)
-            except subprocess.TimeoutExpired:
-                server.kill()
-                server.wait()
+            shut_down(server)
+
+
+def shut_down(server: subprocess.Popen[str]) -> None:
+    """Stop JupyterLab and its kernels, unless it has exited."""
+    assert server.stdin is not None
+    server.stdin.close()
+    try:
+        server.wait(timeout=SHUTDOWN)
+    except subprocess.TimeoutExpired:
+        server.kill()
+        server.wait()
 
 
 def serve(server: JupyterLab, root: Path) -> None:
     """Print the URL of JupyterLab and wait for it to exit; raise `LabFailed` if it fails or never becomes ready."""
-    listened = follow(server.process, f"{first_page(root)}?token={server.token}", simulated=server.simulated)
-    code = server.process.wait()
+    try:
+        listened = follow(
+            server.process, f"{first_page(root)}?token={server.token}", simulated=server.simulated
+        )
+        code = server.process.wait()
+    finally:
+        shut_down(
+            server.process
+        )  # before the cluster stops, so that kernels can destroy their temporary sandboxes
     if code != 0 or not listened:
         raise LabFailed(f"JupyterLab exited with code {code}.")
 
