@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 
 from superlearner._util.cpython_compat.event_loops import running_loop
 
@@ -26,3 +27,8 @@ def unix_time() -> float:
 def monotonic() -> float:
     """Return monotonic time in seconds, comparable across the processes of a machine."""
     return float(getattr(running_loop(), "monotonic", time.monotonic)())
+
+
+def call_clock(loop: object) -> Callable[[], float]:
+    """Return the clock that times calls, which a node shares with its sandboxes. It never reads 0."""
+    return getattr(loop, "unix_time", time.monotonic)

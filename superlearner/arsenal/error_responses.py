@@ -85,6 +85,7 @@ _STATUSES: Mapping[type[SuperlearnerError], int] = {
     e.NodeNotAvailable: 503,
     e.NoQuorum: 503,
     e.NotDurable: 503,
+    e.Overloaded: 503,
     e.ClusterNotFound: 503,
     e.ClusterClosed: 503,
     e.CallTimeout: 504,
@@ -102,6 +103,7 @@ _RETRY_AFTER: Mapping[type[SuperlearnerError], int] = {
     e.NodeDown: 5,
     e.NoQuorum: 5,
     e.NotDurable: 5,
+    e.Overloaded: 5,
     e.ClusterNotFound: 5,
 }
 

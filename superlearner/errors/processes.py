@@ -97,6 +97,21 @@ class MethodRaised(SuperlearnerError):
 
 
 @with_fields
+class Overloaded(SuperlearnerError):
+    """A request was refused because a queue on its way is full."""
+
+    code = "overloaded"
+    template = "{target!q} is overloaded: {reason!s}."
+    definite = True
+    advice = "The request was not executed. Wait for earlier calls to finish, then retry."
+
+    #: The sandbox or process that was called.
+    target: Any = "it"
+    #: Which limit was reached.
+    reason: Any = "its queue is full"
+
+
+@with_fields
 class NoTrace(SuperlearnerError):
     """No trace has that id."""
 

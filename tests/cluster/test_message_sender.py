@@ -21,6 +21,7 @@ from superlearner.cluster.node.message_sender import (
 from superlearner.cluster.wire.channel import ChannelClosed
 from superlearner.core.durability.stamps import Stamps
 from superlearner.errors import NoSandbox
+from superlearner.sandbox.instance.backlog import Backlog
 from superlearner.sandbox.pickling.payload import loads
 from superlearner.sandbox.protocol.statuses import process_died
 
@@ -97,7 +98,10 @@ class World:
         self.gate = asyncio.Event()
         self.gate.set()
         self.stamps = Stamps(b"bank")
-        self.sender = MessageSender(1, "bank", "shop", self.locate, self._answer, self._end, self.stamps)
+        self.backlog = Backlog()
+        self.sender = MessageSender(
+            1, "bank", "shop", self.locate, self._answer, self._end, self.stamps, self.backlog
+        )
 
     def _answer(self, answer):
         assert answer[0] not in self.answers, "replied twice"

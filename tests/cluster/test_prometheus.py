@@ -8,8 +8,11 @@ import urllib.request
 import pytest
 from distributed import Client
 
-from superlearner.cluster.control.prometheus import Collector
+from superlearner.cluster.control.prometheus import Collector, Totals
 from superlearner.core.health.alerts import Alert
+from superlearner.core.health.latency import CallDurations
+from superlearner.core.health.node_losses import NodeLosses
+from superlearner.core.health.overload import Overloads
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.rows import Rows
 from superlearner.errors import NoProcess
@@ -55,8 +58,9 @@ def test_scheduler_metrics_include_nodes_and_sandboxes(cluster, fresh):
 def test_each_alert_rule_always_has_a_series():
     def firing(*alerts):
         snapshot = ClusterSnapshot().changed(Rows(alerts=alerts), 1)
+        totals = Totals(CallDurations(), NodeLosses(), Overloads())
         family = next(
-            one for one in Collector(lambda: snapshot).collect() if one.name == "superlearner_alerts"
+            one for one in Collector(lambda: snapshot, totals).collect() if one.name == "superlearner_alerts"
         )
         return {(one.labels["rule"], one.labels["severity"]): one.value for one in family.samples}
 

@@ -15,9 +15,11 @@ from superlearner.core.control.instructions import StartInstance
 from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion
 from superlearner.core.durability.replies import Replication
 from superlearner.core.durability.stamps import Stamps
+from superlearner.core.health.latency import CallDurations
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import NoSandbox, SuperlearnerError
 from superlearner.otp import GenServer, Reply, Stop, child, supervisor
+from superlearner.sandbox.instance.backlog import Backlog
 from superlearner.sandbox.instance.lifecycle import Instance
 from superlearner.sandbox.instance.services import NodeServices, ResponseCallback
 from superlearner.sandbox.pickling.payload import dumps, dumps_error, loads
@@ -163,6 +165,8 @@ class Node(NodeServices):
         #: The shared one; a test may replace it before it starts anything.
         self.fork_server = shared or new_server()
         self.checkpoints = CheckpointStore()
+        self.backlog = Backlog()
+        self.durations = CallDurations()
         self.states: StateFolder | None = None
         self.reports: list[tuple[str, dict[str, Any]]] = []
         self.copies: list[tuple[str, CheckpointVersion]] = []

@@ -13,6 +13,7 @@ from superlearner.errors import (
     NoConnection,
     NoProcess,
     NoSandbox,
+    Overloaded,
     ProcessDied,
     SandboxFailed,
     StaleEpoch,
@@ -22,7 +23,16 @@ from superlearner.errors import (
 PROCESS = SANDBOX + "/processes/{process}"
 SUPERVISOR = SANDBOX + "/supervisors/{supervisor}"
 #: Errors that any request to a process may raise.
-PROCESS_ERRORS = (NoProcess, NoSandbox, SandboxFailed, NoConnection, StaleEpoch, CallTimeout, ProcessDied)
+PROCESS_ERRORS = (
+    NoProcess,
+    NoSandbox,
+    SandboxFailed,
+    NoConnection,
+    StaleEpoch,
+    CallTimeout,
+    ProcessDied,
+    Overloaded,
+)
 
 Process = Field(description="A registered name, or a pid.", min_length=1, max_length=300)
 

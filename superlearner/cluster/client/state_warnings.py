@@ -1,4 +1,4 @@
-"""Warns a program when a sandbox that it uses has lost state, would lose it in a crash, or lacks a limit."""
+"""Warns a program when a sandbox that it uses has lost state or may lose it, is overloaded, or lacks a limit."""
 
 from __future__ import annotations
 
@@ -79,6 +79,8 @@ class StateWarnings:
             self._log(loss)
         elif event.kind == "alert_firing" and event.detail["rule"] == _LOST and _LOST not in logged:
             self._log(str(event.reason))  # the loss came just before the first use
+        elif event.kind == "alert_firing" and event.detail["rule"] == "overload":
+            self._log(str(event.reason))
         elif (risk := risk_of(event)) is not None and risk.key not in logged:
             logged.add(risk.key)
             self._log(risk.summary)

@@ -34,6 +34,8 @@ from superlearner.core.health.alert_rules import (
 )
 from superlearner.core.health.alerts import Alert, AlertManager, Condition
 from superlearner.core.health.bottlenecks import Bottlenecks, Resource, bottlenecks, of_node, of_sandbox
+from superlearner.core.health.node_losses import NodeLosses
+from superlearner.core.health.overload import Overloads
 from superlearner.core.health.scores import SAMPLES, ClusterScore, cluster_score, node_score, sandbox_score
 from superlearner.core.health.state_loss import DelayedCheckpoints
 from superlearner.core.health.thresholds import ROOM, Thresholds
@@ -112,6 +114,8 @@ class AlertMonitor:
             self._delayed.note(event)
         #: Worker shutdowns that were requested.
         self.planned = PlannedShutdowns()
+        self.losses = NodeLosses()
+        self.overloads = Overloads()
         #: Disk problems at the last check.
         self._disk_conditions: list[Condition] = []
         url = setting.get("alerts.webhook")
@@ -128,6 +132,9 @@ class AlertMonitor:
         self.planned.note(event)
         failed = self._flaps.note(event, self.planned)
         failed |= self._lost.note(event)
+        failed |= self.overloads.note(event)
+        if self.losses.note(event, self.planned):
+            self._evaluate_within(self._delay)
         if (loss := self._delayed.note(event)) is not None:
             self._loop.call_soon(self._plane.record, loss)  # after the events that are being recorded
         if failed and event.kind == "node_lost":
@@ -143,6 +150,7 @@ class AlertMonitor:
         now = self._plane.now()
         unwritten = self._plane.save_unwritten()
         recent = [*self._flaps.conditions(now), *self._lost.conditions(now), *unwritten]
+        recent += self.overloads.conditions(now)
         recent += of_failed_nodes(self._plane.failed)
         disk = self.disk()
         self._disk_conditions = of_disk(disk)
@@ -210,8 +218,9 @@ class AlertMonitor:
     # -- Facts ---------------------------------------------------------------------------------------
 
     def nodes(self) -> list[NodeFacts]:
-        """Return the facts about all nodes, by name."""
-        return [self._node(name, facts) for name, facts in sorted(self._plane.node_facts.items())]
+        """Return the facts about all nodes by name, and then about the forgotten workers that are still missed."""
+        members = [self._node(name, facts) for name, facts in sorted(self._plane.node_facts.items())]
+        return members + self.losses.missing(self._plane.now())
 
     def sandboxes(self) -> list[SandboxFacts]:
         """Return the facts about all sandboxes, by id."""

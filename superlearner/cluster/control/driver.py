@@ -64,6 +64,7 @@ from superlearner.core.control.instructions import (
 from superlearner.core.control.records import ControlPolicy, SandboxRecord
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.unused_sandboxes import UnusedSandboxes
+from superlearner.core.health.latency import CallDurations
 from superlearner.core.health.thresholds import Thresholds
 from superlearner.core.history import Event, EventLog, is_routine
 from superlearner.core.message_reports import split_reports
@@ -105,6 +106,8 @@ class ControlDriver(Effects):
         super().begin(policy)
         #: The newest samples of each node, oldest first.
         self.samples: dict[str, deque[dict[str, Any]]] = {}
+        #: Of all calls in this run.
+        self.durations = CallDurations()
         #: The last ``node_ready`` report of each node; lost nodes stay until they are removed.
         self.node_facts: dict[str, dict[str, Any]] = {}
         #: The nodes that failed to start, with the reason.
@@ -350,6 +353,8 @@ class ControlDriver(Effects):
 
     def _on_sample(self, sample: dict[str, Any], cause: str) -> None:
         node = sample["node"]
+        if (durations := sample.pop("durations", None)) is not None:
+            self.durations.merge(durations)
         if node not in self.samples:
             return  # its node_ready report has not arrived: this control plane is newer than the node
         self.samples[node].append(sample)

@@ -5,9 +5,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from importlib.util import find_spec
-from typing import Any, get_args
+from itertools import accumulate, chain
+from typing import Any, NamedTuple, get_args
 
 from superlearner.core.health.alerts import Rule, Severity
+from superlearner.core.health.latency import BOUNDS, CallDurations
+from superlearner.core.health.node_losses import NodeLosses
+from superlearner.core.health.overload import Overloads
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 
 Labels = tuple[str, ...]
@@ -25,7 +29,8 @@ _SANDBOXES: tuple[Metric, ...] = (
     ("sandbox_cpu_cores", "cpu", 1, "CPU cores used by a sandbox"),
     ("sandbox_memory_bytes", "memory", 1, "Memory used by a sandbox"),
     ("sandbox_calls_total", "answered", 1, "Calls handled by a sandbox since it started on its node"),
-    ("sandbox_errors_total", "errors", 1, "Handled calls that resulted in an error"),
+    ("sandbox_errors_total", "errors", 1, "Failed calls of a sandbox, including an actor's exceptions"),
+    ("sandbox_queue_length", "queue", 1, "Messages that have arrived for a sandbox, but have not started"),
     ("sandbox_calls_per_second", "calls", 1, "Calls handled by a sandbox per second"),
     ("sandbox_latency_seconds", "latency", 1, "Duration of the slowest call since the last sample"),
 )
@@ -34,13 +39,24 @@ _SANDBOXES: tuple[Metric, ...] = (
 _FIRING = [("firing", rule, severity) for rule in get_args(Rule) for severity in get_args(Severity)]
 
 
-def publish(now: Callable[[], ClusterSnapshot]) -> Callable[[], None]:
+class Totals(NamedTuple):
+    """The counters of the whole cluster.
+
+    Their series exist from the start and outlive every sandbox, so Prometheus sees each increase.
+    """
+
+    durations: CallDurations
+    losses: NodeLosses
+    overloads: Overloads
+
+
+def publish(now: Callable[[], ClusterSnapshot], totals: Totals) -> Callable[[], None]:
     """Register a cluster's metrics and return a function that removes them; a no-op without ``prometheus_client``."""
     if find_spec("prometheus_client") is None:
         return lambda: None
     from prometheus_client import REGISTRY
 
-    collector = Collector(now)
+    collector = Collector(now, totals)
     REGISTRY.register(collector)
     return lambda: REGISTRY.unregister(collector)
 
@@ -48,8 +64,9 @@ def publish(now: Callable[[], ClusterSnapshot]) -> Callable[[], None]:
 class Collector:
     """Builds the metrics on each scrape, omitting unmeasured values."""
 
-    def __init__(self, now: Callable[[], ClusterSnapshot]) -> None:
+    def __init__(self, now: Callable[[], ClusterSnapshot], totals: Totals) -> None:
         self._now = now
+        self._totals = totals
 
     def describe(self) -> list[Any]:
         """Return nothing, which allows several clusters in one process."""
@@ -57,14 +74,35 @@ class Collector:
 
     def collect(self) -> Iterator[Any]:
         """Yield the metric families."""
-        from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
+        from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
 
-        for name, help, labels, rows in _metrics(self._now()):
+        for name, help, labels, rows in chain(_metrics(self._now()), _counters(self._totals)):
             kind = CounterMetricFamily if name.endswith("_total") else GaugeMetricFamily
             family = kind(f"superlearner_{name}", help, labels=labels)
             for values, value in rows:
                 family.add_metric(values, value)
             yield family
+
+        durations = self._totals.durations
+        bounds = [*map(str, BOUNDS), "+Inf"]
+        yield HistogramMetricFamily(
+            "superlearner_call_duration_seconds",
+            "Time from the arrival of a call at its node to its end",
+            buckets=list(zip(bounds, accumulate(durations.counts), strict=True)),
+            sum_value=durations.seconds,
+        )
+
+
+def _counters(totals: Totals) -> Iterator[tuple[str, str, Labels, Rows]]:
+    overloads = totals.overloads.totals
+    yield "node_losses_total", "Unplanned losses of nodes", (), [((), totals.losses.total)]
+    yield "calls_refused_total", "Calls that found a queue full", (), [((), overloads["refused"])]
+    yield (
+        "messages_dropped_total",
+        "Casts and sends that found a queue full",
+        (),
+        [((), overloads["dropped"])],
+    )
 
 
 def _metrics(snapshot: ClusterSnapshot) -> Iterator[tuple[str, str, Labels, Rows]]:

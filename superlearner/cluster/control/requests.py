@@ -552,11 +552,13 @@ class Requests:
     async def remove_node(self, node: str) -> None:
         """Stop a node permanently; its sandboxes restart elsewhere."""
         if self._plane.launcher is None and not self._plane.node_facts.get(node, {"up": True})["up"]:
+            self._plane.alert_monitor.losses.dismiss(node)
             self._plane.forget(node)  # the user confirms that it will not return
             return
         launcher = self._launcher()
         self._address(node)
         self._plane.alert_monitor.planned.expect(node)
+        self._plane.alert_monitor.losses.dismiss(node)
         await launcher.remove(node)
         while self._plane.node_facts[node]["up"]:
             await self._plane.wait_change()

@@ -52,7 +52,9 @@ class LocalNode(Node):
     async def start(self) -> None:
         """Start the fork server, and report that the node is ready."""
         self.prepare()
-        self.message_router = MessageRouter(self.find, lambda: True, lambda _: LocalLocator(self._lookup))
+        self.message_router = MessageRouter(
+            self.find, lambda: True, lambda _: LocalLocator(self._lookup), backlog=self.backlog
+        )
         await self.fork_server.start()
         self.ready(LOCAL, validate_labels(setting.get("labels"), "superlearner.labels"))
         # Measure only the sandboxes: this process runs the user's code too.

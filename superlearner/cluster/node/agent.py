@@ -158,7 +158,9 @@ class NodeAgent(Node):
         locator = partial(
             ClusterLocator, worker.address, worker.scheduler.address, servers.connection_args(worker)
         )
-        self.message_router = MessageRouter(self.find, lambda: self.lease.holds, locator, self.lease.defer)
+        self.message_router = MessageRouter(
+            self.find, lambda: self.lease.holds, locator, self.lease.defer, self.backlog
+        )
         rpc = {
             CHANNEL_OP: self._clients.serve,
             NODE_OP: Commands(self).serve,
@@ -212,6 +214,7 @@ class NodeAgent(Node):
         await asyncio.gather(self._telemetry, return_exceptions=True)
         await self._nearby.close()
         await self.message_router.close()
+        self.report_refusals()
         self.report("node_left", node=self.node, address=worker.address)
         await self.fork_server.close()
         self.shared_lease.close()

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from functools import partial
 from typing import TYPE_CHECKING, Any
+from weakref import WeakValueDictionary
 
 from superlearner.cluster.node.lease import Lease
 from superlearner.cluster.node.message_receiver import FENCED
 from superlearner.cluster.node.node import Node, refusals
 from superlearner.cluster.wire.channel import ServedChannel, ServedChannels
+from superlearner.sandbox.instance.backlog import REQUEST_BYTES, Backlog, payload_size
 from superlearner.sandbox.protocol.statuses import REFUSED, overloaded
 
 if TYPE_CHECKING:
@@ -16,9 +18,15 @@ if TYPE_CHECKING:
 
 #: Maximum number of messages that a suspended node holds back.
 MAX_DEFERRED = 100_000
-_OVERLOADED = overloaded(
-    "Its node is suspended and has too many requests queued; this one was not handled. Retry later."
-)
+_OVERLOADED = overloaded("its node is suspended, and has too many requests queued")
+
+
+class _DeferredRequests:
+    """The size of the requests to one sandbox that a suspended node holds back."""
+
+    def __init__(self, backlog: Backlog) -> None:
+        self.held = 0
+        backlog.add(self)
 
 
 class ClientServer:
@@ -28,6 +36,8 @@ class ClientServer:
         self._node = node
         self._lease = lease
         self._clients = ServedChannels()
+        #: By sandbox; each is kept alive by its requests.
+        self._deferred: WeakValueDictionary[str, _DeferredRequests] = WeakValueDictionary()
 
     async def leave(self) -> None:
         """Notify the clients that the node is shutting down; return once they send no more requests."""
@@ -51,13 +61,25 @@ class ClientServer:
         def handle(message: tuple[Any, ...]) -> None:
             if lease.holds and not lease.deferred:
                 node.take(message, answer, channel.spawn)
-            elif len(lease.deferred) >= MAX_DEFERRED:
-                for id, _, _ in refusals(message):
-                    channel.answer(id, REFUSED, _OVERLOADED)
             else:
-                _, _, sandbox, epoch, *_ = message
-                if (sandbox, epoch) in node.instances and lease.defer(partial(handle, message)):
-                    return
+                defer(message)
+
+        def defer(message: tuple[Any, ...]) -> None:
+            verb, _, sandbox, epoch, _, body, _ = message
+            size = REQUEST_BYTES + payload_size(verb, body)
+            queue = self._deferred[sandbox] = self._deferred.get(sandbox) or _DeferredRequests(node.backlog)
+
+            def resume() -> None:
+                queue.held -= size
+                handle(message)
+
+            if len(lease.deferred) >= MAX_DEFERRED or not node.backlog.admits(queue, size):
+                for id, _, _ in refusals(message):
+                    node.backlog.count_refusal(sandbox, verb)
+                    channel.answer(id, REFUSED, _OVERLOADED)
+            elif (sandbox, epoch) in node.instances and lease.defer(resume):
+                queue.held += size
+            else:
                 for refused in refusals(message):
                     channel.answer(*refused)
 

@@ -15,6 +15,7 @@ from superlearner.cluster.node.message_receiver import Defer, MessageReceiver
 from superlearner.cluster.node.message_sender import Message, MessageSender, PeerChannel
 from superlearner.cluster.wire.channel import Channel, ServedChannel, ServedChannels
 from superlearner.core.durability.stamps import Stamps
+from superlearner.sandbox.instance.backlog import Backlog
 from superlearner.sandbox.instance.lifecycle import Instance
 from superlearner.sandbox.instance.services import ResponseCallback
 
@@ -52,7 +53,9 @@ class MessageRouter:
         may_answer: Callable[[], bool],
         locator: Callable[[Callable[[Any], None]], Locator],
         defer: Defer = lambda _: False,
+        backlog: Backlog | None = None,
     ) -> None:
+        self._backlog = backlog or Backlog()
         self._find = find
         self._may_answer = may_answer
         self._defer = defer
@@ -105,7 +108,9 @@ class MessageRouter:
             ended(sender)
 
         stream = next(self._streams)
-        sender = MessageSender(stream, source, sandbox, self._locate, answer, end, self._locator.stamps)
+        sender = MessageSender(
+            stream, source, sandbox, self._locate, answer, end, self._locator.stamps, self._backlog
+        )
         self._senders[stream] = sender
         return sender
 

@@ -26,6 +26,7 @@ from superlearner.cluster.client.transport import QUORUM_PATIENCE, InstanceAddre
 from superlearner.cluster.wire.channel import ChannelClosed
 from superlearner.core.durability.stamps import Stamp, Stamps
 from superlearner.core.retry import decide, ends_series, is_ambiguous
+from superlearner.sandbox.instance.backlog import REQUEST_BYTES, WORKER_FULL, Backlog
 from superlearner.sandbox.instance.services import ResponseCallback
 from superlearner.sandbox.pickling.payload import dumps_error
 from superlearner.sandbox.protocol.responses import outcome
@@ -37,7 +38,7 @@ MAX_QUEUED = 100_000
 MAX_QUEUED_BYTES = 256 * 2**20
 #: Above this many bytes of unconfirmed casts and sends, the host must pause.
 HIGH_WATER = 16 * 2**20
-_OVERLOADED = overloaded("Too many messages are queued for that sandbox; this one was not sent. Retry later.")
+_OVERLOADED = overloaded("too many messages from this sandbox are on their way to it")
 _LOST = no_connection("its node is gone")
 
 
@@ -96,7 +97,9 @@ class MessageSender:
         answer: ResponseCallback,
         ended: Callable[[MessageSender], None],
         stamps: Stamps,
+        backlog: Backlog,
     ) -> None:
+        self._backlog = backlog
         self.stream = stream
         self._stamps = stamps
         self._source = source
@@ -130,6 +133,12 @@ class MessageSender:
         self.on_room: Callable[[], None] | None = None
         #: Functions to call once the message with that number has arrived, in order.
         self._callbacks: deque[tuple[int, Callable[[], None]]] = deque()
+        backlog.add(self)
+
+    @property
+    def held(self) -> int:
+        """Bytes of the node's memory that its messages occupy."""
+        return self._awaited_bytes + self.posted_bytes + REQUEST_BYTES * (len(self._queue) + len(self._sent))
 
     @property
     def idle(self) -> bool:
@@ -141,8 +150,9 @@ class MessageSender:
     def take(self, message: Message) -> None:
         """Send a message after all earlier ones."""
         message.seq = next(self._seqs)
-        if self._is_overloaded(message):
-            self._answer_host(message, REFUSED, _OVERLOADED)
+        if (why := self._why_full(message)) is not None:
+            self._backlog.count_refusal(self.sandbox, message.verb)
+            self._answer_host(message, REFUSED, why)
             return
         self._count_bytes(message, len(message.body))
         if self._channel is not None:
@@ -150,13 +160,14 @@ class MessageSender:
         else:
             self._wait(message)
 
-    def _is_overloaded(self, message: Message) -> bool:
-        if len(self._queue) >= MAX_QUEUED:
-            return True
-        if self._channel is None:
-            return self._awaited_bytes + self.posted_bytes > MAX_QUEUED_BYTES
-        # On an open channel, casts and sends pause the host instead; see `congested`.
-        return bool(message.number) and self._awaited_bytes > MAX_QUEUED_BYTES
+    def _why_full(self, message: Message) -> list[Any] | None:
+        """Return the refusal for a message that would exceed a limit."""
+        if self._channel is not None and not message.number:
+            return None  # on an open channel, casts and sends pause the host instead; see `congested`
+        queued_bytes = self._awaited_bytes + (self.posted_bytes if self._channel is None else 0)
+        if len(self._queue) >= MAX_QUEUED or queued_bytes > MAX_QUEUED_BYTES:
+            return _OVERLOADED
+        return None if self._backlog.admits(self, len(message.body)) else WORKER_FULL
 
     @property
     def congested(self) -> bool:

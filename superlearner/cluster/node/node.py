@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from superlearner._util.clocks import monotonic, on_grid
+from superlearner._util.clocks import monotonic, on_grid, unix_time
 from superlearner._util.os_compat.signals import send_signal
 from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
 from superlearner.cluster.node.loop_delay import LoopDelay
@@ -18,9 +18,12 @@ from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT, Endpoint
 from superlearner.core.control.instructions import StartInstance
 from superlearner.core.durability.checkpoints import CheckpointVersion, TornCheckpoint
+from superlearner.core.health.latency import CallDurations
+from superlearner.core.history import Event
 from superlearner.core.instance.decisions import Interrupted
 from superlearner.core.spec import Checkpoint, SandboxSpec
 from superlearner.errors import StaleEpoch, StartFailed
+from superlearner.sandbox.instance.backlog import Backlog
 from superlearner.sandbox.instance.host_connection import load_frame
 from superlearner.sandbox.instance.lifecycle import Instance
 from superlearner.sandbox.instance.services import NodeServices, OutgoingMessages, ResponseCallback
@@ -46,6 +49,8 @@ class Node(NodeServices):
     incarnation = 1
     #: In bytes, including any container limit that Dask detects.
     memory_limit: int
+    #: Whether that is a limit of its worker or its container, rather than the machine's memory.
+    is_limited = False
     cpus: int
     #: Its OS process; None: this one.
     pid: int | None = None
@@ -58,6 +63,8 @@ class Node(NodeServices):
     def prepare(self) -> None:
         """Initialise the node's state; call it on the event loop that the node will use."""
         self._began = monotonic()
+        self.backlog = Backlog(self.memory_limit if self.is_limited else None)
+        self.durations = CallDurations()
         #: By sandbox and epoch: an old instance may still be stopping when the next one starts.
         self.instances: dict[tuple[str, int], SandboxActor] = {}
         #: Large checkpoints that other nodes are copying, pinned here because newer ones may evict them.
@@ -271,10 +278,19 @@ class Node(NodeServices):
             while True:
                 sample = await self._measure(measure, own)
                 self.report("node_sampled", node=self.node, delay=delay.read(), **sample)
+                self.report_refusals()
                 now = self._loop.time()
                 await asyncio.sleep(on_grid(now + interval / 2, interval) - now)
         finally:
             delay.close()
+
+    def report_refusals(self) -> None:
+        """Report the requests that have found a queue full since the last such report."""
+        for sandbox, counts in self.backlog.take_refusals().items():
+            event = Event(
+                "sandbox_overloaded", at=unix_time(), sandbox=sandbox, node=self.node, detail=counts
+            )
+            self.report("events", events=[event.as_dict()])
 
     def meter(self) -> Measure:
         """Return a function that samples this node's processes."""
@@ -299,6 +315,7 @@ class Node(NodeServices):
             metrics |= {"responsive": host.responsive, **host.counts(), **host.traffic()}
         counts = [metrics["processes"] for metrics in sample["sandboxes"].values()]
         sample["processes"] = sum(count for count in counts if count is not None)
+        sample["durations"] = self.durations.take()
         return sample
 
 

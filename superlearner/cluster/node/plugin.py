@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
 
+import psutil
 from distributed import Client, Worker, get_worker
 from distributed.diagnostics.plugin import WorkerPlugin
 
@@ -83,6 +84,7 @@ class NodePlugin(NodeAgent, WorkerPlugin):
 
     async def _start_agent(self, worker: Worker) -> None:
         self.memory_limit = min(MEMORY_LIMIT, servers.memory_limit(worker) or MEMORY_LIMIT)
+        self.is_limited = bool(servers.memory_limit(worker)) or psutil.virtual_memory().total > MEMORY_LIMIT
         self.dask_client = _client_opener(worker)
         await super().setup(worker)
         servers.add_handlers(worker, rpc={CLUSTER_ID_OP: self._identify}, stream={})

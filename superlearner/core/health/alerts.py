@@ -18,7 +18,13 @@ from superlearner.core.history import Event
 from superlearner.errors import NoAlert
 
 Rule = Literal[
-    "node_failure", "resource_exhaustion", "sandbox_failure", "flapping", "unsaved_state", "lost_state"
+    "node_failure",
+    "resource_exhaustion",
+    "sandbox_failure",
+    "flapping",
+    "unsaved_state",
+    "lost_state",
+    "overload",
 ]
 Severity = Literal["warning", "critical"]
 AlertState = Literal["pending", "firing", "resolved"]

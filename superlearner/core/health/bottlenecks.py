@@ -6,7 +6,7 @@ can be a bottleneck, and any lasting queue is one. Alerts cover its third metric
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 
 from superlearner._util.immutable import immutable
 from superlearner.core.health.alert_rules import NodeFacts, SandboxFacts
@@ -25,6 +25,8 @@ class Resource:
     used: float | None
     #: The minimum queue length in the newest samples.
     queue: int | None = None
+    #: The method that the queue waits behind; None if unknown, as while a handler blocks the event loop.
+    method: str | None = None
 
 
 @immutable
@@ -73,14 +75,16 @@ def of_node(node: NodeFacts, samples: Sequence[Sample], full_network: float) -> 
     return resources
 
 
-def of_sandbox(sandbox: SandboxFacts, samples: Sequence[Mapping[str, int | float | None]]) -> list[Resource]:
+def of_sandbox(sandbox: SandboxFacts, samples: Sequence[Sample]) -> list[Resource]:
     """Return the resources of a sandbox that runs: its one core, its memory limit, and its mailboxes."""
     if sandbox.status != "running":
         return []
-    waiting = [sample.get("mailbox") for sample in samples][-SAMPLES:]
+    waiting = [sample.get("queue", sample.get("mailbox")) for sample in samples][-SAMPLES:]
     known = [int(count) for count in waiting if count is not None]
+    queue = min(known) if len(known) == SAMPLES else None
+    method = samples[-1].get("blocking") if queue else None
     return [
         Resource(sandbox.id, "sandbox", "cpu", steady(samples, "cpu")),
         Resource(sandbox.id, "sandbox", "memory", sandbox.memory),
-        Resource(sandbox.id, "sandbox", "mailboxes", None, min(known) if len(known) == SAMPLES else None),
+        Resource(sandbox.id, "sandbox", "mailboxes", None, queue, method),
     ]

@@ -1,8 +1,8 @@
 """A compact form of a node's sample, kept for hours in the journal and the dashboard.
 
-It is ``[at, node, [cpu, memory, network, delay], {sandbox: [memory, cpu, calls, latency, p50, p99, mailbox]}]``,
-with the units of ``cluster.metrics()``. Of a sandbox that did nothing there is only the memory. Journals of
-version 0.1 have no percentiles and no mailbox length.
+It is ``[at, node, [cpu, memory, network, delay], {sandbox: [memory, cpu, ...]}]``, with the units of
+``cluster.metrics()``. Of a sandbox that did nothing there is only the memory. Journals of version 0.1 have no
+percentiles and no mailbox length, and those up to 0.5 have no error rate and no queue length.
 """
 
 from __future__ import annotations
@@ -13,12 +13,12 @@ from typing import Any
 
 #: The metrics of a node and of a sandbox, in stored order.
 NODE = ("cpu", "memory", "network", "delay")
-SANDBOX = ("memory", "cpu", "calls", "latency", "p50", "p99", "mailbox")
+SANDBOX = ("memory", "cpu", "calls", "latency", "p50", "p99", "mailbox", "error_rate", "queue")
 #: The decimal places that are stored for each metric.
 _DIGITS = {"cpu": 2, "memory": 0, "network": 0, "delay": 4, "calls": 1, "latency": 5}
-_DIGITS |= {"p50": 5, "p99": 5, "mailbox": 0}
+_DIGITS |= {"p50": 5, "p99": 5, "mailbox": 0, "error_rate": 2, "queue": 0}
 #: A sandbox that did nothing used no CPU time, served no calls, and has no waiting messages.
-_IDLE = [0, 0, None, None, None, 0]
+_IDLE = [0, 0, None, None, None, 0, 0, 0]
 #: The number of newest samples that are kept: those of three nodes for two hours.
 KEPT = 10_000
 CompactSample = list[Any]
@@ -40,7 +40,7 @@ def expand_sample(compact: CompactSample) -> dict[str, Any]:
     """Return a short sample with the names of ``cluster.metrics()``.
 
     >>> expand_sample([9.0, "alpha", [3.14, 67108864, None, None], {"shop": [7400000]}])["sandboxes"]
-    {'shop': {'memory': 7400000, 'cpu': 0, 'calls': 0, 'latency': None, 'p50': None, 'p99': None, 'mailbox': 0}}
+    {'shop': {'memory': 7400000, 'cpu': 0, 'calls': 0, 'latency': None, ..., 'error_rate': 0, 'queue': 0}}
     """
     at, _, metrics, sandboxes = compact
     rows = {
@@ -51,7 +51,9 @@ def expand_sample(compact: CompactSample) -> dict[str, Any]:
 
 def _sandbox_row(metrics: Mapping[str, Any]) -> list[float | None]:
     row = _row(SANDBOX, metrics)
-    return row[:1] if [*row[1:-1], row[-1] or 0] == _IDLE else row
+    first_count = SANDBOX.index("mailbox")
+    counts = [count or 0 for count in row[first_count:]]
+    return row[:1] if row[1:first_count] + counts == _IDLE else row
 
 
 def _row(names: Sequence[str], metrics: Mapping[str, Any]) -> list[float | None]:

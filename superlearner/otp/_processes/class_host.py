@@ -52,3 +52,7 @@ class ClassHost(GenServer):
     def background_work(self) -> list[str]:
         """Describe what the object has set up outside its state, which no checkpoint restores."""
         raise NotImplementedError
+
+    def method_of(self, request: Any) -> str:
+        """Return the name of the method or attribute that a request asks for."""
+        raise NotImplementedError

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from superlearner._util.clocks import unix_time
+from superlearner._util.clocks import call_clock, unix_time
 from superlearner.core.childspec import validate_name
 from superlearner.core.durability.state_versions import StateVersion
 from superlearner.core.history import Event, EventLog
@@ -29,6 +29,7 @@ from superlearner.otp._processes.gateway import (
 )
 from superlearner.otp._processes.in_place import InPlaceChanges
 from superlearner.otp._processes.process import CALL, CAST, INFO, SYSTEM, Process, Sender
+from superlearner.otp._processes.slow_calls import SlowCalls
 from superlearner.otp.messages import Down, find_traceback, normalize_reason, plain
 
 if TYPE_CHECKING:
@@ -92,6 +93,8 @@ class Kernel:
         #: deleted.
         self.on_change: Callable[[], None] = lambda: None
         self.handled = 0
+        self.clock = call_clock(loop)
+        self.slow_calls = SlowCalls()
         self.tracer: Tracer | None = None if tracer is None else tracer(self)
         #: By path in the tree: loaders of the states to restore at the first start, and the children to restart.
         self.saved_states: dict[tuple[Any, ...], Callable[[], Any]] = {}
@@ -297,7 +300,7 @@ class Kernel:
     # -- Messages ---------------------------------------------------------------------------------
 
     def post_call(
-        self, target: Any, request: Any, caller: Pid, timeout: float | None = None
+        self, target: Any, request: Any, caller: Pid, timeout: float | None = None, arrived: float = 0.0
     ) -> asyncio.Future[Any]:
         """Send a call and return the future of its reply; `timeout` is only passed on to other sandboxes."""
         try:
@@ -311,7 +314,7 @@ class Kernel:
         if self.copy_messages:
             request = copy.deepcopy(request)
         future = self.loop.create_future()
-        process.deliver((CALL, Sender(caller, future, process, request)))
+        process.deliver((CALL, Sender(caller, future, process, request, arrived)))
         return future
 
     def deliver_call(self, sender: Sender) -> None:

@@ -40,7 +40,7 @@ _UNWIND_TURNS = 10
 class Sender:
     """The caller of a call, for a later ``reply(sender, value)``; also the call's entry in the mailbox."""
 
-    __slots__ = ("callee", "future", "pid", "request")
+    __slots__ = ("arrived", "callee", "future", "pid", "request")
 
     def __init__(
         self,
@@ -48,11 +48,14 @@ class Sender:
         future: asyncio.Future[Any] | None = None,
         callee: Process | None = None,
         request: Any = None,
+        arrived: float = 0.0,
     ) -> None:
         self.pid = pid
         self.future = future
         self.callee = callee
         self.request = request
+        #: When a call from outside the sandbox reached its node, by `Kernel.clock`; 0 if the call is not timed.
+        self.arrived = arrived
 
     def __repr__(self) -> str:
         return f"Sender({self.pid})"

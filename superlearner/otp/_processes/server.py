@@ -34,6 +34,7 @@ from superlearner.otp._processes.process import (
     discard,
     is_async,
 )
+from superlearner.otp._processes.slow_calls import SLOW_CALL
 from superlearner.otp.genserver import GenServer
 from superlearner.otp.messages import (
     ABSENT,
@@ -300,13 +301,21 @@ class ServerProcess(Process):
         self.unanswered[sender] = None
         request = sender.request
         sender.request = None
+        began = sender.arrived and self.kernel.clock()
         result = self._on_call(request, sender, self.state)
         if result.__class__ is Reply and result.continue_ is ABSENT and result.timeout is None:
             self.state = result.state
+            if began and self.kernel.clock() - sender.arrived >= SLOW_CALL:
+                self._note_slow(sender, request, began)
             if not self.dead:
                 self.kernel.reply(sender, result.value)
             return True
-        return self._handle_result(result, partial(self._answered, sender, request))
+        return self._handle_result(result, partial(self._answered, sender, request, began))
+
+    def _note_slow(self, sender: Sender, request: Any, began: float) -> None:
+        # Not the request itself, which may be secret.
+        method = self.server.method_of(request) if isinstance(self.server, ClassHost) else "handle_call"
+        self.kernel.slow_calls.note(self, method, sender.arrived, began)
 
     def _run_handler(self, name: str, handler: Callable[..., Any], message: Any) -> bool:
         self.current = name
@@ -342,7 +351,9 @@ class ServerProcess(Process):
 
     # -- Handler results --------------------------------------------------------------------------
 
-    def _answered(self, sender: Sender, request: Any, result: Any) -> bool:
+    def _answered(self, sender: Sender, request: Any, began: float, result: Any) -> bool:
+        if sender.arrived and self.kernel.clock() - sender.arrived >= SLOW_CALL:
+            self._note_slow(sender, request, began)
         match result:
             case Reply():
                 state = NoReply(result.state, result.continue_, result.timeout)

@@ -144,6 +144,8 @@ class ActorServer(ClassHost):
         self._quick = QuickCalls(self._process, self._thread, self._small_call_of, self._invoke_here)
         self._hooks = LifecycleHooks(self._process, self._context)
         self.timers = Timers(self._process)
+        #: Called for each exception from the object's code that the actor survives.
+        self.on_raised: Callable[[], None] = lambda: None
         self._reads = ReadOnlyCalls(self._process)
         self._invoke: Callable[..., Any] = invoke
         self._read: Callable[..., MethodResult] = read
@@ -324,6 +326,20 @@ class ActorServer(ClassHost):
         """Return the method and the start time of each concurrent call."""
         return {} if self._concurrent is None else self._concurrent.running
 
+    def calls_about_to_start(self) -> int:
+        """Return how many calls wait outside the mailbox."""
+        return 0 if self._concurrent is None else self._concurrent.not_begun
+
+    def blocking_method(self) -> str | None:
+        """Return the method that queued calls wait for."""
+        return (self._concurrent and self._concurrent.blocking) or self._process.current
+
+    def method_of(self, request: Any) -> str:
+        """Return the name of the method or attribute that a request asks for."""
+        if isinstance(request, Invoke):
+            return request.method
+        return request.attribute if isinstance(request, Read) else "__dir__"
+
     def would_deadlock(self, method: str) -> bool:
         """Return whether the calling code is a method that a call of `method` would have to wait for."""
         loop = running_loop()
@@ -404,6 +420,7 @@ class ActorServer(ClassHost):
         """Reply on the slow path; `begun` is the coroutine that the method has returned, or `NOT_RUN`."""
         if isinstance(state, _Unmade):
             assert state.error is not None
+            self.on_raised()
             return Reply(("error", state.error), state)
         if sender.future is not None and sender.future.cancelled():  # withdrawn by the actor itself
             return NoReply(state)
@@ -429,23 +446,31 @@ class ActorServer(ClassHost):
         return Reply(self._noted(request, outcome), state)
 
     def _noted(self, request: Any, outcome: MethodResult) -> MethodResult:
-        """Return the reply to a request, and remember it if it is a method's exception."""
-        if outcome[0] == "error" and type(request) is Invoke:
-            self.last_error = unix_time(), outcome[1]
+        """Return the reply to a request, and count and remember it if it is an exception."""
+        if outcome[0] == "error":
+            self.on_raised()
+            if type(request) is Invoke:
+                self.last_error = unix_time(), outcome[1]
         return outcome
 
     def _start(self, calls: ConcurrentCalls, request: Invoke | Read, sender: Sender, state: Any) -> None:
         """Run a call concurrently."""
         name = request.method if isinstance(request, Invoke) else request.attribute
         on_loop = isinstance(request, Invoke) and is_async(state, name)
+        kernel = self._process.kernel
+        arrived = sender.arrived
+        sender.arrived = 0.0  # timed here instead, since the handler returns before the method begins
 
         async def call(started: Callable[[], None]) -> MethodResult:
             if isinstance(request, Invoke) and on_loop:
+                calls.note_begin()
                 started()  # the next call wakes when this one first waits
                 outcome = guarded(self._invoke, state, name, request.arguments)
             else:
                 work = self._work_for(request, state, started)
                 async with calls.thread:
+                    calls.note_begin()
+                    calls.in_thread = name
                     outcome = await self._in_thread(*work)
                 started()
             if inspect.iscoroutine(outcome):
@@ -455,7 +480,9 @@ class ActorServer(ClassHost):
         def reply(task: asyncio.Task[MethodResult]) -> None:
             error = asyncio.CancelledError() if task.cancelled() else task.exception()
             outcome = task.result() if error is None else failure(error, state)
-            self._process.kernel.reply(sender, self._noted(request, outcome))
+            if arrived and task in calls.began:
+                kernel.slow_calls.note(self._process, name, arrived, calls.began[task])
+            kernel.reply(sender, self._noted(request, outcome))
 
         interruptible = on_loop and getattr(type(state), CHECKPOINT_AT_AWAIT, False)
         ordered = calls.in_order(request.ticket >> _TICKET_BITS, call, on_loop=on_loop)

@@ -87,8 +87,9 @@ class BatchedCall(Sender):
         caller: Pid,
         callee: Process,
         request: Any,
+        arrived: float,
     ) -> None:
-        super().__init__(caller, None, callee, request)
+        super().__init__(caller, None, callee, request, arrived)
         self.number = number
         self.target = target
         #: When the call times out, on the clock of the event loop.
@@ -142,7 +143,9 @@ class BatchedCalls:
         self.waiting: dict[int, BatchedCall] = {}
         self._timer: asyncio.TimerHandle | None = None
 
-    def take(self, first: int, target: Any, callee: Process, payloads: Iterable[bytes]) -> None:
+    def take(
+        self, first: int, target: Any, callee: Process, payloads: Iterable[bytes], arrived: float
+    ) -> None:
         """Deliver a batch of calls to the callee, in order; the calls are numbered from `first`."""
         kernel = self._kernel
         waiting = self.waiting
@@ -150,7 +153,8 @@ class BatchedCalls:
         due = float("inf") if self._timeout is None else self._loop.time() + self._timeout
         for number, payload in enumerate(payloads, first):
             try:
-                call = BatchedCall(self, number, target, due, caller, callee, loads(payload, "the request"))
+                request = loads(payload, "the request")
+                call = BatchedCall(self, number, target, due, caller, callee, request, arrived)
                 waiting[number] = call
                 kernel.deliver_call(call)
             except BaseException as error:  # rebuilding a request may raise SystemExit

@@ -52,7 +52,7 @@ class CallDispatcher:
         self._write_covered: Write = self._write if checkpointed is None else checkpointed.write_covered
         self._write_batched = batcher.write
         self._after_handlers = batcher.after_handlers
-        self._post_call: Callable[[Any, Any, Any], asyncio.Future[Any]] = (
+        self._post_call: Callable[[Any, Any, Any, None, float], asyncio.Future[Any]] = (
             functools.partial(post_deferred, kernel) if self._durable else kernel.post_call
         )
         #: By timeout: the deadlines of calls, which share one timer.
@@ -60,16 +60,20 @@ class CallDispatcher:
         #: By timeout: the pending batched calls.
         self._batches: dict[float | None, BatchedCalls] = {}
 
-    def _call(self, number: int, target: Any, payload: bytes, timeout: float | None) -> None:
+    def _call(self, number: int, target: Any, payload: bytes, timeout: float | None, arrived: float) -> None:
         # A callback on the reply's future is cheaper than a task per call.
         try:
-            answer = self._post_call(target, loads(payload, "the request"), self._kernel.outside)
+            answer = self._post_call(
+                target, loads(payload, "the request"), self._kernel.outside, None, arrived
+            )
         except BaseException as error:
             self._encoder.fail(self._write, number, error)
         else:
             self._await(number, target, answer, timeout, self._on_reply)
 
-    def calls(self, first: int, target: Any, payloads: list[bytes], timeout: float | None) -> None:
+    def calls(
+        self, first: int, target: Any, payloads: list[bytes], timeout: float | None, arrived: float
+    ) -> None:
         """Dispatch one or more calls; as `BatchedCalls` if the target is a registered name."""
         batch = self._batches.get(timeout)
         if batch is None and len(self._batches) < _MAX_SHARED_TIMERS:
@@ -80,9 +84,9 @@ class CallDispatcher:
         callee = self._kernel.addresses.get(target) if plain else None
         if callee is None or batch is None:
             for number, payload in enumerate(payloads, first):
-                self._call(number, target, payload, timeout)
+                self._call(number, target, payload, timeout, arrived)
         else:
-            batch.take(first, target, callee, payloads)
+            batch.take(first, target, callee, payloads, arrived)
 
     def _reply_batched(self, number: int, value: Any) -> None:
         # Called from within a handler: send its events first. The checkpoint waits until the handler has returned.
@@ -96,18 +100,26 @@ class CallDispatcher:
         # Send the events that led to the error first; they may not be recorded yet.
         self._loop.call_soon(self._encoder.fail, self._write_batched, number, error)
 
-    def ask(self, number: int, target: Any, payload: bytes, timeout: float | None) -> None:
+    def ask(self, number: int, target: Any, payload: bytes, timeout: float | None, arrived: float) -> None:
         """Handle a call from a process of another sandbox, which the callee sees as the sender."""
         try:
             caller, request = loads(payload, "the request")
-            answer = self._post_call(target, request, caller)
+            answer = self._post_call(target, request, caller, None, arrived)
         except BaseException as error:
             self._encoder.fail(self._write, number, error)
         else:
             self._await(number, target, answer, timeout, self._on_reply)
 
     def once(
-        self, number: int, target: Any, payload: bytes, timeout: float | None, stamp: Stamp, *, retry: bool
+        self,
+        number: int,
+        target: Any,
+        payload: bytes,
+        timeout: float | None,
+        arrived: float,
+        stamp: Stamp,
+        *,
+        retry: bool,
     ) -> None:
         """Handle a call with a request id, from a client (without a caller) or from another sandbox."""
         try:
@@ -116,7 +128,9 @@ class CallDispatcher:
             if type(request) is Invoke and request.acknowledged:
                 self._once_calls.memory.acknowledge(id.rpartition(".")[0], request.acknowledged, monotonic())
             retry = retry and type(request) is not Read  # repeating a read is harmless
-            answer = self._once_calls.call(self._kernel, id, target, request, caller, stamp, retry=retry)
+            answer = self._once_calls.call(
+                self._kernel, id, target, request, caller, stamp, retry=retry, arrived=arrived
+            )
         except BaseException as error:
             self._encoder.fail(self._write, number, error)
         else:

@@ -88,11 +88,11 @@ class DeferredSender(Sender):
 
 
 def post_deferred(
-    kernel: Kernel, target: Any, request: Any, caller: Pid, timeout: float | None = None
+    kernel: Kernel, target: Any, request: Any, caller: Pid, timeout: float | None, arrived: float
 ) -> asyncio.Future[Any]:
     """Send a call as `Kernel.post_call` does; the reply is sent when the state includes the call's effect."""
     if kernel.remote_address(target) is not None:
         return kernel.post_call(target, request, caller, timeout)
     future = kernel.loop.create_future()
-    kernel.deliver_call(DeferredSender(caller, future, kernel.find(target), request))
+    kernel.deliver_call(DeferredSender(caller, future, kernel.find(target), request, arrived))
     return future

@@ -17,6 +17,10 @@ class ConcurrentCalls:
         self.limit = limit
         #: The name of the method that each task runs and its start time, oldest first.
         self.running: dict[asyncio.Task[Any], tuple[str, float]] = {}
+        #: When each task's method began, by `Kernel.clock`. The others wait for the thread, or for an earlier call.
+        self.began: dict[asyncio.Task[Any] | None, float] = {}
+        #: The name of the method that is using the actor's thread.
+        self.in_thread: str | None = None
         #: Held by the call that uses the actor's thread.
         self.thread = asyncio.Lock()
         #: By caller: set when its latest call starts, and then removed.
@@ -90,6 +94,7 @@ class ConcurrentCalls:
         def finish(task: asyncio.Task[Any]) -> None:
             del self.running[task]
             reply(task)
+            self.began.pop(task, None)
             changes.end(atomic=atomic)
             if self.waiting is not None and not self.waiting.done():
                 self.waiting.set_result(None)
@@ -97,6 +102,22 @@ class ConcurrentCalls:
         task = self._process.loop.create_task(call)
         self.running[task] = name, self._process.loop.time()
         task.add_done_callback(finish)
+
+    def note_begin(self) -> None:
+        """Record that the method of the current task begins."""
+        self.began[asyncio.current_task()] = self._process.kernel.clock()
+
+    @property
+    def not_begun(self) -> int:
+        """The number of calls that have left the mailbox, but whose methods have not begun."""
+        return len(self.running) - len(self.began) + (self.waiting is not None)
+
+    @property
+    def blocking(self) -> str | None:
+        """The method that waiting calls wait for: the one in the thread, or else the oldest."""
+        if self.thread.locked():
+            return self.in_thread
+        return next((name for name, _ in self.running.values()), None)
 
     def cancel(self) -> None:
         """Cancel the running calls."""

@@ -47,8 +47,9 @@ class OnceSender(Sender):
         future: asyncio.Future[Any] | None = None,
         callee: Any = None,
         request: Any = None,
+        arrived: float = 0.0,
     ) -> None:
-        super().__init__(pid, future, callee, request)
+        super().__init__(pid, future, callee, request, arrived)
         self.id = id
         self.calls = calls
         #: Whether the reply is not recorded, as the call has no effect; and whether it is a `CoveredResponse`.
@@ -104,7 +105,16 @@ class OnceCalls:
         self._early: dict[str, tuple[asyncio.Task[None], Response]] = {}
 
     def call(
-        self, kernel: Kernel, id: str, target: Any, request: Any, caller: Pid, stamp: Stamp, *, retry: bool
+        self,
+        kernel: Kernel,
+        id: str,
+        target: Any,
+        request: Any,
+        caller: Pid,
+        stamp: Stamp,
+        *,
+        retry: bool,
+        arrived: float,
     ) -> asyncio.Future[Response]:
         """Start a call, wait for a running one with this id, or return a recorded response.
 
@@ -114,7 +124,7 @@ class OnceCalls:
         future: asyncio.Future[Response] = kernel.loop.create_future()
         match self.memory.classify(id, _digest(target, request), monotonic(), stamp, retry=retry):
             case "new":
-                self._start(kernel, id, target, request, caller)
+                self._start(kernel, id, target, request, caller, arrived)
             case RequestRecord(status=int(status), body=answer):
                 if kernel.tracer is not None:
                     kernel.tracer.note_duplicate(target, request, caller, id)
@@ -130,10 +140,11 @@ class OnceCalls:
         self._waiting[id] = [*others, future]
         return future
 
-    def _start(self, kernel: Kernel, id: str, target: Any, request: Any, caller: Pid) -> None:
+    def _start(self, kernel: Kernel, id: str, target: Any, request: Any, caller: Pid, arrived: float) -> None:
         try:
             callee = kernel.find(target)
-            kernel.deliver_call(OnceSender(id, self, caller, kernel.loop.create_future(), callee, request))
+            future = kernel.loop.create_future()
+            kernel.deliver_call(OnceSender(id, self, caller, future, callee, request, arrived))
         except BaseException:
             self.memory.withdraw(id)
             raise

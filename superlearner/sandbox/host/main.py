@@ -21,9 +21,11 @@
  ``["stored"]``: the checkpoint for durable responses was stored, or has failed | none |
  ``["copied"]``: the last large checkpoint was stored, or has failed | none |
  ``["rewrite"]``: the node has lost a segment | none |
- ``["ping"]`` | ``["pong", handled, mailbox, processes, delay]`` once it runs |
+ ``["ping", mark]`` | ``["pong", mark, handled, mailbox, processes, delay, queue, blocking]`` once it runs |
  ``["inspect", number, payload]`` | ``["inspected", number, status, payload]``; see also `inspection_files` |
  ``["stop", reason, timeout]`` | ``["ended", reason]``, then the end of file |
+
+Each request, from ``call`` to ``unwatch``, has one more item: the time of its arrival at the node.
 
 The host also sends, without a request:
 
@@ -33,6 +35,7 @@ The host also sends, without a request:
 - ``["ended", reason]``, when its root supervisor exits on its own;
 - ``["durable", number, status, payload]``, a response with ``durability="reply"``; a checkpoint with its effect follows
 - ``["covered", number, status, payload]``, such a response to a read-only call; no checkpoint follows;
+- ``["raised"]``: a method of its actor has raised, which an ``OK`` response carries to the caller;
 - ``["timer", id, running]``: a timer of its actor begins, or has finished;
 - ``["stop_hook", pending]``: whether its actor has an ``__actor_stop__`` that has yet to run;
 - ``["unsaved", seconds]``: a method begins although acknowledged calls are unsaved; their checkpoint is due by then;
@@ -308,32 +311,32 @@ class Host:
         ):
             self._trees.schedule_states()
         match frame:
-            case ["call", number, target, payload, timeout]:
-                self._calls.calls(number, _target(target), [payload], timeout)
-            case ["calls", first, target, payloads, timeout]:
-                self._calls.calls(first, _target(target), payloads, timeout)
-            case ["once", number, [target, _, stamp, retry], payload, timeout]:
-                self._calls.once(number, _target(target), payload, timeout, stamp, retry=retry)
+            case ["call", number, target, payload, timeout, arrived]:
+                self._calls.calls(number, _target(target), [payload], timeout, arrived)
+            case ["calls", first, target, payloads, timeout, arrived]:
+                self._calls.calls(first, _target(target), payloads, timeout, arrived)
+            case ["once", number, [target, _, stamp, retry], payload, timeout, arrived]:
+                self._calls.once(number, _target(target), payload, timeout, arrived, stamp, retry=retry)
             case ["stored"]:
                 if self._checkpointed is not None:
                     self._checkpointed.stored()
-            case ["cast" | "send" as verb, _, target, payload, _]:
+            case ["cast" | "send" as verb, _, target, payload, _, _]:
                 self._post(verb, _target(target), payload)
-            case ["ask", number, target, payload, timeout]:
-                self._calls.ask(number, _target(target), payload, timeout)
+            case ["ask", number, target, payload, timeout, arrived]:
+                self._calls.ask(number, _target(target), payload, timeout, arrived)
             case ["in", number, status, payload]:
                 self._gateway.answered(number, status, payload)
-            case ["watch", number, target, key, _]:
+            case ["watch", number, target, key, _, _]:
                 self._gateway.add_monitor(self._kernel, number, _target(target), key)
-            case ["unwatch", _, key, _, _]:
+            case ["unwatch", _, key, _, _, _]:
                 self._gateway.remove_monitor(key)
-            case ["command", number, verb, payload, _]:
+            case ["command", number, verb, payload, _, _]:
                 self._spawn(self._commands.run(number, verb, payload))
             case ["inspect", number, request]:
                 self.write(["inspected", number, *self.inspector.respond(request)])
-            case ["ping"]:
+            case ["ping", mark]:
                 if self._started:
-                    self._pong()
+                    self._pong(mark)
                     self._checkpointer.resume()
             case ["take_values"] if self._started:
                 self._checkpointer.take_values()
@@ -392,13 +395,25 @@ class Host:
         else:
             self._kernel.send(target, message)
 
-    def _pong(self) -> None:
+    def _pong(self, mark: Any) -> None:
         if self._trees is not None and self._rt.handled != self._seen:
             self._trees.schedule_states()  # caused by internal messages or timers
             self._seen = self._rt.handled
         processes = self._kernel.processes.values()
         waiting = sum(len(process.mailbox) for process in processes)
-        self.write(["pong", self._rt.handled, waiting, len(processes), self._checkpointer.delay()])
+        counts = self._rt.handled, waiting, len(processes)
+        self.write(["pong", mark, *counts, self._checkpointer.delay(), *self._queue(waiting)])
+
+    def _queue(self, in_mailboxes: int) -> tuple[int, str | None]:
+        """Return how many messages have not started, and the method that they wait behind."""
+        actor = actor_of(self._kernel)
+        if isinstance(actor, ActorServer):
+            queue = in_mailboxes + actor.calls_about_to_start()
+            return queue, actor.blocking_method() if queue else None
+        if not in_mailboxes:
+            return 0, None
+        fullest = max(self._kernel.processes.values(), key=lambda process: len(process.mailbox))
+        return in_mailboxes, fullest.current
 
     # -- Start and stop
 
@@ -470,6 +485,7 @@ class Host:
 
         actor = actor_of(kernel)
         if isinstance(actor, ActorServer):
+            actor.on_raised = lambda: self.write(["raised"])
             actor.timers.report = self._report_timer
             actor.timers.deaths = config["timer_deaths"]
             self._checkpointer.watch_timers(actor.timers)

@@ -6,7 +6,7 @@ from typing import Any
 
 from superlearner.core.durability.replies import ReplyGate
 from superlearner.sandbox.instance.request_queue import RequestQueue
-from superlearner.sandbox.instance.services import ResponseCallback
+from superlearner.sandbox.instance.services import NodeServices, ResponseCallback
 from superlearner.sandbox.protocol.frames import FrameStream
 from superlearner.sandbox.protocol.statuses import OK, REFUSED, not_durable
 
@@ -14,8 +14,8 @@ from superlearner.sandbox.protocol.statuses import OK, REFUSED, not_durable
 class DurableRequestQueue(RequestQueue):
     """Holds each response until a checkpoint taken after it is stored; see `superlearner.core.durability.replies`."""
 
-    def __init__(self, sandbox: str, epoch: int) -> None:
-        super().__init__(sandbox, epoch)
+    def __init__(self, sandbox: str, epoch: int, node: NodeServices) -> None:
+        super().__init__(sandbox, epoch, node)
         #: Number, status and payload of each held response.
         self._gate: ReplyGate[tuple[int, int, bytes]] = ReplyGate()
         #: Whether the next frame to the host must be preceded by ``stored``, which allows its next checkpoint.

@@ -323,7 +323,8 @@ class HostConnection:
                 self.outgoing.take(message)
             case ["events", events, tree]:
                 self._owner.on_events(events, tree)
-            case ["pong", handled, mailbox, processes, delay]:
+            case ["pong", mark, handled, mailbox, processes, delay, queue, blocking]:
+                self._requests.statistics.note_queue(mark, queue, blocking)
                 self.handled = handled
                 self.mailbox = mailbox
                 self.processes = processes
@@ -334,6 +335,8 @@ class HostConnection:
                 self._requests.hold_response(self.stream, number, status, payload)
             case ["covered", number, status, payload] if isinstance(self._requests, DurableRequestQueue):
                 self._requests.hold_covered(self.stream, number, status, payload)
+            case ["raised"]:
+                self._requests.statistics.errors += 1
             case ["timer", id, running]:
                 self._requests.note_timer(id, running=running)
             case ["saved", number, payload, _, next_serial, skipped, *values]:
@@ -367,6 +370,7 @@ class HostConnection:
                 self.inspections.on_response(number, status, payload)
             case ["ready", converted, dropped, *values]:
                 self.inspections = Inspections(self._process, self.write)
+                self._requests.statistics.note_queue(self._requests.statistics.mark())
                 self._watchdog.health()
                 self._set_started(StartedHost(self.pid, converted, dropped, *values))
             case ["failed", reason]:
@@ -469,7 +473,7 @@ class HostConnection:
     def ping(self) -> None:
         """Ping the host."""
         self._watchdog.pinged = True
-        self.write(["ping"])
+        self.write(["ping", self._requests.statistics.mark()])
         if (reason := self._overdue.check(self._loop.time())) is not None and not self.ended.done():
             self._owner.record("state_at_risk", reason, risk="overdue", until_restart=True)
 

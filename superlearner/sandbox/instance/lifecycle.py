@@ -64,9 +64,9 @@ class Instance:
         self._checkpoints = self._state.checkpoints
         #: The request queue, if it holds responses until checkpoints are stored.
         self._durable_requests = (
-            DurableRequestQueue(order.spec.id, order.epoch) if self._checkpoints.durable else None
+            DurableRequestQueue(order.spec.id, order.epoch, services) if self._checkpoints.durable else None
         )
-        self._requests = self._durable_requests or RequestQueue(order.spec.id, order.epoch)
+        self._requests = self._durable_requests or RequestQueue(order.spec.id, order.epoch, services)
         self._host: HostConnection | None = None
         #: The tail of the output of earlier hosts, including those on the node that it migrated from.
         self._earlier_output = order.output
@@ -81,8 +81,6 @@ class Instance:
         self._traced = order.spec.labels.get(TRACED) == "yes"
         self._values = ValueReports(self._report, traced=self._traced)
         self._last_cpu = (0.0, 0.0)
-        #: When `traffic` was last read, and the number of completed calls at that time.
-        self._last_traffic = (monotonic(), 0)
 
     @property
     def status(self) -> str:
@@ -111,6 +109,7 @@ class Instance:
         await asyncio.gather(*self._tasks, return_exceptions=True)
         self._checkpoints.release()
         self._values.cancel()
+        self._requests.statistics.latency.take()  # passes its last calls on to the node's next sample
         return {"reason": self._state.reason, "turned_away": self._requests.turned_away}
 
     async def fence(self) -> None:
@@ -418,13 +417,9 @@ class Instance:
             return {"processes": None, "mailbox": None}
         return {"processes": host.processes, "mailbox": host.mailbox}
 
-    def traffic(self) -> dict[str, float | None]:
-        """Return the counts of completed and failed calls, the call rate since the last reading, and latencies."""
-        (since, before) = self._last_traffic
-        requests = self._requests
-        self._last_traffic = now, answered = monotonic(), requests.answered
-        rate = (answered - before) / (now - since) if now > since else None
-        return {"answered": answered, "errors": requests.errors, "calls": rate, **requests.latency.take()}
+    def traffic(self) -> dict[str, Any]:
+        """Return the metrics of its calls and its queue; rates and latencies are those since the last reading."""
+        return self._requests.sample()
 
     @property
     def responsive(self) -> bool | None:

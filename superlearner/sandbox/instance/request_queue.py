@@ -6,13 +6,15 @@ import asyncio
 import contextlib
 import itertools
 import logging
-import time
 from collections import Counter, deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
-from superlearner.core.health.latency import LatencyHistogram
-from superlearner.sandbox.instance.services import ResponseCallback
+from superlearner._util.clocks import call_clock
+from superlearner._util.cpython_compat.event_loops import running_loop
+from superlearner.sandbox.instance.backlog import REQUEST_BYTES, SHORT_QUEUE, WORKER_FULL, payload_size
+from superlearner.sandbox.instance.call_statistics import CallStatistics
+from superlearner.sandbox.instance.services import NodeServices, ResponseCallback
 from superlearner.sandbox.protocol import statuses
 from superlearner.sandbox.protocol.frames import Envelope, FrameError, FrameStream, Request, response_frame
 from superlearner.sandbox.protocol.statuses import ERROR, OK, REFUSED
@@ -25,9 +27,13 @@ MAX_REQUESTS = 200_000
 MAX_QUEUED_BYTES = 256 * 2**20
 #: Maximum number of failed series that are remembered; each matters only until its client has read the failure.
 _MAX_FAILED_SERIES = 100_000
-_OVERLOADED = statuses.overloaded(
-    "Too many requests are queued for this sandbox; this one was not executed. Retry later."
-)
+#: Number of requests in flight below which no limit can apply, while the host keeps reading.
+_FEW_REQUESTS = SHORT_QUEUE // REQUEST_BYTES
+_TOO_MANY = statuses.overloaded(f"{MAX_REQUESTS:,} requests are queued for it")
+_TOO_LARGE = statuses.overloaded(f"{MAX_QUEUED_BYTES // 2**20} MiB of messages are queued for it")
+_CALLS = frozenset({"call", "ask", "once"})
+#: The requests that go to a mailbox.
+_MESSAGES = _CALLS | {"cast", "send"}
 #: The id, callback and target of a request, its monotonic arrival time (0.0 for commands), and its series.
 _InFlight = tuple[Any, ResponseCallback, Any, float, bytes | None]
 
@@ -38,13 +44,11 @@ class RequestQueue:
     A new queue holds its requests until `open` is called with a host. Requests for another epoch are refused.
     """
 
-    def __init__(self, sandbox: str, epoch: int) -> None:
+    def __init__(self, sandbox: str, epoch: int, node: NodeServices) -> None:
         self._sandbox = sandbox
         self._epoch = epoch
-        # Virtual time on a simulated cluster; looked up once, because every call reads it twice.
-        self._clock: Callable[[], float] = time.monotonic
-        with contextlib.suppress(RuntimeError):  # no event loop is running
-            self._clock = getattr(asyncio.get_running_loop(), "unix_time", time.monotonic)
+        self._clock = call_clock(running_loop())
+        self._backlog = node.backlog
         self._host: FrameStream | None = None
         self._closed: str | None = None
         self._numbers = itertools.count(1)
@@ -54,18 +58,19 @@ class RequestQueue:
         #: Monitors held by processes of other sandboxes; the response is sent when the monitored process exits.
         self._watches: dict[int, _InFlight] = {}
         self._waiting: deque[_QueuedRequest] = deque()
+        self._waiting_bytes = 0
+        #: The stream of the latest host, which may hold messages even while no new ones are passed on.
+        self._stream: FrameStream | None = None
         self._idle: asyncio.Event | None = None
         #: Responses held since `freeze`; None if not frozen.
         self._frozen: list[tuple[int, int, Any]] | None = None
         #: Number of requests for this epoch refused since the queue was last open; their clients retry elsewhere.
         self.turned_away = 0
-        #: Number of completed calls, and of failed ones among them.
-        self.answered = self.errors = 0
-        #: Includes the time spent waiting for the host.
-        self.latency = LatencyHistogram()
+        self.statistics = CallStatistics(self._clock, node.durations)
         #: The actor's timers that are running, and how often the host has died during each unfinished one.
         self._timers: set[str] = set()
         self.timer_deaths: Counter[str] = Counter()
+        self._backlog.add(self)
 
     @property
     def in_flight(self) -> int:
@@ -77,16 +82,27 @@ class RequestQueue:
         """Number of requests waiting for the host to start."""
         return len(self._waiting)
 
+    @property
+    def held(self) -> int:
+        """Bytes of the node's memory that the requests occupy."""
+        unread = 0 if self._stream is None else self._stream.held
+        return unread + self._waiting_bytes + REQUEST_BYTES * (len(self._inflight) + len(self._waiting))
+
+    def sample(self) -> dict[str, Any]:
+        """Return the metrics of the calls, see `Cluster.metrics`."""
+        arrivals = [came for _, _, _, came, _ in self._inflight.values() if came]
+        arrivals += [entry.came for entry in self._waiting if entry.frame[0] in _CALLS]
+        oldest = self._clock() - arrivals[0] if arrivals else None
+        return self.statistics.sample(len(self._waiting)) | {"in_flight": len(arrivals), "oldest": oldest}
+
     # -- State
 
     def open(self, host: FrameStream) -> None:
         """Send the queued requests to the host, in order, and pass on new ones."""
-        self._host = host
+        self._host = self._stream = host
         self._closed = None
         self.turned_away = 0
-        waiting = self._waiting
-        self._waiting = deque()
-        for entry in waiting:
+        for entry in self._take_waiting():
             self._send(host, entry.release(), entry.respond, entry.came)
 
     def hold(self) -> None:
@@ -98,10 +114,19 @@ class RequestQueue:
         """Refuse queued and new requests; `word` is the reason: ``moving``, ``stopped``, ``failed``."""
         self._host = None
         self._closed = word
+        for entry in self._take_waiting():
+            self._refuse(entry.release(), entry.respond, self._stale_refusal(entry.frame, word))
+
+    def _take_waiting(self) -> Iterator[_QueuedRequest]:
         waiting = self._waiting
         self._waiting = deque()
-        for entry in waiting:
-            self._refuse(entry.release(), entry.respond, self._stale_refusal(entry.frame, word))
+        self._waiting_bytes = 0
+        while waiting:
+            yield waiting.popleft()  # frees each payload once it is copied to the stream
+
+    def _remove_waiting(self, entry: _QueuedRequest) -> None:
+        self._waiting.remove(entry)
+        self._waiting_bytes -= _size(entry.frame)
 
     def fail(self, reason: Any) -> None:
         """Fail all in-flight requests and all monitors, because the host has died.
@@ -114,6 +139,7 @@ class RequestQueue:
         suspects = set() if self._timers else self._suspects(handled)
         self.timer_deaths.update(self._timers)
         self._timers.clear()
+        self.statistics.forget_queue()
         unanswered = {**self._inflight, **self._watches}
         self._inflight = {}
         self._watches = {}
@@ -121,6 +147,9 @@ class RequestQueue:
             if series is not None:
                 self._fail_series(series)
             bystander = bool(came) and number not in suspects
+            if came:
+                is_retried = bystander and series is not None
+                self.statistics.note_unanswered(came, failed=not is_retried)
             why = statuses.process_died(reason, target, bystander=bystander, error=errors.get(number))
             _deliver(respond, [call_id, REFUSED, why])
         if self._idle is not None:
@@ -194,8 +223,11 @@ class RequestQueue:
         elif self._host is not None:
             self._send(self._host, frame, respond, self._clock())
         elif len(self._waiting) >= MAX_REQUESTS:
-            self._refuse(frame, respond, _OVERLOADED)
+            self._refuse_overloaded(frame, respond, _TOO_MANY)
+        elif not self._backlog.admits(self, _size(frame)):
+            self._refuse_overloaded(frame, respond, WORKER_FULL)
         else:
+            self._waiting_bytes += _size(frame)
             self._waiting.append(_QueuedRequest(frame, respond, self._clock(), self._expire))
 
     def _request_batch(self, frame: list[Any], respond: ResponseCallback) -> None:
@@ -208,21 +240,32 @@ class RequestQueue:
 
     def _send_batch(self, host: FrameStream, frame: list[Any], respond: ResponseCallback) -> bool:
         _, ids, _, target, payloads, timeout = frame
-        if host.queued > MAX_QUEUED_BYTES or len(self._inflight) + len(ids) > MAX_REQUESTS:
+        if self._why_full(host, frame, len(ids)) is not None:
             return False
         numbers = list(itertools.islice(self._numbers, len(ids)))
+        came = self._clock()
         try:
-            host.write(["calls", numbers[0], target, payloads, timeout])
+            host.write(["calls", numbers[0], target, payloads, timeout, came])
         except FrameError:
             return False
-        came = self._clock()
+        self.statistics.sent += len(ids)
         self._inflight.update(zip(numbers, ((id, respond, target, came, None) for id in ids), strict=True))
         return True
 
+    def _why_full(self, host: FrameStream, frame: list[Any], requests: int = 1) -> list[Any] | None:
+        """Return the refusal for a frame that would exceed a limit."""
+        if host.queued > MAX_QUEUED_BYTES:
+            return _TOO_LARGE
+        if len(self._inflight) + requests > MAX_REQUESTS:
+            return _TOO_MANY
+        return None if self._backlog.admits(self, _size(frame)) else WORKER_FULL
+
     def _send(self, host: FrameStream, frame: list[Any], respond: ResponseCallback, came: float) -> None:
         verb, call_id, _, target, payload, timeout = frame
-        if host.queued > MAX_QUEUED_BYTES or len(self._inflight) >= MAX_REQUESTS:
-            self._refuse(frame, respond, _OVERLOADED)
+        # A large payload is not bytes, and does not block the stream.
+        may_be_full = host.blocked or type(payload) is not bytes or len(self._inflight) >= _FEW_REQUESTS
+        if may_be_full and (why := self._why_full(host, frame)) is not None:
+            self._refuse_overloaded(frame, respond, why)
             return
         number = 0
         if verb == "call" or verb == "ask":  # noqa: PLR1714 - the hot path: a tuple costs more
@@ -242,11 +285,14 @@ class RequestQueue:
             number = next(self._numbers)
             self._watches[number] = (call_id, respond, target, 0.0, None)
         try:
-            host.write([verb, number, target, payload, timeout])
+            host.write([verb, number, target, payload, timeout, came])
         except FrameError as error:
             self._inflight.pop(number, None)
             self._watches.pop(number, None)
             self._refuse(frame, respond, statuses.not_serializable("the request", str(error), definite=True))
+        else:
+            if verb in _MESSAGES:
+                self.statistics.sent += 1
 
     def reply(self, number: int, status: int, payload: Any) -> None:
         """Pass on a response of the host."""
@@ -258,10 +304,11 @@ class RequestQueue:
             return
         call_id, respond, _, came, _ = found
         if came:
-            self.answered += 1
-            if status == ERROR:
-                self.errors += 1
-            self.latency.add(self._clock() - came)
+            statistics = self.statistics
+            statistics.answered += 1
+            if status != OK:
+                statistics.errors += 1
+            statistics.latency.add(self._clock() - came)
         if self._idle is not None and not self._inflight:
             self._idle.set()
         _deliver(respond, [call_id, status, payload])
@@ -274,7 +321,7 @@ class RequestQueue:
         ids: list[Any] = []
         bodies: list[bytes] = []
         way: ResponseCallback | None = None
-        now = self._clock()
+        arrivals = []
         for number, payload in zip(numbers, payloads, strict=True):
             found = self._inflight.pop(number, None)
             if found is None:
@@ -286,10 +333,10 @@ class RequestQueue:
                 ids = []
                 bodies = []
                 way = respond
-            self.answered += 1
-            self.latency.add(now - came)
+            arrivals.append(came)
             ids.append(call_id)
             bodies.append(payload)
+        self.statistics.note_replies(arrivals)
         if way is not None:
             _deliver(way, response_frame(ids, bodies))
         if self._idle is not None and not self._inflight:
@@ -300,11 +347,13 @@ class RequestQueue:
         for entry in self._waiting:
             if entry.respond is respond:
                 entry.release()
-                self._waiting.remove(entry)
+                self._remove_waiting(entry)
                 return
-        for number, (_, hold_response, *_) in self._inflight.items():
+        for number, (_, hold_response, _, came, _) in self._inflight.items():
             if hold_response is respond:
                 del self._inflight[number]
+                if came:
+                    self.statistics.note_unanswered(came, failed=False)
                 break
         if self._idle is not None and not self._inflight:
             self._idle.set()
@@ -314,15 +363,26 @@ class RequestQueue:
         if request.verb in ("call", "command") or request.id is not None:
             _deliver(respond, [request.id, REFUSED, why])
 
+    def _refuse_overloaded(self, frame: list[Any], respond: ResponseCallback, why: list[Any]) -> None:
+        self._backlog.count_refusal(self._sandbox, frame[0])
+        self._refuse(frame, respond, why)
+
     def _stale_refusal(self, frame: list[Any], word: str) -> list[Any]:
         return statuses.stale_epoch(word, self._sandbox, Request(*frame).epoch, self._epoch)
 
     def _expire(self, entry: _QueuedRequest) -> None:
-        self._waiting.remove(entry)
+        self._remove_waiting(entry)
         request = Request(*entry.frame)
+        if request.verb in _CALLS:
+            self.statistics.note_unanswered(entry.came, failed=True)
         target = Envelope(*request.target).target if request.verb == "once" else request.target
         why = statuses.call_timeout("the sandbox was still starting", target, request.timeout, definite=True)
         self._refuse(entry.frame, entry.respond, why)
+
+
+def _size(frame: list[Any]) -> int:
+    verb, _, _, _, payload, _ = frame
+    return payload_size(verb, payload)
 
 
 def _deliver(respond: ResponseCallback, frame: list[Any]) -> None:

@@ -7,6 +7,8 @@ from typing import Any, Protocol
 
 from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion
 from superlearner.core.durability.replies import Replication
+from superlearner.core.health.latency import CallDurations
+from superlearner.sandbox.instance.backlog import Backlog
 from superlearner.sandbox.spawn.forkserver import ForkServer
 from superlearner.sandbox.state_files import StateFolder
 
@@ -42,6 +44,9 @@ class NodeServices(Protocol):
     checkpoints: CheckpointStore
     #: The node's files for large states; None: all states are kept as bytes.
     states: StateFolder | None = None
+    backlog: Backlog
+    #: Of the calls to all its sandboxes since its last sample.
+    durations: CallDurations
 
     def report(self, kind: str, **fields: Any) -> None:
         """Send a report to the control plane, immediately and in order; each has ``sandbox`` and ``epoch``."""

@@ -37,15 +37,21 @@ class BlobSender:
         self._send_descriptor = send_descriptor
         self._numbers = itertools.count()
         self._unanswered: dict[int, Blob] = {}
+        #: Bytes of the blobs that the peer does not have yet.
+        self.held = 0
 
     def send(self, blob: Blob) -> Piece:
         """Return what to write for a blob."""
+        self.held += blob.size
         return partial(self._announce, next(self._numbers), blob)
 
     def answered(self, frame: dict[str, Any]) -> list[Piece]:
         """Handle an acknowledgement, and return what to write."""
         blob = self._unanswered.pop(frame["blob"])
-        return [] if frame["received"] else [partial(self._chunks, frame["blob"], blob, 0)]
+        if frame["received"]:
+            self.held -= blob.size
+            return []
+        return [partial(self._chunks, frame["blob"], blob, 0)]
 
     def _announce(self, number: int, blob: Blob) -> list[Piece]:
         frame = {"blob": number, "size": blob.size}
@@ -62,6 +68,7 @@ class BlobSender:
 
     def _chunks(self, number: int, blob: Blob, offset: int) -> list[Piece]:
         if offset >= blob.size:
+            self.held -= blob.size
             return []
         frame = self._pack({"blob": number, "chunk": blob.read(offset, CHUNK)})
         return [frame, partial(self._chunks, number, blob, offset + CHUNK)]

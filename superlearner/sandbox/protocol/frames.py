@@ -215,6 +215,13 @@ class FrameStream(asyncio.BufferedProtocol):
 
     # -- Writing
 
+    @property
+    def held(self) -> int:
+        """Bytes that this process holds because the peer has not read them, including blobs."""
+        if self._transport is None or self._blobs_out is None:
+            return self.queued
+        return self.queued + self._transport.get_write_buffer_size() + self._blobs_out.held
+
     def write(self, frame: Any) -> None:
         """Send a frame at the end of this iteration of the event loop at the latest; on a closed stream, drop it.
 

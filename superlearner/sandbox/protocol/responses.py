@@ -10,6 +10,7 @@ from superlearner.errors import (
     NoConnection,
     NotDurable,
     NotSerializable,
+    Overloaded,
     ProcessDied,
     StaleEpoch,
     SuperlearnerError,
@@ -35,6 +36,8 @@ def unpack(status: int, body: Any, target: str | None = None) -> Any:
             raise CallTimeout(target, timeout)
         case ("not_durable", _, reason, *_):
             raise NotDurable(target, reason)
+        case ("overloaded", _, reason, *_):
+            raise Overloaded(target, reason)
         case ("not_serializable", _, what, reason, *_):
             raise NotSerializable(what, reason)
         case (_, definite, message, *_):

@@ -78,9 +78,9 @@ def not_serializable(what: str, message: str, *, definite: bool) -> list[Any]:
     return ["not_serializable", definite, what, message]
 
 
-def overloaded(message: str) -> list[Any]:
+def overloaded(reason: str) -> list[Any]:
     """A queue is full."""
-    return ["overloaded", True, message]
+    return ["overloaded", True, reason]
 
 
 def is_definite(status: int, body: Any) -> bool:

@@ -7,7 +7,7 @@ from collections import deque
 from contextlib import suppress
 from typing import Any, cast
 
-from superlearner.sandbox.protocol.transport import Piece
+from superlearner.sandbox.protocol.transport import Piece, size_of
 
 
 class TcpTransport(asyncio.Transport, asyncio.BufferedProtocol):
@@ -17,6 +17,8 @@ class TcpTransport(asyncio.Transport, asyncio.BufferedProtocol):
         super().__init__()
         self._protocol = protocol
         self._unsent: deque[Piece] = deque()
+        #: Bytes in `_unsent`.
+        self._size = 0
         self._paused = False
         self._closing = False
 
@@ -26,18 +28,26 @@ class TcpTransport(asyncio.Transport, asyncio.BufferedProtocol):
         """Pause the protocol above `high` unsent bytes."""
         self._transport.set_write_buffer_limits(high, low)
 
+    def get_write_buffer_size(self) -> int:
+        """Return the number of unsent bytes."""
+        return self._size + self._transport.get_write_buffer_size()
+
     def write(self, data: Any) -> None:
         """Send a `Piece` after all earlier ones."""
         if not self._closing:
             self._unsent.append(data)
+            self._size += size_of(data)
             self._write_unsent()
 
     def _write_unsent(self) -> None:
         while self._unsent and not self._paused and not self._transport.is_closing():
             piece = self._unsent.popleft()
             if callable(piece):
-                self._unsent.extendleft(reversed(piece()))
+                rest = piece()
+                self._size += sum(map(size_of, rest))
+                self._unsent.extendleft(reversed(rest))
             else:
+                self._size -= len(piece)
                 self._transport.write(piece)
         if self._closing and not self._unsent and not self._transport.is_closing():
             with suppress(OSError):  # the peer has closed, which the next read reports

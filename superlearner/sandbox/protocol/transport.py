@@ -51,6 +51,10 @@ class UnixTransport(asyncio.Transport):
         """Pause the protocol above `high` unsent bytes, until a quarter of that is left."""
         self._high_water = high or 0
 
+    def get_write_buffer_size(self) -> int:
+        """Return the number of unsent bytes."""
+        return self._size
+
     def write(self, data: Any) -> None:
         """Send a `Piece` after all earlier ones."""
         if self._closing:
@@ -80,7 +84,7 @@ class UnixTransport(asyncio.Transport):
 
     def _queue(self, piece: Piece) -> None:
         self._unsent.append(piece)
-        self._size += _size_of(piece)
+        self._size += size_of(piece)
 
     def _write_unsent(self) -> None:
         try:
@@ -93,7 +97,7 @@ class UnixTransport(asyncio.Transport):
                 else:
                     sent = self._socket.send(first)
                     rest = [memoryview(first)[sent:]] if sent < len(first) else []
-                self._size += sum(map(_size_of, rest)) - _size_of(self._unsent.popleft())
+                self._size += sum(map(size_of, rest)) - size_of(self._unsent.popleft())
                 self._unsent.extendleft(reversed(rest))
         except BlockingIOError:
             pass
@@ -177,5 +181,6 @@ async def until_ready(sock: socket.socket, *, write: bool = False) -> None:
         remove(sock)
 
 
-def _size_of(piece: Piece) -> int:
+def size_of(piece: Piece) -> int:
+    """Return the bytes of a piece; 0 until it is expanded."""
     return 0 if callable(piece) else len(piece)

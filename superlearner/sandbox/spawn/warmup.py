@@ -73,7 +73,7 @@ async def _run_host(application: bytes, checkpoint: bytes | None) -> bytes:
     stream.write(["load", _NAME, {}, application])
     stream.write(["start", config])
     await wait_for("ready")
-    stream.write(["call", 1, _NAME, dumps("a request"), 5.0])
+    stream.write(["call", 1, _NAME, dumps("a request"), 5.0, 0.0])
     await wait_for(1)
     host.report_tree()
     stream.write(["save", 1, 0])

@@ -124,6 +124,11 @@ SENTENCES: dict[str, Row] = {
         "A stale instance of {sandbox}{on}{in_epoch} was detected and is being stopped.",
     ),
     "events_dropped": (WARNING, "{sandbox} is emitting events too fast{on}; {dropped:event} dropped."),
+    "slow_call": (NOTE, "A call of {method}() in {sandbox} was slow: it waited {waited:s} and ran {ran:s}."),
+    "sandbox_overloaded": (
+        WARNING,
+        "The queue of {sandbox} is full{on}: {refused:call} refused, {dropped:message} dropped.",
+    ),
     # State
     "checkpoint_stored": (NOTE, "A checkpoint of {sandbox} was stored on {nodes:node} ({size:size})."),
     "checkpoint_failed": (WARNING, "A checkpoint of {sandbox} failed{why}."),
