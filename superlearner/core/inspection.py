@@ -16,6 +16,8 @@ from superlearner.core.history import Event
 ProcessKind = Literal["actor", "server", "supervisor", "task"]
 #: A frame of a traceback: the file without its folder, the line and the function.
 _FRAME = re.compile(r'File "(?:[^"\n]*[/\\])?([^"\n/\\]*)", line (\d+), in (\S+)')
+#: The file names that IPython gives to cells.
+_CELL = re.compile(r"\d{5,}\.py|<ipython-input-.*>")
 
 
 @immutable
@@ -82,9 +84,15 @@ class LastException:
 
         >>> LastException.of(0.0, "KeyError: 'plum'", 'File "/shop/cart.py", line 14, in add').where
         'in add, cart.py line 14'
+        >>> LastException.of(0.0, "KeyError: 'plum'", 'File "1558730021.py", line 3, in add').where
+        'in add, line 3 of its cell'
         """
-        places = [f"in {function}, {file} line {line}" for file, line, function in _FRAME.findall(traceback)]
-        return cls(at, text, places[-1] if places else "", traceback)
+        frames = _FRAME.findall(traceback)
+        if not frames:
+            return cls(at, text, "", traceback)
+        file, line, function = frames[-1]
+        place = f"line {line} of its cell" if _CELL.fullmatch(file) else f"{file} line {line}"
+        return cls(at, text, f"in {function}, {place}", traceback)
 
 
 @immutable

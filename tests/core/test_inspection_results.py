@@ -22,6 +22,9 @@ def actor(**fields):
 
 def test_newer_exception_wins():
     crash = Event("process_exited", at=5.0, reason="ValueError", detail={"traceback": "ValueError"})
+    assert (
+        LastException.of(0.0, "", r'File "C:\shop\cart.py", line 2, in add').where == "in add, cart.py line 2"
+    )
     assert last_exception([Event("process_exited", reason="killed")]) is None
     assert last_exception([crash], actor(error=LastException(4.0, "KeyError"))).text == "ValueError"
     assert last_exception([crash], actor(error=LastException(6.0, "KeyError"))).text == "KeyError"

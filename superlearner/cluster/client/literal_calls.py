@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ast
-import reprlib
 from collections.abc import Callable
 from functools import partial
 from typing import Any
@@ -62,7 +61,9 @@ def send(sandbox: Any, text: str, *, process: str | None = None, method: str | N
             ok=False, text=shortened(shown, MAX_REPLY), seconds=seconds, python=python, outcome=error.code
         )
     seconds = clock() - began
-    return Sent(ok=True, text=_reply_text(reply), seconds=seconds, python=python, outcome="ok")
+    return Sent(
+        ok=True, text=shortened(safe_repr(reply), MAX_REPLY), seconds=seconds, python=python, outcome="ok"
+    )
 
 
 def parse_arguments(text: str) -> tuple[tuple[Any, ...], dict[str, Any]]:
@@ -102,11 +103,3 @@ def _literal(node: ast.expr) -> Any:
         return ast.literal_eval(node)
     except (ValueError, TypeError, OverflowError, RecursionError):
         raise InvalidSpec(f"The input is not a literal; nothing was sent. {_ADVICE}") from None
-
-
-def _reply_text(reply: Any) -> str:
-    short = reprlib.Repr()
-    short.maxlevel = 4
-    short.maxdict = short.maxlist = short.maxtuple = short.maxset = short.maxdeque = 20
-    short.maxstring = short.maxother = short.maxlong = MAX_REPLY
-    return shortened(safe_repr(reply, short.repr), MAX_REPLY)
