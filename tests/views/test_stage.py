@@ -12,12 +12,13 @@ import pytest
 from superlearner.core.health.alerts import Acknowledgement, Alert
 from superlearner.core.history import Event
 from superlearner.core.info import LeaseInfo, MoveInfo, NodeInfo, ProcessInfo, SandboxInfo
-from superlearner.core.link_faults import FaultRecord
+from superlearner.core.link_faults import FaultRecord, link_fault
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.rows import ClusterRow, Rows, with_rows
 from superlearner.core.snapshot.trees import TreeRows
 from superlearner.views.controls.actions import Action
 from superlearner.views.controls.effects import execute
+from superlearner.views.stage import captions
 from superlearner.views.stage.layout import MAX_EXITS, STORM, RecentEvents, stage, text
 from superlearner.views.stage.playback import BURST, Playback, merged
 from superlearner.views.stage.still import still
@@ -483,3 +484,32 @@ def test_alerts_with_one_cause_are_one_row_and_acknowledged_together():
         ("sandbox_failure-3", "ann"),
         ("sandbox_failure-4", None),
     ]
+
+
+def with_faults(*faults: tuple[str, dict]) -> dict:
+    records = tuple(
+        FaultRecord(kind, kind, {**detail, "links": link_fault(kind, detail, sorted(WELL.node_rows))[0]}, 1.0)
+        for kind, detail in faults
+    )
+    return stage(WELL.changed(Rows(faults=records), 2))
+
+
+@pytest.mark.parametrize(
+    ("faults", "sides", "links"),
+    [
+        ([("cut", {"a": "beta", "b": "*"})], [["alpha", "gamma"], ["beta"]], []),
+        ([("cut", {"a": "beta", "b": "*", "one_way": True})], [], ["beta → all others: ✕ cut one way"]),
+        ([("cut", {"a": "beta", "b": "scheduler"})], [], ["beta ↔ scheduler: ✕ cut"]),
+        ([("partition", {"groups": [["scheduler"]]})], [["alpha", "beta", "gamma"], []], []),
+        (
+            [("partition", {"groups": [["alpha"]]}), ("delay", {"a": "beta", "b": "gamma", "seconds": 1})],
+            [["alpha"], ["beta", "gamma"]],
+            ["beta ↔ gamma: 1 s late"],
+        ),
+    ],
+)
+def test_only_a_complete_split_has_sides(faults, sides, links):
+    state = with_faults(*faults)
+    assert [side["nodes"] for side in state["sides"]] == sides
+    assert [captions.link(link) for link in state["links"]] == links
+    assert ET.fromstring(still(state, real=True)).get("aria-label").split() == text(state).split()
