@@ -69,8 +69,8 @@ def test_a_run_passes_only_with_a_recorded_pass_of_its_stage(project, stage, cod
     ("module", "line", "report"),
     [
         ("dashboard/toolbar.js", "console.log(1);", "dashboard.js is out of date"),
-        ("stage/draw.js", "this is not ( JavaScript", "stage/draw.js"),
-        ("stage/draw.js", "console.log(notImported);", "noUndeclaredVariables"),
+        ("dashboard/axis.js", "this is not ( JavaScript", "dashboard/axis.js"),
+        ("dashboard/axis.js", "console.log(notImported);", "noUndeclaredVariables"),
         ("dashboard/toolbar.js", "groupOf(1);", "not assignable"),
     ],
     ids=["stale build", "syntax error", "missing import", "type error"],

@@ -1,7 +1,31 @@
 // The time axis: one lane for each node, showing when it was up and what happened on it.
 // @ts-nocheck
-import { Sheet, cross, shorten } from "../stage/draw.js";
-import { inOrder } from "../stage/places.js";
+import { inOrder } from "../stage/state.js";
+
+const cross = (x, y) => `M${x - 3.5} ${y - 3.5}l7 7m0-7l-7 7`;
+const shorten = (text, width) => text.length > width ? `${text.slice(0, Math.max(1, width - 1))}…` : text;
+
+/** Keeps one SVG element for each key, and reuses it in the next redraw. */
+class Sheet {
+  constructor(svg) { this.svg = svg; this.kept = new Map(); }
+  begin() { this.used = new Set(); }
+  put(key, tag, attributes, text, parent = this.svg) {
+    let element = this.kept.get(key);
+    if (!element) {
+      element = document.createElementNS("http://www.w3.org/2000/svg", tag);
+      this.kept.set(key, parent.appendChild(element));
+    }
+    this.used.add(key);
+    for (const [name, value] of Object.entries(attributes))
+      if (element.getAttribute(name) !== String(value)) element.setAttribute(name, value);
+    if (text !== undefined && element.textContent !== text) element.textContent = text;
+    return element;
+  }
+  end() {
+    for (const [key, element] of this.kept)
+      if (!this.used.has(key)) { element.remove(); this.kept.delete(key); }
+  }
+}
 import { concerning } from "./keys.js";
 
 const STEPS = [.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1800, 3600, 21600, 86400];

@@ -1,5 +1,6 @@
 // Which moment of a run is shown, and which part of the time axis. Playing pauses at states too brief to be seen.
-import { merged, Run } from "./run.js";
+import { merged } from "../stage/state.js";
+import { Run } from "./run.js";
 
 /** @import { Change, Model, Run as RunData, View } from "./types.js" */
 

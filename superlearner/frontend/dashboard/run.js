@@ -1,19 +1,9 @@
 // A run, live or recorded: an initial state and the changes since. It does not touch the page.
 // @ts-nocheck
+import { merged } from "../stage/state.js";
 import { Samples } from "./samples.js";
 
-const TABLES = ["nodes", "sandboxes", "processes", "left"], KEPT = 4000, STRIDE = 100;
-
-/** The state after a change; `superlearner.views.stage.playback.merged` in Python. */
-export function merged(state, change) {
-  const later = { ...state, at: change.at };
-  for (const [name, rows] of Object.entries(change.rows ?? {})) {
-    if (!TABLES.includes(name)) { later[name] = rows; continue; }
-    later[name] = { ...state[name], ...rows };
-    for (const [key, row] of Object.entries(rows)) if (row === null) delete later[name][key];
-  }
-  return later;
-}
+const KEPT = 4000, STRIDE = 100;
 
 export class Run {
   constructor({ start, first = 0, changes = [], samples = [], placed = [] }) {

@@ -1,8 +1,8 @@
 // Sortable, filterable tables of the current nodes, sandboxes and processes, collapsed by default.
 // @ts-nocheck
 import { html as make, setText as say } from "../shared/elements.js";
-import { NOTES, SANDBOX, WORDS } from "../stage/draw.js";
-import { inOrder, nodeOf } from "../stage/places.js";
+import { NOTES, SANDBOX, WORDS } from "../stage/words.js";
+import { inOrder } from "../stage/state.js";
 import { METRICS } from "./charts.js";
 import { lasting, often, percent, size, written } from "./units.js";
 
@@ -21,7 +21,7 @@ const classOf = column => column === "state" ? "state" : ["node", "sandbox", "pr
 const cell = (value, write = String) => ({ value, text: written(write, value) });
 
 function nodeRows({ nodes, sandboxes }, samples, at) {
-  const carried = Object.values(sandboxes).map(nodeOf);
+  const carried = Object.values(sandboxes).map(one => one.node);
   return Object.entries(nodes).map(([name, node]) => {
     const measured = METRICS.node.map(({ write }, place) => cell(samples.figure("node", name, place, at), write));
     const state = node.frozen ? "frozen" : WORDS[node.status] || node.status;
@@ -31,14 +31,14 @@ function nodeRows({ nodes, sandboxes }, samples, at) {
 function sandboxRows({ sandboxes }, samples, at) {
   return Object.entries(sandboxes).map(([id, one]) => {
     const [memory, processor, calls, latency] = [0, 1, 2, 3].map(place => samples.figure("sandbox", id, place, at));
-    return { key: id, cells: [cell(id), cell(SANDBOX[one.status] ?? one.status), cell(nodeOf(one)), cell(one.epoch || null), cell(one.restarts ?? 0),
+    return { key: id, cells: [cell(id), cell(SANDBOX[one.status] ?? one.status), cell(one.node), cell(one.epoch || null), cell(one.restarts ?? 0),
       cell(calls, often), cell(latency, lasting), cell(processor === null ? null : processor * 100, percent), cell(memory, size)] };
   });
 }
 
 function processRows({ processes, sandboxes }) {
   return Object.entries(processes).map(([key, { name, status, value, restarts = 0, mailbox = 0 }]) => ({ key,
-    cells: [cell(name), cell(key.split("/")[0]), cell(nodeOf(sandboxes[key.split("/")[0]])), cell(NOTES[status] || status), cell(value ?? null), cell(restarts), cell(mailbox || null, count => `${count} queued`)] }));
+    cells: [cell(name), cell(key.split("/")[0]), cell(sandboxes[key.split("/")[0]].node), cell(NOTES[status] || status), cell(value ?? null), cell(restarts), cell(mailbox || null, count => `${count} queued`)] }));
 }
 
 /** Compare two rows by a column; missing values come last in both directions. */

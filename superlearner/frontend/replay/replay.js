@@ -29,7 +29,7 @@ const HOLD_FAILURE = 900;
 /** With more steps waiting than this, following speeds up. */
 const BACKLOG = 8;
 /** Pixels beyond which a node folds its sandboxes. */
-const STAGE_HEIGHT = 330;
+const STAGE_HEIGHT = 364;
 
 /**
  * The last step in which a sandbox or a caller takes part. Later ones only tidy up, as when a killed node rejoins.

@@ -15,7 +15,7 @@ const FEW = 4;
 /** In pixels: the narrowest column, the extra width of each further side, and the default height. */
 const COLUMN = 160;
 const RIFT = 40;
-const HEIGHT = 380;
+const HEIGHT = 420;
 
 /** @type {(state: State, view: View) => Part} */
 export function clusterPicture(state, view) {

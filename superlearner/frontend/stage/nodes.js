@@ -7,8 +7,8 @@ import { duration, joined, leaseStatus, nodeStatus } from "./words.js";
 /** @import { Part } from "./patch.js" */
 /** @import { Frame, NodeRow } from "./types.js" */
 
-/** The pixels that a card needs besides its sandboxes. */
-const FRAME_HEIGHT = 76;
+/** The pixels that a column needs besides its sandboxes: the scheduler, a title, a checkpoint and callers. */
+const FRAME_HEIGHT = 110;
 
 /** The share of its lease that a node has left. @type {(node: NodeRow, now: number) => number} */
 function leaseLeft({ status, killed, expired, lease }, now) {

@@ -80,6 +80,8 @@ export interface Link {
 export interface Callers {
   waiting?: number;
   since?: number | null;
+  /** Instead of `since`: the seconds for which the first had waited at the last sample. */
+  waited?: number;
   rate?: number;
   noun?: string;
 }

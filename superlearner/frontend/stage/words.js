@@ -79,8 +79,9 @@ export function sandboxStatus({ status, phase, frozen, crashing }) {
 }
 
 /** @type {(callers: Callers, now: number) => string} */
-export function callersText({ waiting, since, rate = 0, noun = "call" }, now) {
-  const wait = typeof since === "number" ? ` for ${duration(now - since)}` : "";
+export function callersText({ waiting, since, waited, rate = 0, noun = "call" }, now) {
+  const seconds = typeof since === "number" ? now - since : waited;
+  const wait = seconds === undefined ? "" : ` for ${duration(seconds)}`;
   if (waiting === 1) return `1 ${noun} waits${wait}`;
   if (waiting) return `${waiting} ${noun}s wait${wait && ", the first"}${wait}`;
   const shown = rounded(rate);

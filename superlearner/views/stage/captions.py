@@ -7,7 +7,8 @@ Besides its tables, a state may have these keys, which all three renderings resp
 ``labels``
     Short names by sandbox id.
 ``callers``
-    By sandbox id, as far as measured: how many are ``waiting``, ``since`` when, their ``rate``, and their ``noun``.
+    By sandbox id, as far as measured: how many are ``waiting``, ``since`` when or how long the first had
+    ``waited``, their ``rate``, and their ``noun``.
 ``notes``
     A few words about ``@node``, ``sandbox`` or ``sandbox/process``.
 """
@@ -158,7 +159,8 @@ def callers(state: Row, id: str, now: float) -> str:
         return ""
     noun = known.get("noun", "call")
     waiting = known.get("waiting")
-    wait = "" if known.get("since") is None else f" for {duration(now - known['since'])}"
+    waited = known.get("waited") if known.get("since") is None else now - known["since"]
+    wait = "" if waited is None else f" for {duration(waited)}"
     if waiting == 1:
         return f"1 {noun} waits{wait}"
     if waiting:

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import field, replace
+from itertools import islice
 from math import inf
 from typing import Any
 
@@ -50,6 +51,8 @@ STORM = 10
 MAX_EXITS = 1000
 #: The maximum number of other subjects with the same cause that an alert lists by name.
 MAX_NAMED = 5
+#: Seconds without a reply from which a call is shown as waiting.
+LONG_WAIT = 0.5
 
 
 @immutable
@@ -237,6 +240,7 @@ def stage(
         "ended": snapshot.ended,
         "nodes": nodes,
         "reach": [snapshot.cluster.reachable, snapshot.cluster.known],
+        "callers": dict(islice(_waiting(shown, snapshot, nodes), captions.FEW)),
         "sides": split,
         "links": list(faulty_links(snapshot.faults, split)),
         "sandboxes": {row.id: _sandbox(row, snapshot, recent, nodes) for row in shown},
@@ -261,6 +265,16 @@ def stage(
     facts = state | {"recent": summary, "measured": snapshot.measured}
     glance = summarise(facts, snapshot.cluster.reachable, snapshot.cluster.known)
     return state | {"glance": glance, "problems": [] if snapshot.ended else problems(facts)}
+
+
+def _waiting(
+    shown: Iterable[SandboxInfo], snapshot: ClusterSnapshot, nodes: Mapping[str, Any]
+) -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yield the sandboxes whose calls were waiting at their node's last sample."""
+    for row in shown:
+        metrics = snapshot.measured.get(row.node or "", {}).get("sandboxes", {}).get(row.id, {})
+        if (metrics.get("oldest") or 0) >= LONG_WAIT and "unheard" not in nodes.get(row.node or "", ()):
+            yield row.id, {"waiting": metrics["in_flight"], "waited": round(metrics["oldest"], 1)}
 
 
 def _alert(group: Sequence[Alert]) -> dict[str, Any]:
