@@ -56,7 +56,7 @@ def test_experiment_is_shown_live_then_replayed(tmp_path, request):
         run(0)
         page.locator(".jp-OutputArea").get_by_text("Ready.").wait_for()
         run(1)
-        page.locator(".sl-replay[data-mode=live] .scheduler").get_by_text("no heartbeats").first.wait_for()
+        page.locator(".sl-replay[data-mode=live] .node-card").get_by_text("frozen").first.wait_for()
         replay.locator(".call.bad").get_by_text("'buy' undelivered").wait_for()
         replay.locator(".call.repeated").get_by_text("'buy' again").wait_for()
         expect(replay).to_be_in_viewport(ratio=0.99)

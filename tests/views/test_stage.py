@@ -19,8 +19,9 @@ from superlearner.core.snapshot.trees import TreeRows
 from superlearner.views.controls.actions import Action
 from superlearner.views.controls.effects import execute
 from superlearner.views.stage import captions
-from superlearner.views.stage.layout import MAX_EXITS, STORM, RecentEvents, stage, text
+from superlearner.views.stage.layout import stage, text
 from superlearner.views.stage.playback import BURST, Playback, merged
+from superlearner.views.stage.recent import MAX_EXITS, STORM, RecentEvents
 from superlearner.views.stage.still import still
 from superlearner.views.web.page import page, recorded
 
@@ -513,3 +514,10 @@ def test_only_a_complete_split_has_sides(faults, sides, links):
     assert [side["nodes"] for side in state["sides"]] == sides
     assert [captions.link(link) for link in state["links"]] == links
     assert ET.fromstring(still(state, real=True)).get("aria-label").split() == text(state).split()
+
+
+@pytest.mark.parametrize(("status", "shown"), [("up", True), ("suspected", False)])
+def test_waiting_calls_are_shown_while_their_node_reports(status, shown):
+    sample = {"sandboxes": {"shop": {"in_flight": 3, "oldest": 2.24}}}
+    state = stage(WELL.changed(Rows(nodes={"alpha": node("alpha", status)}, measured={"alpha": sample}), 2))
+    assert ("3 calls wait, the first for 2.2 s" in text(state, now=99.0)) == shown

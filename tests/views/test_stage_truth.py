@@ -211,3 +211,14 @@ def test_values_stay_out_of_logged_events(cluster):
     assert "moonlight" not in repr([event.as_dict() for event in cluster.events()])
     assert not any("saved" in event_to_plain(event).get("rows", ()) for event in live.events)
     assert not live.snapshot.rows().saved
+
+
+class Unsavable(GenServer):
+    def init(self):
+        return (seat for seat in range(9))
+
+
+def test_checkpoint_without_a_state_shows_no_value_for_it(cluster):
+    open_shop(cluster, sl.Checkpoint(every=1), app=Unsavable).send("Unsavable", "hello")
+    cluster.sleep(5)
+    assert set(values(stage(cluster.live_snapshot.snapshot)).values()) == {"(incomplete)"}

@@ -13,6 +13,8 @@ from superlearner._util.immutable import immutable
 
 #: Seconds for which a host takes values after a view has asked for them.
 WATCH_SECONDS = 10.0
+#: In place of the values, if a state could not be saved or restored.
+INCOMPLETE = {"": "(incomplete)"}
 
 
 @immutable

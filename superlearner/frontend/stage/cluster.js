@@ -123,12 +123,14 @@ function heading({ state, followed }, { scheduler, count, verdict }) {
   ]);
 }
 
-/** The sandboxes without a node. @type {(frame: Frame, ids: string[]) => Optional} */
+/** The sandboxes without a node, folded unless that would hide a prediction. @type {(frame: Frame, ids: string[]) => Optional} */
 function unplaced(frame, ids) {
   const cards = ids
     .filter((id) => id === frame.selected || matches(frame, id))
     .sort(inOrder)
-    .map((id) => part("", [sandboxCard(frame, id, true), callers(frame, id, "▲")], { key: id }));
+    .map((id) =>
+      part("", [sandboxCard(frame, id, !entry(frame.marks, id)), callers(frame, id, "▲")], { key: id }),
+    );
   return (
     cards.length && part("unplaced", [part("remark", "not placed"), part("heap", cards)], { key: "unplaced" })
   );

@@ -74,10 +74,11 @@ function process(frame, id, branch) {
     strategy,
     entry(frame.state.notes, branch.key),
     isAlive && restarts && `↻ ${restarts}`,
-    isAlive && was && `was ${was}`,
+    isAlive && was && was !== value && `was ${was}`,
     mailbox && `${mailbox} queued`,
   ]);
-  const shown = isAlive ? value : status !== "starting" && (value ?? was);
+  const last = status !== "starting" && (value ?? was);
+  const shown = isAlive ? value : last && `was ${last}`;
   const content = [part("name", name), caption("value", shown)];
   return part("process", [
     shaped(frame, branch, type === "supervisor" ? "supervisor" : "pill", content, prediction?.[1]),

@@ -90,11 +90,11 @@ export function sandboxCard(frame, id, isFolded) {
     `${classes} open`,
     [
       title,
-      ...(sandbox.node ? processTree(frame, id) : []),
+      ...processTree(frame, id),
       caption("remark", state.nodes[sandbox.node ?? ""]?.unheard && "as last reported"),
       shows(state, "checkpoints") &&
         caption(`remark restored ${restored?.at ? "yours" : "alarm"}`, restored?.text),
-      caption("remark yours", sandbox.moved),
+      caption(sandbox.rolled_back ? "remark alarm" : "remark yours", sandbox.moved),
       caption("remark", note),
     ],
     { key: id },
@@ -107,7 +107,12 @@ export function oldCard(frame, id, isFolded) {
   const word = part(fate === "lost" ? "remark alarm" : "remark", FATES[fate]);
   const pills = isFolded
     ? []
-    : values.map(([name, value]) => part("pill", [part("name", name), caption("value", value)]));
+    : values.map(([name, value]) =>
+        part("pill", [
+          part("name", name),
+          caption("value", value && fate !== "silent" ? `was ${value}` : value),
+        ]),
+      );
   const isBelow = fate === "silent" && pills.length > 0;
   const title = part("card-title", [
     part("name", labelOf(frame.state, id)),

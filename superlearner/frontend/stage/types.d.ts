@@ -31,6 +31,7 @@ export interface SandboxRow {
   size?: string;
   /** How its last migration ended. */
   moved?: string;
+  rolled_back?: boolean;
   saved?: { nodes: string[]; at: number; value?: string }[];
   restored?: { text: string; value?: string; source?: string; at?: number; shared?: boolean };
 }

@@ -16,7 +16,7 @@ from typing import Any
 from superlearner._util.os_compat.file_io import delete
 from superlearner.core.durability.checkpoint_pace import CheckpointPace
 from superlearner.core.durability.checkpoints import LARGE
-from superlearner.core.snapshot.saved_values import WATCH_SECONDS
+from superlearner.core.snapshot.saved_values import INCOMPLETE, WATCH_SECONDS
 from superlearner.otp.lowlevel import Kernel, Saving, ServerProcess, all_small, label, snapshots
 from superlearner.sandbox.host.background_work import passive
 from superlearner.sandbox.host.deduplication import OnceCalls
@@ -398,7 +398,9 @@ class Checkpointer:
             snapshot = snapshots.take(self._kernel, in_place=True, saving=saving)
             self._once_calls.save(snapshot)
             if self._values_until is not None and self._loop.time() < self._values_until:
-                snapshot["values"] = _values(self._kernel, snapshot["states"])
+                snapshot["values"] = (
+                    INCOMPLETE if snapshot["skipped"] else _values(self._kernel, snapshot["states"])
+                )
             if self._background:
                 snapshot["background"] = self._background
             if self._fork_stalled:

@@ -65,6 +65,7 @@ from typing import Any, NoReturn, TextIO
 
 from superlearner.core.durability.request_ids import RequestMemory
 from superlearner.core.durability.segments import SegmentId, verified
+from superlearner.core.snapshot.saved_values import INCOMPLETE
 from superlearner.core.spec import Resources
 from superlearner.core.supervision.restart import is_normal
 from superlearner.errors import NotSerializable, StartFailed, SuperlearnerError, in_words
@@ -468,8 +469,10 @@ class Host:
         assert self._trees is not None
         self._trees.schedule()
         self._event_sender.pause = None
-        values = None if restore is None or dropped else restore.get("values")
-        self.write(["ready", kernel.converted_on_restore, dropped, values])
+        values = None if restore is None else restore.get("values")
+        self.write(
+            ["ready", kernel.converted_on_restore, dropped, INCOMPLETE if values and dropped else values]
+        )
         self._started = True
         self._spawn(self._wait())
         self._checkpointer.start(restore, data_before)

@@ -15,7 +15,7 @@ from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import SuperlearnerError, UnknownNode
 from superlearner.views.controls.access import Access
 from superlearner.views.controls.actions import DOWN
-from superlearner.views.stage.layout import place_of
+from superlearner.views.stage.recent import place_of
 from superlearner.views.text import numbers as fmt
 from superlearner.views.text import sentences
 

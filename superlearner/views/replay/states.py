@@ -20,8 +20,9 @@ from superlearner.errors import MissedEvents
 from superlearner.views.replay.events import suspension
 from superlearner.views.replay.steps import Position, ReplayStep
 from superlearner.views.stage.aftermath import Aftermath, without
-from superlearner.views.stage.layout import TABLES, RecentEvents, RowCache, State, place_of, stage
+from superlearner.views.stage.layout import TABLES, RowCache, State, stage
 from superlearner.views.stage.playback import difference
+from superlearner.views.stage.recent import RecentEvents, place_of
 
 #: An event that arrives more than this many seconds late changes the stage at its arrival.
 _LATE = 1.0

@@ -1,1 +1,1 @@
-"""The stage: nodes, sandboxes and process trees as plain data and as still SVG images."""
+"""The stage: the picture of a cluster, as plain data, as text and as a still image. Start with `layout.stage`."""

@@ -50,7 +50,7 @@ def replicas(row: SandboxInfo, snapshot: ClusterSnapshot, nodes: Mapping[str, An
             if _may_hold(nodes.get(name)):
                 held[name] = max(held.get(name, newest), newest, key=_version)
 
-    values = {_version(one): one.values for one in (*watched.replicas.values(), watched.restored) if one}
+    values = {_version(one): one.values for one in (watched.restored, *watched.replicas.values()) if one}
     groups: dict[tuple[int, int], dict[str, Any]] = {}
     for name, saved in sorted(held.items()):
         group = {"nodes": [], "at": saved.at, "value": value_of(values.get(_version(saved), {}))}
@@ -84,5 +84,5 @@ def restore(event: Event, snapshot: ClusterSnapshot) -> dict[str, Any]:
     else:
         words += f" from {source}'s checkpoint" if source else " from a checkpoint"
     if taken and not value:
-        words += f", then {seconds(max(0.0, event.at - taken))} old"
+        words += f", taken {seconds(max(0.0, event.at - taken))} earlier"
     return {"text": words, "value": value, "source": source, "at": taken, "shared": source in SHARED_STORES}

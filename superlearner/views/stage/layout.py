@@ -12,12 +12,9 @@ scheduler: reaches 1 of 1 nodes
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import field, replace
 from itertools import islice
-from math import inf
 from typing import Any
 
-from superlearner._util.immutable import immutable
 from superlearner.core.health.alerts import Alert, by_cause
 from superlearner.core.history import Event
 from superlearner.core.info import NodeInfo, ProcessInfo, SandboxInfo
@@ -25,14 +22,14 @@ from superlearner.core.link_faults import SCHEDULER, cut_off, frozen
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.trees import Tree
 from superlearner.views.stage import captions
-from superlearner.views.stage.aftermath import Aftermath, without
 from superlearner.views.stage.checkpoints import replicas, restore
 from superlearner.views.stage.network import cut_links, faulty_links, sides
+from superlearner.views.stage.recent import RecentEvents, place_of
 from superlearner.views.text.alerts import PAST_RULE, active
 from superlearner.views.text.faults import describe_fault, endpoints
 from superlearner.views.text.nodes import is_withheld
 from superlearner.views.text.numbers import count, seconds, size
-from superlearner.views.text.sentences import reason, was_intended
+from superlearner.views.text.sentences import reason
 from superlearner.views.text.summary import problems, summarise
 
 #: The stage at one instant: tables of rows by key. A process's key is ``sandbox/path/from/the/root``.
@@ -40,186 +37,10 @@ State = dict[str, Any]
 TABLES = ("nodes", "sandboxes", "processes", "left")
 #: A cache of process rows by sandbox, with the inputs from which they were built.
 RowCache = dict[str, tuple[tuple[object, ...], dict[str, Any]]]
-#: Seconds for which the headline mentions past failures and lost state.
-RECENT_SECONDS = 600.0
-#: A process that fails this many times within this many seconds is in a crash loop.
-CRASH_LOOP = 3
-CRASH_WINDOW = 60.0
-#: This many deaths within `CRASH_WINDOW` seconds are a storm.
-STORM = 10
-#: The maximum number of exited processes remembered for a sandbox.
-MAX_EXITS = 1000
 #: The maximum number of other subjects with the same cause that an alert lists by name.
 MAX_NAMED = 5
 #: Seconds without a reply from which a call is shown as waiting.
 LONG_WAIT = 0.5
-
-
-@immutable
-class RecentEvents:
-    """What events have reported but a snapshot shows late or never, such as exits and former placements."""
-
-    #: Processes that have exited and not yet restarted: sandbox -> path -> "stopped" or "died".
-    exits: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
-    #: Sandboxes whose OS process has exited and not yet restarted.
-    hosts: frozenset[str] = frozenset()
-    #: Sandboxes that are running but unresponsive.
-    stuck: frozenset[str] = frozenset()
-    #: "lost" or "fenced" for each such node, until it rejoins.
-    gone: Mapping[str, str] = field(default_factory=dict)
-    aftermath: Aftermath = field(default_factory=Aftermath)
-    #: When each sandbox last restarted without a checkpoint.
-    fresh: Mapping[str, float] = field(default_factory=dict)
-    #: The supervisor that last gave up in a sandbox, and when.
-    gave_up: Mapping[str, tuple[str, float]] = field(default_factory=dict)
-    #: Unrequested exits: sandbox -> path -> times and last reason.
-    failures: Mapping[str, Mapping[str, tuple[tuple[float, ...], str]]] = field(default_factory=dict)
-    #: When the control plane last restarted after a crash.
-    again: float = -inf
-    #: When the last processes died, and in which sandboxes.
-    deaths: tuple[tuple[float, str], ...] = ()
-    #: When something was last wrong with a sandbox; "" stands for the nodes.
-    trouble: Mapping[str, float] = field(default_factory=dict)
-    #: When state was last lost, in any sandbox.
-    loss: float = -inf
-    #: The latest restart: its sandbox, its time, and a sentence.
-    restart: tuple[str, float, str] = ("", -inf, "")
-
-    def summary(self, now: float, shown: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the recent failures and losses of the `shown` sandboxes."""
-        since = now - RECENT_SECONDS
-        sandbox, restarted, news = self.restart
-        return {
-            "fresh": [id for id, at in self.fresh.items() if at > since and id in shown],
-            "gave_up": {id: name for id, (name, at) in self.gave_up.items() if at > since and id in shown},
-            "again": self.again > since,
-            "storm": len(self.deaths) == STORM
-            and self.deaths[0][0] > now - CRASH_WINDOW
-            and all(id in shown for _, id in self.deaths),
-            "trouble": any(at > since for id, at in self.trouble.items() if not id or id in shown),
-            # A restart that ends a failure later than the last loss of state.
-            "news": news
-            if sandbox in shown and self.loss < self.trouble.get(sandbox, -inf) <= restarted
-            else "",
-            "failing": {f"{id}/{path}": why for id in shown for path, why in self.failing(id, now).items()},
-        }
-
-    def failing(self, sandbox: str, now: float) -> dict[str, str]:
-        """Return the reason for each process in a crash loop, until it has run for as long as the loop lasted."""
-        return {
-            path: why
-            for path, (times, why) in self.failures.get(sandbox, {}).items()
-            if len(times) == CRASH_LOOP
-            and times[-1] - times[0] < CRASH_WINDOW
-            and now - times[-1] <= times[-1] - times[0]
-        }
-
-    def after(self, event: Event, before: ClusterSnapshot) -> RecentEvents:
-        """Apply an event; `before` is the snapshot that precedes it."""
-        if _is_superseded(event, before):
-            return self
-        later = self._after(event, before)
-        if (aftermath := self.aftermath.after(event, before)) is not later.aftermath:
-            later = replace(later, aftermath=aftermath)
-        if event.kind == "state_lost":
-            return replace(later, loss=event.at)
-        if event.kind in {"process_restarted", "sandbox_restarted"}:
-            return replace(later, restart=(event.sandbox or "", event.at, _restart(event)))
-        if not _is_failure(event):
-            return later
-        known = {id: at for id, at in later.trouble.items() if at > event.at - RECENT_SECONDS}
-        deaths = later.deaths
-        if event.kind == "process_exited":
-            deaths = (*deaths, (event.at, event.sandbox or ""))[-STORM:]
-        return replace(later, trouble={**known, event.sandbox or "": event.at}, deaths=deaths)
-
-    def _after(self, event: Event, before: ClusterSnapshot) -> RecentEvents:
-        id = event.sandbox or ""
-        node = event.node or ""
-        kind = event.kind
-        if kind == "run_ended":
-            return RecentEvents(fresh=self.fresh, gave_up=self.gave_up, again=event.at)
-        if kind == "supervisor_gave_up":
-            return replace(self, gave_up={**self.gave_up, id: (str(event.name), event.at)})
-        if kind == "cluster_stopped":
-            return RecentEvents()
-        if kind in {"process_exited", "process_started", "process_restarted"} and "path" in event.detail:
-            paths = without(self.exits.get(id, {}), _path(event))
-            if kind == "process_exited":
-                paths[_path(event)] = "stopped" if was_intended(event) else "died"
-                if len(paths) > MAX_EXITS:
-                    del paths[next(iter(paths))]
-            return replace(self, exits={**self.exits, id: paths}, failures=self._failures(event))
-        if kind == "sandbox_unresponsive":
-            return replace(self, stuck=self.stuck | {id})
-        if kind in {"sandbox_responsive", "sandbox_moved"}:
-            return replace(self, stuck=self.stuck - {id})
-        if kind in {"host_exited", "sandbox_exited"}:
-            return replace(self, hosts=self.hosts | {id}, stuck=self.stuck - {id})
-        if kind in {"sandbox_started", "sandbox_restarted", "sandbox_restarting", "sandbox_destroyed"}:
-            exits = without(self.exits, id)
-            fresh = {id: event.at} if lost_its_state(event) else {}
-            later = replace(self, hosts=self.hosts - {id}, stuck=self.stuck - {id}, exits=exits)
-            if kind == "sandbox_destroyed":
-                return replace(later, failures=without(self.failures, id))
-            return replace(later, fresh={**self.fresh, **fresh})
-        if kind in {"node_lost", "node_fenced"}:
-            return replace(self, gone={**self.gone, node: kind.removeprefix("node_")})
-        if kind in {"node_joined", "node_forgotten", "node_drained", "node_recovered"}:
-            return replace(self, gone=without(self.gone, node))
-        return self
-
-    def _failures(self, event: Event) -> Mapping[str, Mapping[str, tuple[tuple[float, ...], str]]]:
-        if event.kind != "process_exited" or was_intended(event) or event.detail.get("who"):
-            return self.failures
-        known = {
-            path: (times, why)
-            for path, (times, why) in self.failures.get(event.sandbox or "", {}).items()
-            if event.at - times[-1] < CRASH_WINDOW
-        }
-        path = _path(event)
-        times = (*known.get(path, ((),))[0], event.at)[-CRASH_LOOP:]
-        return {**self.failures, event.sandbox or "": {**known, path: (times, reason(event.reason))}}
-
-
-def lost_its_state(event: Event) -> bool:
-    """Return whether a sandbox restarted without its state; an unused one had none to lose."""
-    detail = event.detail
-    return (
-        event.kind == "sandbox_restarted" and detail.get("restored", ()) is None and not detail.get("unused")
-    )
-
-
-def _restart(event: Event) -> str:
-    if event.kind == "process_restarted":
-        return f"{event.name or 'A process'} in {event.sandbox} died, and its supervisor restarted it."
-    how = "with the state that it had saved" if event.detail.get("restored") else "from scratch"
-    return f"{event.sandbox} restarted on {event.node}, {how}."
-
-
-def _is_failure(event: Event) -> bool:
-    if event.kind in {"process_exited", "node_lost"}:
-        return not was_intended(event) and event.reason != "it has left"
-    return event.kind in {"host_exited", "sandbox_exited", "sandbox_unresponsive", "node_fenced"}
-
-
-def _is_superseded(event: Event, before: ClusterSnapshot) -> bool:
-    """Return whether an event is about a superseded instance; a partitioned node reports those late."""
-    row = before.sandbox_rows.get(event.sandbox or "")
-    return row is not None and event.epoch is not None and event.epoch < row.epoch
-
-
-def place_of(path: Iterable[object]) -> str:
-    """Return a process's path in its tree as a string.
-
-    >>> place_of(("desk", "printer")), place_of(("a/b",)), place_of(())
-    ('desk/printer', 'a%2Fb', '')
-    """
-    return "/".join(str(id).replace("/", "%2F") for id in path)
-
-
-def _path(event: Event) -> str:
-    return place_of(event.detail["path"])
 
 
 def stage(
@@ -363,7 +184,10 @@ def _arrival(event: Event, snapshot: ClusterSnapshot) -> dict[str, Any]:
             else {}
         )
     if event.kind == "move_rolled_back":
-        return {"moved": f"migration to {detail.get('target')} rolled back: {reason(event.reason)}"}
+        return {
+            "moved": f"migration to {detail.get('target')} rolled back: {reason(event.reason)}",
+            "rolled_back": True,
+        }
     words = [f"migrated from {detail.get('source')} with its state"]
     if detail.get("pause"):
         words.append(f"paused for {seconds(detail['pause'])}")

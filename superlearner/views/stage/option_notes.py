@@ -7,7 +7,7 @@ from typing import Any
 
 from superlearner.core.childspec import ChildSpec, SupervisorSpec
 from superlearner.core.spec import Checkpoint, Resources
-from superlearner.views.stage.layout import place_of
+from superlearner.views.stage.recent import place_of
 
 
 def option_notes(id: str, app: Any, options: Mapping[str, Any]) -> dict[str, str]:

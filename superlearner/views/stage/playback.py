@@ -19,16 +19,9 @@ from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.legacy_journal import rows_for
 from superlearner.errors import MissedEvents, SuperlearnerError
 from superlearner.views.stage.aftermath import Aftermath
-from superlearner.views.stage.layout import (
-    TABLES,
-    RecentEvents,
-    RowCache,
-    State,
-    lost_its_state,
-    place_of,
-    stage,
-)
+from superlearner.views.stage.layout import TABLES, RowCache, State, stage
 from superlearner.views.stage.lesson_look import with_lesson_look
+from superlearner.views.stage.recent import RecentEvents, lost_its_state, place_of
 from superlearner.views.text import sentences
 from superlearner.views.text.placement import Scores, scores
 
