@@ -251,6 +251,7 @@ class AlertMonitor:
             planned=planned,
             processes=newest.get("processes"),
             memory=newest.get("memory"),
+            memory_total=newest.get("memory_total"),
             limit=newest["memory"] / newest["own_limit"] if newest.get("own_limit") else None,
             machine=newest.get("machine"),
             fault=fault,
