@@ -29,6 +29,7 @@ from superlearner.cluster.control.scheduler_log import SchedulerLog
 from superlearner.cluster.dask_compat import features, servers
 from superlearner.cluster.dask_compat import tasks as dask_tasks
 from superlearner.cluster.dask_compat.plugin_loader import UNUSABLE_OP, Guarded
+from superlearner.cluster.dask_compat.spans import own_span
 from superlearner.cluster.node.agent import LEASE_OP, RENEWER_OP, REPORT_OP, START_OP, node_name
 from superlearner.cluster.node.commands import ChannelNodeClient
 from superlearner.cluster.node.plugin import NodePlugin, find_instance
@@ -453,15 +454,16 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         self._without_actor = {}
         for address in set(unheld.values()):
             who = [key for key, where in unheld.items() if where == address]
-            futures = self.client.map(
-                find_instance,
-                *zip(*who, strict=True),
-                actor=True,
-                key=[f"{_ACTOR_KEY}{epoch}-{sandbox}" for sandbox, epoch in who],
-                workers=[address],
-                allow_other_workers=False,
-                pure=False,
-            )
+            with own_span(self.scheduler):
+                futures = self.client.map(
+                    find_instance,
+                    *zip(*who, strict=True),
+                    actor=True,
+                    key=[f"{_ACTOR_KEY}{epoch}-{sandbox}" for sandbox, epoch in who],
+                    workers=[address],
+                    allow_other_workers=False,
+                    pure=False,
+                )
             self._futures |= {key: (future, address) for key, future in zip(who, futures, strict=True)}
 
     def release(self, sandbox: str, epoch: int) -> None:

@@ -201,6 +201,16 @@ WORKER_RESOURCES = Feature(
     ("distributed:Worker#state", "distributed.worker_state_machine:WorkerState#total_resources"),
     "a node offers only the resources in its labels",
 )
+SPANS = Feature(
+    "forgetting the tasks of destroyed sandboxes",
+    (
+        *_of("distributed:Scheduler#", "extensions task_groups computations"),
+        *_of("distributed.spans:", "Span#groups Span#collections Span.metadata"),
+        *_of("distributed.spans:SpansSchedulerExtension#", "spans ids"),
+        "distributed.scheduler:Computation#groups",
+    ),
+    "the scheduler keeps a task group for each time that the last sandbox was destroyed",
+)
 DAEMON = Feature(
     "the local cluster",
     (
@@ -236,7 +246,7 @@ SHARED_IMPORTS = Feature(
 
 FEATURES: dict[Role, tuple[Feature, ...]] = {
     "client": (HELPERS, TRANSPORT, FAST_FRAMES, QUIET_CLOSE, STOP_SENDER, DASHBOARD_LINK),
-    "scheduler": (SCHEDULER, RETIREMENT, JOBS, WORKER_TTL, STREAM_FLUSH, TASK_SUBMITTERS),
+    "scheduler": (SCHEDULER, RETIREMENT, JOBS, WORKER_TTL, STREAM_FLUSH, TASK_SUBMITTERS, SPANS),
     "worker": (WORKER, WORKER_MEMORY, WORKER_RESOURCES, STREAM_FLUSH, TASK_INPUTS),
     "daemon": (DAEMON, QUIET_SCHEDULER, SLEEP_GRACE, FAST_NANNY, SHARED_IMPORTS),
 }
