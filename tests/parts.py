@@ -9,6 +9,7 @@ IN_PYODIDE = "tests/teaching/test_site.py::test_a_solved_lesson_passes_everythin
 #: Prefixes of test ids. A test belongs to the part with its longest prefix, so every test belongs to exactly one.
 PARTS = {
     "cluster": ["tests/cluster/", "tests/sandbox/"],
+    "monitoring": ["tests/cluster/test_documented_signals.py"],
     "reloads": ["tests/sandbox/test_reload_rule.py"],
     "deployments": [
         "tests/cluster/test_external_clusters.py",

@@ -424,6 +424,13 @@ ERRORS = [
         ),
     ),
     (
+        errors.Overloaded("shop/counter"),
+        "overloaded",
+        True,
+        "'shop/counter' is overloaded: its queue is full.",
+        "The request was not executed. Wait for earlier calls to finish, then retry.",
+    ),
+    (
         errors.MethodRaised("add", "KeyError: 'plum'"),
         "method_raised",
         False,

@@ -151,7 +151,7 @@ async def find_bottlenecks(cluster: AwaitedCluster, params: NoParams) -> Bottlen
 
     For nodes: CPU, memory and network of their machines (100 % is 1 Gbit/s). For sandboxes: the one core that each can
     use, the memory limit, and the mailboxes. Utilisation is the median of the newest 5 samples; a queue is the number
-    of messages that were waiting in each of them.
+    of messages that were waiting in each of them, and ``method`` is what they wait behind.
     """
     found = await cluster.bottlenecks()
     return BottleneckList(bottlenecks=list(found.found), judged=found.judged, unjudged=found.unjudged)
@@ -263,9 +263,9 @@ async def list_alerts(cluster: AwaitedCluster, params: AlertQuery) -> AlertList:
     """List the active alerts and the most recently resolved ones.
 
     Rules: ``node_failure``, ``resource_exhaustion``, ``sandbox_failure``, ``flapping``, ``unsaved_state``,
-    ``lost_state``. An alert is pending until its cause has lasted for the rule's delay, then it fires; it is resolved
-    once the cause is gone. The rules are evaluated on cluster events, and every 30 s. For live alerts, use
-    ``events/stream?kind=alert_firing``.
+    ``lost_state``, ``overload``. An alert is pending until its cause has lasted for the rule's delay, then it fires;
+    it is resolved once the cause is gone. The rules are evaluated on cluster events, and every 30 s. For live alerts,
+    use ``events/stream?kind=alert_firing``.
     """
     known: list[Alert] = await cluster.alerts()
     only = params.model_dump(include={"state", "rule", "severity", "node", "sandbox"}, exclude_none=True)

@@ -155,6 +155,10 @@ class Sample(Result):
     latency: float | None = Field(
         description="Duration of the slowest call in seconds; null if there was no call."
     )
+    error_rate: float | None = Field(
+        None, description="Failed calls per second, including an actor's exceptions."
+    )
+    queue: int | None = Field(None, description="Messages that have arrived, but have not started.")
 
 
 class SandboxMetrics(Result):

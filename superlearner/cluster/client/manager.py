@@ -333,7 +333,17 @@ class Manager(HasMode[Mode]):
 
     @awaitable_if_async
     def metrics(self) -> dict[str, list[dict[str, Any]]]:
-        """Return the newest samples of each node, oldest first (by default 100, one every 2 s)."""
+        """Return the newest samples of each node, oldest first (by default 100, one every 2 s).
+
+        Notes
+        -----
+        A sample's ``"sandboxes"`` has these metrics of each sandbox's calls, besides its ``memory`` and ``cpu``:
+
+        - ``answered`` and ``errors``: totals since it started on this node; ``calls`` and ``error_rate``: per second;
+        - ``p50``, ``p99`` and the maximum ``latency`` since the previous sample, in seconds;
+        - ``queue``: messages that have not started, and ``blocking``: the method that they wait behind;
+        - ``in_flight``: calls without a reply, and ``oldest``: the age of the first, in seconds.
+        """
         return self._session.ask("metrics")
 
     @awaitable_if_async
@@ -350,8 +360,8 @@ class Manager(HasMode[Mode]):
     def alerts(self, state: AlertState | None = None) -> list[Alert]:
         """Return the alerts that are pending or firing, then the most recently resolved ones.
 
-        Alerts cover lost and unsaved state, unreachable nodes, exhausted resources, failed sandboxes, and repeated
-        failures. To receive them as they fire, subscribe to the events:
+        Alerts cover lost and unsaved state, unreachable nodes, exhausted resources, full queues, failed sandboxes, and
+        repeated failures. To receive them as they fire, subscribe to the events:
         ``cluster.subscribe(handler, kind="alert_firing")``.
 
         Parameters

@@ -230,6 +230,8 @@ class SandboxHandle(HasMode[Mode]):
     def cast(self, target: Any, message: Any) -> None:
         """Send a message to a process's ``handle_cast``; no reply, and no error if there is no such process.
 
+        If the sandbox's queue is full, the message is dropped, and the alert ``overload`` fires.
+
         Parameters
         ----------
         target

@@ -221,7 +221,7 @@ class ControlDriver(Effects):
                 if self._is_up(node) and self.node_facts[node]["address"] == fields["address"]:
                     self.alert_monitor.planned.expect(node)
             case "node_left":
-                self._node_ended(fields["node"], fields["address"], LEFT)
+                self._node_ended(fields["node"], fields["address"], fields.get("failure") or LEFT)
             case "checkpoint_left":
                 self.hold_checkpoint(CheckpointVersion(**fields["version"]))
                 if "number" in fields:  # a node that is leaving does not wait

@@ -205,17 +205,23 @@ class NodeAgent(Node):
     async def open_storage(self) -> None:
         """Open persistent checkpoint storage; a simulated node has none."""
 
+    def why_terminated(self) -> str | None:
+        """Return the failure for which the worker is being closed; None if its shutdown is planned."""
+        return None
+
     async def teardown(self, worker: Worker) -> None:
         """Save and stop every sandbox of this node, then the fork server."""
-        # First, since its nanny may kill it before it has left.
-        self.report("node_leaving", node=self.node, address=worker.address)
+        failure = self.why_terminated()
+        if failure is None:
+            # First, since its nanny may kill it before it has left.
+            self.report("node_leaving", node=self.node, address=worker.address)
         await self.leave()
         self._telemetry.cancel()
         await asyncio.gather(self._telemetry, return_exceptions=True)
         await self._nearby.close()
         await self.message_router.close()
         self.report_refusals()
-        self.report("node_left", node=self.node, address=worker.address)
+        self.report("node_left", node=self.node, address=worker.address, failure=failure)
         await self.fork_server.close()
         self.shared_lease.close()
         await self._peers.client.close()

@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
 
+import dask
 import psutil
 from distributed import Client, Worker, get_worker
 from distributed.diagnostics.plugin import WorkerPlugin
@@ -104,6 +105,14 @@ class NodePlugin(NodeAgent, WorkerPlugin):
     def _keep_renewer_running(self) -> None:
         self._renewer.ensure_running()
         self.own_pids[:] = [os.getpid(), *self._renewer.pids]
+
+    def why_terminated(self) -> str | None:
+        """Apply the nanny's own rule for memory, since its signal looks like that of a planned shutdown."""
+        limit = servers.memory_limit(self.worker)
+        fraction = dask.config.get("distributed.worker.memory.terminate")
+        if self.worker.nanny and limit and fraction and psutil.Process().memory_info().rss > fraction * limit:
+            return "its worker exceeded its memory limit"
+        return None
 
     async def teardown(self, worker: Worker) -> None:
         """Stop the agent, unless it failed to start."""

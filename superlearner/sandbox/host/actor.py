@@ -447,7 +447,7 @@ class ActorServer(ClassHost):
 
     def _noted(self, request: Any, outcome: MethodResult) -> MethodResult:
         """Return the reply to a request, and count and remember it if it is an exception."""
-        if outcome[0] == "error":
+        if outcome[0] == "error" and not self._process.dead:  # the exit of the process cancels its methods
             self.on_raised()
             if type(request) is Invoke:
                 self.last_error = unix_time(), outcome[1]

@@ -35,6 +35,7 @@ SHUTDOWN = 0.5
 _SHUTDOWN_REASONS = ("shutdown", "destroyed")
 #: Prefixes of the kinds of event that background work reports at any time, also during that clean-up.
 _BACKGROUND_EVENTS = (
+    "slow_call",
     "alert_",
     "checkpoint_",
     "stale_",
