@@ -81,6 +81,7 @@ const OUTPUTS = {
   "site_theme.css": await bundle("site/theme.css"),
   "site_welcome.css": await bundle("site/welcome.css"),
   "site_welcome.js": await bundle("site/welcome.js"),
+  "tour.css": await bundle("tour/tour.css"),
   [LAB_EXTENSION]: await script("lab/extension.js"),
 };
 

@@ -189,7 +189,7 @@ def test_the_tour_and_the_first_quiz_question_need_no_scrolling(served, page, tm
     tour, _ = next(cells)
     tour.locator(".sl-stage").get_by_text("hall", exact=True).first.wait_for()
     page.screenshot(path=tmp_path / "tour.png")
-    wait_until_in_view(tour.locator("ol", has_text="Buy two or three tickets."))
+    wait_until_in_view(tour.get_by_text("one seat, one owner"))
     wait_until_in_view(tour.get_by_role("button", name="Kill its node"))
 
     quiz, _ = next(cells)
@@ -227,7 +227,7 @@ def test_a_lesson_runs_on_a_simulated_cluster_without_linux(tmp_path, monkeypatc
                         page.screenshot(path=tmp_path / "chart.png")
             tour, _ = next(play(page, url, "00_start_here"))
             tour.get_by_role("button", name="Kill its node").click()
-            tour.get_by_text(re.compile("restarted on")).locator("visible=true").first.wait_for()
+            tour.get_by_text("Seats 1 to 10 were sold twice.").wait_for()
             page.screenshot(path=tmp_path / "tour.png")
             assert not page.evaluate("jupyterapp.commands.hasCommand('superlearner:dashboard')")
     assert judged == [*FAILURES["01"]]

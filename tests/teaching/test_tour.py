@@ -1,4 +1,4 @@
-"""The first minute of the course, on a real cluster."""
+"""The tour of released notebooks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The opening tour: a shop that sells seats, buttons that break it, and a report of each recovery."""
+"""The tour that learners' older copies of *Start here* import and describe. The current one is `honest_hall`."""
 
 from __future__ import annotations
 

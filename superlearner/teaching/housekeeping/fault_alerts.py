@@ -16,11 +16,17 @@ from superlearner.errors import SuperlearnerError
 def acknowledge_own(cluster: Any) -> None:
     """Acknowledge the alerts that injected faults explain."""
     with suppress(SuperlearnerError):  # this must not stop the lesson
-        alerts = cluster.alerts("firing")
+        cluster.run(acknowledge_explained(cluster.awaited()))
+
+
+async def acknowledge_explained(cluster: Any) -> None:
+    """Do what `acknowledge_own` does, on an asynchronous cluster."""
+    with suppress(SuperlearnerError):
+        alerts = await cluster.alerts("firing")
         if any(alert.rule == "flapping" for alert in alerts):
             most = setting.get("alerts.flapping-most")
-            for id in explained(alerts, cluster.events(kind="fault_injected"), most):
-                cluster.acknowledge_alert(id, "the lesson", "These faults were injected on purpose.")
+            for id in explained(alerts, await cluster.events(kind="fault_injected"), most):
+                await cluster.acknowledge_alert(id, "the lesson", "These faults were injected on purpose.")
 
 
 def explained(alerts: Iterable[Alert], faults: Iterable[Event], most: int) -> Iterator[str]:

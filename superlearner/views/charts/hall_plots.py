@@ -72,7 +72,13 @@ class WaitPlot(Plot):
         """Return the plot of these waiting times."""
         series = Series("", range(1, len(waits) + 1), [round(wait, 3) for wait in waits], style="line")
         last = _CUSTOMERS * (len(waits) // _CUSTOMERS + 1)
-        return cls("How long each customer waited", [series], y_label="seconds", x_range=(1, last))
+        return cls(
+            "How long each customer waited",
+            [series],
+            x_label="customer",
+            y_label="seconds",
+            x_range=(1, last),
+        )
 
     def text(self) -> str:
         """Return the longest wait."""
