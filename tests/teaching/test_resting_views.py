@@ -12,12 +12,14 @@ from lesson_kit import cells_of
 
 import superlearner as sl
 from superlearner.teaching import Progress, Questions
+from superlearner.teaching.content.shop import Hall
 from superlearner.teaching.definition.exercise_script import run_source, standalone
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.grading.kernel_history import NOTEBOOK
 from superlearner.testing import VirtualCluster
 from superlearner.views.replay.saved import saved
 from superlearner.views.replay.storyboard import opened_state, transcript
+from superlearner.views.stage.playback import Playback
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
 
@@ -121,7 +123,7 @@ def test_each_experiment_rests_on_its_answer(cluster, number):
         assert answer in view["steps"][view["opened"]]["marks"][-1]["label"], transcript(view)
         assert tickets_at_rest(view)[:5] == tickets, transcript(view)
         state = opened_state(view)
-        assert ("leases" in state.get("layers", ["leases"])) is (number >= "10")
+        assert number >= "10" or "leases" not in state["layers"]
         assert state["faults"] or number != "11", "the partition has not healed yet"
 
 
@@ -153,6 +155,16 @@ def test_a_waiting_call_is_drawn_until_its_reply(cluster):
     view = resting_views("10")["short"]
     assert opened_state(view | {"opened": view["opened"] - 1})["callers"]["sandbox"]["waiting"] == 1
     assert opened_state(view)["callers"] == {}
+
+
+def test_a_live_view_has_the_short_names_and_layers_of_its_lesson(cluster):
+    q = Questions(find_lesson("01", LESSONS), Progress(), cluster)
+    box = q.start(Hall)
+    bank = q.start(Hall, "bank")
+    assert Playback(cluster.snapshot(), only=box.id).state["layers"] == ["supervisors"]
+    assert Playback(cluster.snapshot()).state["labels"] == {box.id: "sandbox", bank.id: "bank"}
+    cluster.create_sandbox("bank", Hall)
+    assert Playback(cluster.snapshot()).state["labels"] == {box.id: "sandbox"}, "labels stay unique"
 
 
 def check_without_recovery(cluster, number, about):

@@ -95,7 +95,6 @@ def test_a_lost_reply_between_sandboxes_is_drawn_with_its_retry(either):
         "Hall → Kiosk 'seat 3'",
     ]
     assert view["real"] is either.real
-    assert not view["scheduler"]
     assert "'buy'" not in repr([event.as_dict() for event in either.events()]), "messages are not logged"
 
 
@@ -155,7 +154,6 @@ def test_partition_shows_the_old_owner_stopping_before_failover(cluster):
             hall.call("Hall", "buy", timeout=30, request_id="Bob")
         cluster.sleep(2)
     view = Storyboard(recording).view()
-    assert view["scheduler"]
     assert arrows(view)[2:4] == ["the client → Hall 'buy' lost", "the client → Hall 'buy' again"]
     state = stage_at(view, "so it suspends its sandboxes")  # reported only after the partition
     assert state["sandboxes"]["hall"] == {"node": "alpha", "epoch": 1, "status": "suspended"}

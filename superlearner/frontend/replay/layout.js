@@ -19,6 +19,8 @@ const MAX_COPIES = 8;
 const PITCH = 4;
 /** In a narrower diagram, as on a phone, too few labels would remain. It scrolls instead. */
 const MIN_ROOM = 480;
+/** Spare room spreads the marks by the first of these distances that fits, which makes their order easier to see. */
+const STRIDES = [64, 56, 48, 40, 32, 24, 16];
 const LOST = { call: "undelivered", cast: "undelivered", reply: "lost", event: "" };
 
 /** @param {string} text Split it at the space nearest to its middle. */
@@ -53,9 +55,10 @@ export function copiesOf({ kind, bad, count }) {
 /**
  * @param {Label[][]} steps
  * @param {Set<number>} bare The steps that are drawn without labels.
+ * @param {number} stride The least distance between two marks.
  * @returns {Placed[][]}
  */
-function place(steps, bare) {
+function place(steps, bare, stride = 0) {
   /** @type {number[]} From where on the strip below each lane is free. */
   const free = [];
   let next = GAP;
@@ -66,9 +69,10 @@ function place(steps, bare) {
       const isBare = bare.has(index);
       const crossed = free.slice(Math.min(lane, to), isArrow || isBare ? Math.max(lane, to) : lane + 1);
       const x = Math.max(next, ...crossed.filter(Boolean));
-      next = x + (copiesOf(label.mark).at(-1) ?? 0) + (isArrow ? SLANT + 2 : SYMBOL_WIDTH);
-      if (isBare) return { ...label, lines: [], x, right: next };
-      const right = Math.max(next, (isArrow ? next + GAP : x) + label.width);
+      const end = x + (copiesOf(label.mark).at(-1) ?? 0) + (isArrow ? SLANT + 2 : SYMBOL_WIDTH);
+      next = Math.max(end, x + stride);
+      if (isBare) return { ...label, lines: [], x, right: end };
+      const right = Math.max(end, (isArrow ? end + GAP : x) + label.width);
       free[to < lane ? lane - 1 : lane] = right + 2 * GAP;
       return { ...label, x, right };
     }),
@@ -94,9 +98,9 @@ export function layOut(steps, rest, room, measure) {
     earlier.filter((index) => steps[index]?.weight === weight),
   );
   const bare = new Set(optional);
-  const width = () =>
+  const width = (stride = 0) =>
     Math.max(
-      ...place(labels.slice(0, rest + 1), bare)
+      ...place(labels.slice(0, rest + 1), bare, stride)
         .flat()
         .map(({ right }) => right + GAP),
     );
@@ -107,5 +111,5 @@ export function layOut(steps, rest, room, measure) {
     bare.delete(index);
     if (width() > room) bare.add(index);
   }
-  return place(labels, bare);
+  return place(labels, bare, room < MIN_ROOM ? 0 : STRIDES.find((stride) => width(stride) <= room));
 }

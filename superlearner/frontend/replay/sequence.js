@@ -37,6 +37,9 @@ function label(lines, x, y) {
   return svg("text", { class: "small" }, ...spans);
 }
 
+/** @param {string} name Let it wrap between its sandbox and its process. */
+const breakable = (name) => name.split(/(?<=\/)/).flatMap((part) => [part, html("wbr")]);
+
 export class Sequence {
   /** @param {(step: number) => void} onSelect */
   constructor(onSelect) {
@@ -66,7 +69,9 @@ export class Sequence {
     const placed = layOut(steps, rest, this.scroller.clientWidth, (line) => ruler.measureText(line).width);
     const height = this.y(Math.max(1, lanes.length - 1)) + 33;
     this.names.replaceChildren(
-      ...lanes.map((name, lane) => html("span", { title: name, style: `top:${this.y(lane) - 9}px` }, name)),
+      ...lanes.map((name, lane) =>
+        html("span", { title: name, style: `top:${this.y(lane) - 7}px` }, ...breakable(name)),
+      ),
     );
     /** @type {Map<string, {x: number, lane: number}>} Where each caller began to wait. */
     const waiting = new Map();

@@ -20,8 +20,11 @@ _LAYERS = {
     "07_names_not_handles/thanks": _TREES,
     "08_where_should_it_live": (),
     "09_moving_house": _FAILOVER,
+    "09_moving_house/file": ("callers", "registry"),
     "10_slow_is_not_dead": (*_FAILOVER, "leases"),
+    "10_slow_is_not_dead/late": ("callers", "epochs", "leases"),
     "11_split_in_two": (*_FAILOVER, "leases"),
+    "12_sale_night/ann": ("callers",),
 }
 
 

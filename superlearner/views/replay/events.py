@@ -123,10 +123,10 @@ def event_step(
         "event",
         lane,
         label,
-        symbol=_SYMBOLS.get(event.kind, sentence.symbol),
+        symbol="■" if label == "stops" else _SYMBOLS.get(event.kind, sentence.symbol),
         bad=sentence.tone == "bad",
         summary=summary,
-        note=reason_of(event),
+        note=reason_of(event, restart),
     )
     text = sentences.narrate(event, restart, name(lane)) or sentence.text
     step = ReplayStep(order, order, text.replace("superlearner.errors.", ""), (mark,), event.seq)

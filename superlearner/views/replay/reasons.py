@@ -8,8 +8,10 @@ from superlearner.core.history import Event
 from superlearner.views.text import numbers as fmt
 
 
-def reason_of(event: Event) -> str:
+def reason_of(event: Event, restart: Event | None = None) -> str:
     """Return what the event itself records about its cause; empty if its label says enough.
+
+    `restart` is its supervisor's decision, if the event is an exit.
 
     >>> reason_of(Event("process_exited", name="hall", reason="killed", detail={"by": "ann"}))
     'linked to ann'
@@ -22,6 +24,8 @@ def reason_of(event: Event) -> str:
             return f"by {other}" if reason == "shutdown" else f"linked to {other}"
         case "process_exited", {"traceback": _}:
             return _error_name(reason)
+        case "process_exited", _ if restart and reason == "normal":
+            return "normal, but permanent"
         case "process_exited", _:
             return "(killed)" if reason == "killed" else f"reason {event.reason!r}"
         case "start_failed", _:
@@ -46,7 +50,7 @@ def reason_of(event: Event) -> str:
             explanation = re.search(r"\(([^()]+)\)$", " ".join(skipped.values()))
             return explanation[1] if explanation else f"cannot save {', '.join(skipped)}"
         case "node_recovered", {"silent": silent}:
-            return f"silent {fmt.seconds(silent)}, lease kept"
+            return f"in time, after {fmt.seconds(silent)}"
         case "node_lost", _ if "lease" in reason:
             return "lease expired"
         case "node_fenced", {"sandboxes": [_, *_]}:

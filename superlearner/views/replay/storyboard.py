@@ -115,7 +115,6 @@ class Storyboard:
             "note": " ".join(notes),
             "start": states[0] | self._stage,
             "lanes": lanes,
-            "scheduler": any(_lease_matters(node) for state in states for node in state["nodes"].values()),
             "opened": opened,
             "steps": [
                 {
@@ -223,7 +222,14 @@ class Storyboard:
 
     def _namer(self, lanes: Iterable[str]) -> Callable[[str], str]:
         """Return a function that names a lane: an actor by its name, and a process too if that is unique."""
-        uses = Counter(lane.partition("/")[2] for lane in set(lanes))
+        known = set(lanes)
+        # A sandbox that appears only as a whole may still have a process of the same name.
+        known |= {
+            lane
+            for lane in self._states.names.values()
+            if f"{sandbox_of(lane)}/" in known and not lane.endswith("/root")
+        }
+        uses = Counter(lane.partition("/")[2] for lane in known)
 
         def name(lane: str) -> str:
             sandbox, _, process = lane.partition("/")
@@ -269,10 +275,6 @@ def _weight(step: ReplayStep, *, is_evidence: bool) -> str:
     if not is_evidence:
         return step.weight
     return "ordinary" if step.weight == "routine" else "cause"
-
-
-def _lease_matters(node: Mapping[str, Any]) -> bool:
-    return bool(node.keys() & {"lease", "cut", "frozen"}) or node["status"] == "fenced"
 
 
 def _plain(mark: DiagramMark, rows: Mapping[str, int]) -> dict[str, Any]:

@@ -24,7 +24,7 @@ def short_names(text: str, prefix: str) -> str:
 
 def with_lesson_look(state: State, only: str | None) -> State:
     """Add labels for the lessons' sandboxes; a view of `only` one of them also gets its lesson's layers."""
-    labels = {}
+    labels: dict[str, str] = {}
     for prefix, layers in list(LESSON_LAYERS.items()):
         own = [id for id in state["sandboxes"] if f"{id}-".startswith(f"{prefix}-")]
         labels |= {id: short_names(id, prefix) for id in own}

@@ -28,7 +28,7 @@ def _about_sandbox(options: Mapping[str, Any]) -> Iterator[str]:
     for option in options.items():
         match option:
             case "restart", str(restart) if restart != "permanent":
-                yield restart
+                yield f"{restart} sandbox"
             case "checkpoint", Checkpoint(durability="reply"):
                 yield "saves before each reply"
             case "resources", Resources(cpu=cpu) if cpu > 1:
