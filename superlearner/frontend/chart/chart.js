@@ -352,7 +352,7 @@ function render({ model, el }) {
       figure.showCursor(time);
       await figure.embed(Bokeh);
     }
-    note.textContent = model.get("note");
+    note.textContent = slot ? "" : model.get("note"); // a dashboard shows it on top
   }
 
   function schedule() {

@@ -33,13 +33,14 @@ export class Connection {
     this.redraw = redraw;
     /** @type {Map<string, (answer: object) => void>} The requests that await an answer. */
     this.pending = new Map();
+    this.isSelecting = false;
     this.ready = startSubshell(model).catch(console.warn);
     this.listeners = Object.entries({
       "change:view": this.onView,
       "change:toolbar": redraw,
       "change:marks": redraw,
       "change:past": this.onPast,
-      "change:selected": redraw,
+      "change:selected": () => this.isSelecting || redraw(),
       "msg:custom": this.onReply,
     });
     for (const [event, listener] of this.listeners) model.on(event, listener);
@@ -87,7 +88,9 @@ export class Connection {
   /** @param {string} key */
   select(key) {
     if (this.model.get("selected") === key) return;
+    this.isSelecting = true; // the caller redraws
     this.model.set("selected", key);
+    this.isSelecting = false;
     this.ready.then(() => this.model.save_changes());
   }
 

@@ -131,8 +131,12 @@ class Dashboard {
     };
     this.root.classList.toggle("beside", widths.root >= BESIDE);
     this.root.classList.toggle("narrow", widths.root < NARROW);
-    if (JSON.stringify(widths) !== JSON.stringify(this.widths)) requestAnimationFrame(this.draw);
+    const hasNewWidth = JSON.stringify(widths) !== JSON.stringify(this.widths);
     this.widths = widths;
+    requestAnimationFrame(() => {
+      if (hasNewWidth) this.draw();
+      this.selection.reveal();
+    });
   }
 
   get canDraw() {

@@ -64,6 +64,14 @@ export class Selection {
     this.element?.scrollIntoView({ block: "nearest" });
   };
 
+  /** Scroll the stage, but not the page, to a new selection: opening the panel has rearranged the nodes. */
+  reveal() {
+    if (performance.now() - this.since > BUSY) return;
+    const box = this.element?.getBoundingClientRect();
+    const { top, bottom } = this.stage.getBoundingClientRect();
+    if (box && (box.top < top || box.bottom > bottom)) this.stage.scrollTop += box.top - (top + bottom) / 2;
+  }
+
   /** A button that selects something. @param {string} key */
   link(key, label = nodeIn(key) || key) {
     return button(label, () => this.show(key), { class: "link", "data-focus": key });

@@ -61,7 +61,7 @@ def node_details(snapshot: ClusterSnapshot, name: str) -> dict[str, Any]:
 def _lease(node: NodeInfo, snapshot: ClusterSnapshot) -> str:
     if node.lease is None:
         return "none"
-    return f"{fmt.seconds(snapshot.cluster.lease)}, last seen renewed at {fmt.clock(node.lease.heard_at)[:8]}"
+    return f"{fmt.seconds(snapshot.cluster.lease)}, renewed at {fmt.clock(node.lease.heard_at)[:8]}"
 
 
 class SandboxDetails:
@@ -86,7 +86,7 @@ class SandboxDetails:
         story = self._read_story()
         # Whoever may call an actor's methods may also see its attributes.
         refusal = self._access.refusal("call_actor")
-        details: dict[str, Any] = {"summary": _summary(info, snapshot.at), "refusal": refusal}
+        details: dict[str, Any] = {"summary": _summary(info, snapshot), "refusal": refusal}
 
         found = self._inspect(snapshot, info, expand if tab == "State" else ())
         inspection = None
@@ -155,9 +155,9 @@ def _listed_value(snapshot: ClusterSnapshot, sandbox: str, pid: str) -> str:
     return next((row.value for row in snapshot.tree_rows.get(sandbox, {}).values() if row.pid == pid), "")
 
 
-def _summary(info: SandboxInfo, now: float) -> list[str]:
-    created = f"created {fmt.age(info.created_at, now)}"
-    return [created, fmt.size(info.memory)] if info.memory else [created]
+def _summary(info: SandboxInfo, snapshot: ClusterSnapshot) -> list[str]:
+    created = f"created {fmt.age(info.created_at, snapshot.at)}"
+    return [created, fmt.size(info.memory)] if info.memory and snapshot.real else [created]
 
 
 def _checkpoints(listing: CheckpointListing, info: SandboxInfo) -> dict[str, Any]:

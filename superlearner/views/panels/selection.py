@@ -40,7 +40,15 @@ class SelectionCharts(SeriesPanel):
     def follow(self, key: str) -> None:
         """Show what a key of the stage selects; an empty one selects everything."""
         self._selected = key.partition("/")[0] or self._only
-        self.show_placement(self._selected)
+        self._placed = self._selected
+        if self._recorded:
+            self._show()
+        else:
+            self._live.do(self._show_now)  # the writer would first wait for more changes
+
+    def _show_now(self) -> None:
+        with self._lock:
+            self._show()
 
     def _new_chart(self) -> Chart:
         return _FeaturingChart(height=150)

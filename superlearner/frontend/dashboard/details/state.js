@@ -79,9 +79,10 @@ export class StateTab {
       if (!this.expanded.delete(path)) this.expanded.add(path);
       this.redraw();
     };
+    const label = key || (path ? "" : "state");
     const name = expandable
       ? button(key || "value", toggle, { "aria-expanded": expanded, "data-focus": path })
-      : key && html("span", {}, key);
+      : label && html("span", {}, label);
     const value = hasChanged
       ? html("mark", { title: "Changed" }, text)
       : html("span", { class: expandable && "soft" }, text);
