@@ -1,4 +1,7 @@
-"""Seven problems among 60 sandboxes are each found within five clicks, on a laptop's screen."""
+"""Seven problems among 60 sandboxes are each found within five clicks, on a laptop's screen.
+
+It saves screenshots in the folder named by SUPERLEARNER_SCREENSHOTS; ``served-sent.png`` is docs/details.png.
+"""
 
 from __future__ import annotations
 
@@ -81,6 +84,7 @@ def test_each_problem_is_diagnosed_within_five_clicks(cluster, screen, tmp_path)
         panel.get_by_label("Arguments").fill('"pear", 2')
         panel.get_by_label("Arguments").press("Enter")
         panel.get_by_role("button", name="items").click()
+        panel.get_by_text("'apple'").wait_for()
         sees("sent", ".reply", r"→ \d+ in")
         inaccessible = violations(page, ".sl-dashboard")
 

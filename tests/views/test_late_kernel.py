@@ -223,9 +223,9 @@ def test_a_change_of_one_sandbox_leaves_the_others_alone(page):
     assert {text[:4] for text in page.evaluate("touched")} == {"hall"}
 
 
-def test_choosing_a_node_shows_all_its_sandboxes(page):
+def test_unfolding_a_node_shows_all_its_sandboxes(page):
     more = {f"box-{i}": {"node": "alpha", "epoch": 1, "status": "running"} for i in range(40)}
     page.evaluate(TELL_SANDBOXES, more)
-    page.locator(".more", has_text="more running").click()
+    page.locator("[data-more]").click()
     page.locator("[data-thing=box-39]").wait_for()
     assert page.locator(".sandbox").count() == 42

@@ -120,7 +120,7 @@ def go_to(page, share: float) -> None:
 
 def test_metrics_follow_cursor_and_missing_ones_are_dashes(page):
     go_to(page, 0.2)
-    assert legend(page, "Top calls") == ["hall 0/s", "shop 50/s"]
+    assert legend(page, "Top calls") == ["shop 50/s", "hall 0/s"]
     page.locator("[data-thing='@beta']").press("Enter")
     assert legend(page, "beta: CPU") == ["used 80 %"]
     assert legend(page, "beta: network") == ["traffic –"]
@@ -165,10 +165,10 @@ def test_hover_reads_another_time_without_moving_cursor(page):
     cursor = page.locator(".clock").inner_text()
     box = page.locator(".figures svg").first.bounding_box()
     page.mouse.move(box["x"] + box["width"] * 0.2, box["y"] + 10)
-    assert legend(page, "Top calls")[0] == "hall 0/s"
+    assert legend(page, "Top calls")[1] == "hall 0/s"
     assert page.locator(".clock").inner_text() == cursor
     page.mouse.move(0, 0)
-    assert legend(page, "Top calls")[0] == "hall –"
+    assert legend(page, "Top calls")[1] == "hall –"
 
 
 def test_charts_and_events_follow_a_selection_from_a_legend(page):

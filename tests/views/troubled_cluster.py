@@ -42,7 +42,7 @@ class Thumbnails:
         self.cache = []
 
     def render(self):
-        self.cache.append(b"x" * (60_000 + len(self.cache)))
+        self.cache.append(b"x" * (120_000 + len(self.cache)))
 
 
 class Printer(sl.GenServer):
@@ -65,16 +65,16 @@ def troubled(cluster):
     app = sl.supervisor([sl.child(Printer, id="printer", name="printer")], max_restarts=1000)
     office = cluster.create_sandbox("office", app, node="beta")
     stop = threading.Event()
-    replies = [payments.charge(), *(mailer.deliver() for _ in range(20))]
+    replies = [payments.charge(), *(mailer.deliver() for _ in range(25))]
 
     def call():
         for beat in itertools.count():
-            if stop.wait(0.25):
+            if stop.wait(0.5):
                 return
             with suppress(SuperlearnerError):
                 replies.extend(carts[n].add("pear") for n in (0, 1, 1, 2, 43, 43, beat % 9))
                 replies.extend([carts[43].add("plum"), mailer.deliver(), thumbnails.render()])
-                if beat % 12 == 0:
+                if beat % 6 == 0:
                     office.cast("printer", "page")
 
     caller = threading.Thread(target=call)

@@ -188,6 +188,20 @@ class Figure {
     await new Promise((resolve) => setTimeout(resolve));
   }
 
+  /** Save width in newly loaded models, so that a dashboard has room for four figures in a row. */
+  compact() {
+    if (this.view) return;
+    this.plot.setv({
+      min_border_left: 40,
+      min_border_right: 12,
+      toolbar_inner: true,
+      toolbar_location: "above",
+    });
+    this.named.get("title")?.setv({ text_font_size: "12px" });
+    this.named.get("x_axis")?.setv({ major_label_text_font_size: "10px" });
+    this.named.get("x_axis")?.ticker.setv({ desired_num_ticks: 2 });
+  }
+
   /** Wrap the legend to the width of the figure. */
   fitLegend() {
     const sources = this.properties.band_legend?.visible ? ["entries", "bands"] : ["entries"];
@@ -347,6 +361,7 @@ function render({ model, el }) {
       if (!style.color) return; // detached meanwhile
       figure.load(Bokeh, templates[plot.template], style.color + style.backgroundColor);
       await figure.fill(figure.named.has("cursor") ? crop(plot, zoom ?? linked) : plot);
+      if (slot) figure.compact();
       figure.fitLegend();
       figure.paint(style);
       figure.showCursor(time);

@@ -23,7 +23,7 @@ export const METRICS = {
     { title: "CPU", lines: { used: 0 }, write: percent, least: 100 },
     { title: "memory", lines: { used: 1 }, write: size, least: 2 ** 26 },
     { title: "network", lines: { traffic: 2 }, write: throughput, least: 2 ** 20 },
-    { title: "event loop delay", lines: { longest: 3 }, write: lasting, least: 0.1 },
+    { title: "loop delay", lines: { longest: 3 }, write: lasting, least: 0.1 },
   ],
   sandbox: [
     { title: "calls", lines: { calls: 2, errors: 7 }, write: often, least: 10 },
@@ -43,7 +43,8 @@ const known = ({ values }) => values.filter((value) => !Number.isNaN(value));
 /** @type {(metric: Metric, line: Line) => number} */
 function rank({ byGrowth }, line) {
   const values = known(line);
-  return byGrowth && values.length ? values[values.length - 1] - values[0] : Math.max(...values);
+  if (!values.length) return -Infinity;
+  return byGrowth ? values[values.length - 1] - values[0] : values.reduce((sum, value) => sum + value);
 }
 
 /** A step line with gaps where nothing was measured. @type {(values: number[], most: number) => string} */
@@ -143,8 +144,7 @@ class Chart {
       .filter(({ score }) => Number.isFinite(score))
       .sort((a, b) => b.score - a.score)
       .slice(0, COMPARED)
-      .map(({ one }) => one)
-      .sort((a, b) => a.name.localeCompare(b.name));
+      .map(({ one }) => one);
   }
 
   /** @param {string} subject */
@@ -187,16 +187,18 @@ class Chart {
     const values = lines.map(({ name, place }) =>
       written(write, run.samples.figure(this.kind, name, place, at)),
     );
-    refill(this.legend, [lines.map(({ label }) => label), values], () =>
+    refill(this.legend, [selection.subject, lines.map(({ label }) => label)], () =>
       lines.map(({ label, name }, index) =>
         html(
           "span",
           { class: this.styleOf(index) },
           selection.subject ? label : selection.link(name),
-          ` ${values[index]}`,
+          html("data"),
         ),
       ),
     );
+    for (const [index, element] of this.legend.querySelectorAll("data").entries())
+      setText(element, ` ${values[index]}`);
   }
 }
 

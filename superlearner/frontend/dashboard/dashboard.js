@@ -24,8 +24,10 @@ const PRESSED = 1000;
 const NARROW = 560;
 const BESIDE = 860;
 /** In pixels: the least height to which the stage folds its lists, and what the other parts need of the window. */
-const MIN_STAGE = 300;
-const AROUND_STAGE = 350;
+const MIN_STAGE = 240;
+const AROUND_STAGE = { page: 380, notebook: 500 };
+/** With more sandboxes, the stage has a limited height. */
+const CROWD = 12;
 
 class Dashboard {
   /** @param {Model} model */
@@ -171,6 +173,9 @@ class Dashboard {
 
   drawScene() {
     const { state, now, hasEnded, run } = this.playback;
+    const isCrowded = Object.keys(state.sandboxes).length > CROWD;
+    const around = AROUND_STAGE[this.model.get("key") ? "notebook" : "page"];
+    this.root.classList.toggle("crowded", isCrowded);
     this.scene.draw(state, {
       width: this.widths.stage,
       chosen: this.selection.subject,
@@ -179,7 +184,7 @@ class Dashboard {
       filter: this.header.filter,
       now,
       recorded: hasEnded,
-      height: this.model.get("part") ? undefined : Math.max(MIN_STAGE, innerHeight - AROUND_STAGE),
+      height: isCrowded ? Math.max(MIN_STAGE, innerHeight - around) : undefined,
       samples: run.samples,
     });
   }
@@ -193,8 +198,10 @@ class Dashboard {
     if (!this.model.get("part")) this.charts.draw();
     this.tables.draw(state, run.samples, now);
     this.log.draw(this.selection.key);
-    // The charts follow the time axis.
-    Object.assign(this.root, { time: { at: now, from: to - span, to, live: isLive } });
+    // Bokeh's charts follow the time axis; live, they move in steps, since each step repaints them.
+    const step = span / 30;
+    const end = isLive ? Math.ceil(to / step) * step : to;
+    Object.assign(this.root, { time: { at: now, from: end - span, to: end, live: isLive } });
     this.root.dispatchEvent(new CustomEvent("sl-time", { bubbles: true }));
   }
 

@@ -31,6 +31,10 @@ export class Toolbar {
     });
     this.advice = html("p", { class: "advice", "aria-live": "polite" });
     this.bar = html("div", { class: "row actions", role: "group", "aria-label": "Actions", tabindex: -1 });
+    // A click may replace the buttons, so the second half of a double click could choose or confirm something.
+    for (const group of [this.clusterActions, this.bar]) {
+      group.addEventListener("click", (event) => event.detail > 1 && event.stopPropagation(), true);
+    }
     this.outcome = html("p", { class: "outcome", "aria-live": "polite" });
     this.result = { text: "", since: 0 };
     /** The selection whose button was pressed last; its panel shows the result. */

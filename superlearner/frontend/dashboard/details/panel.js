@@ -128,6 +128,7 @@ export class Panel {
     const behaviour = (isProcess || process?.kind === "actor") && process?.behaviour;
     this.drawHeading({
       ...heading,
+      why: (isCurrent && poll.warning) || heading.why,
       words: [behaviour, ...(heading.words ?? []), ...(isProcess ? [] : summary)],
     });
     body.draw(

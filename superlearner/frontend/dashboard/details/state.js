@@ -1,5 +1,6 @@
 // The State tab: what a process is running, its state as a tree, and its queue, timers, links and monitors.
-import { button, html, setText } from "../../shared/elements.js";
+import { closest, html, setText } from "../../shared/elements.js";
+import { part, patch } from "../../stage/patch.js";
 import { refill } from "../refill.js";
 import { lasting, plural } from "../units.js";
 import { facts, note } from "./parts.js";
@@ -19,17 +20,44 @@ function activity({ running, queued }) {
   return `Now: ${calls.join("; ") || "idle"} · ${queued.toLocaleString("en")} ${plural(queued, "message")} queued`;
 }
 
+/** @type {(row: StateRow, hasChanged: boolean) => import("../../stage/patch.js").Part} */
+function line({ path, depth, key, text, expandable, expanded }, hasChanged) {
+  const label = key || (path ? "" : "state");
+  const toggle = { key: "toggle", type: "button", "aria-expanded": expanded, "data-path": path };
+  const name = expandable ? { ...part("", key || "value", toggle), tag: "button" } : label && part("", label);
+  const value = hasChanged
+    ? { ...part("", text, { key: "changed", title: "Changed" }), tag: "mark" }
+    : part(expandable ? "soft" : "", text);
+  return { ...part("", [name, value], { key: path, style: `margin-left:${depth * 14}px` }), tag: "li" };
+}
+
+/** The next few messages. @param {Inspection} process */
+function queueText({ queue, queued }) {
+  const first = queue.slice(0, 4);
+  return (
+    first.join(", ") + (first.length && queued > first.length ? ` and ${queued - first.length} more` : "")
+  );
+}
+
+/** A stack without the folders of its files, which would fill the panel. @param {string} stack */
+const brief = (stack) => stack.replace(/^ *File "(?:[^"\n]*[/\\])?([^"\n]*)"/gm, "$1");
+
 export class StateTab {
   /** @param {() => void} redraw */
   constructor(redraw) {
-    this.redraw = redraw;
     /** @type {Set<string>} The paths of the open rows. */
     this.expanded = new Set();
     /** @type {Map<string, {text: string, changedAt: number}>} */
     this.seen = new Map();
     this.now = html("p", { class: "activity" });
     this.stack = html("pre", { class: "stack" });
-    this.tree = html("ul", { class: "state-tree", "aria-label": "State" });
+    this.tree = html("ul", { "aria-label": "State" });
+    this.tree.addEventListener("click", (event) => {
+      const path = closest(event, "button")?.getAttribute("data-path");
+      if (typeof path !== "string") return;
+      if (!this.expanded.delete(path)) this.expanded.add(path);
+      redraw();
+    });
     this.rest = html("div");
     this.element = html("div", {}, this.now, this.stack, this.tree, this.rest);
   }
@@ -38,16 +66,22 @@ export class StateTab {
   draw({ process, unavailable = "", refusal }) {
     setText(this.now, process ? activity(process) : unavailable);
     const slow = process?.running.filter(({ seconds }) => seconds === null || seconds > SLOW) ?? [];
-    setText(this.stack, slow.map(({ stack }) => stack).join("\n"));
+    setText(this.stack, slow.map(({ stack }) => brief(stack)).join("\n"));
 
     const rows = process?.state ?? [];
     const changed = this.changes(rows);
-    refill(this.tree, [rows, changed], () => rows.map((row, index) => this.line(row, changed[index])));
+    patch(
+      this.tree,
+      part(
+        "state-tree",
+        rows.map((row, index) => line(row, changed[index])),
+      ),
+    );
 
     /** @type {[string, string][]} */
     const related = process
       ? [
-          ["Queue", [...process.queue, ...(process.queued > process.queue.length ? ["…"] : [])].join(", ")],
+          ["Queue", queueText(process)],
           ["Timers", process.timers.map(({ what, seconds }) => `${what} in ${lasting(seconds)}`).join(", ")],
           ["Process", process.name === process.pid ? process.pid : `${process.name} ${process.pid}`],
           ["Links", process.links.join(", ")],
@@ -71,21 +105,5 @@ export class StateTab {
     // The last values are kept during a restart, so that what it has reset is marked.
     if (rows.length) this.seen = new Map(rows.map(({ path }, index) => [path, marks[index]]));
     return marks.map(({ changedAt }) => now - changedAt < MARKED);
-  }
-
-  /** @type {(row: StateRow, hasChanged: boolean) => HTMLElement} */
-  line({ path, depth, key, text, expandable, expanded }, hasChanged) {
-    const toggle = () => {
-      if (!this.expanded.delete(path)) this.expanded.add(path);
-      this.redraw();
-    };
-    const label = key || (path ? "" : "state");
-    const name = expandable
-      ? button(key || "value", toggle, { "aria-expanded": expanded, "data-focus": path })
-      : label && html("span", {}, label);
-    const value = hasChanged
-      ? html("mark", { title: "Changed" }, text)
-      : html("span", { class: expandable && "soft" }, text);
-    return html("li", { style: `margin-left:${depth * 14}px` }, name, value);
   }
 }
