@@ -228,9 +228,9 @@ class Term:
         for id, is_right in verdicts.items():
             cell = lab, id
             total = "2.50" if is_right else "0.00"
-            is_automatic = before[cell] == "0.00" and cell not in self.graded
+            is_first = before[cell] in ("0.00", total) and cell not in self.graded
             is_ours = before[cell] == self.entered.get(cell)
-            if cell in self.edited and before[cell] not in ("", total) and not (is_automatic or is_ours):
+            if cell in self.edited and before[cell] and not (is_first or is_ours):
                 assert after[cell] == before[cell], "an edit is undone"
                 assert any(f"({id})" in line for line in report["kept"])
                 self.entered.setdefault(cell, total)
