@@ -22,6 +22,7 @@ from superlearner.core.info import (
 from superlearner.core.plain_data import to_plain
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.rows import ClusterRow, EventWithRows, Rows, without_rows
+from superlearner.core.snapshot.saved_values import Saved, SavedValues
 from superlearner.core.snapshot.serialization import event_from_plain, event_to_plain
 from superlearner.core.snapshot.table import Table
 from superlearner.core.snapshot.trees import TreeRows, after, changes, nested, rows_of
@@ -194,3 +195,11 @@ class TestPlainRows:
     def test_render_non_plain_values_as_strings(self):
         assert to_plain({"why": ValueError, "who": {1}}) == {"why": "<class 'ValueError'>", "who": [1]}
         assert to_plain(CheckpointVersion) == str(CheckpointVersion)
+
+
+def test_saved_values_are_sent_whole_and_last_as_long_as_their_sandbox():
+    known = SavedValues().stored(Saved(1, 2, 3.0, {"hall": "16"}), ["alpha"])
+    sent = event_to_plain(EventWithRows("measured", rows=Rows(saved={"shop": known})))
+    snapshot = ClusterSnapshot().after(event_from_plain(json.loads(json.dumps(sent))))
+    assert snapshot.changed(Rows(), 1).saved == {"shop": known}
+    assert snapshot.changed(Rows(sandboxes={"shop": None}), 1).saved == {}

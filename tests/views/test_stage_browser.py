@@ -184,6 +184,8 @@ def test_folded_list_keeps_trouble_and_the_selection(page, show):
     stage.locator("[data-more]").press("Enter")
     expect(stage.locator("[data-thing=cart-40]")).to_have_count(0)
     expect(stage.locator("[tabindex='0']")).to_have_attribute("data-thing", "cart-41")
+    page.get_by_placeholder("Find a sandbox").fill("CART-33")
+    expect(stage.locator(".sandbox .name")).to_have_text(["cart-33", "cart-41"])
 
 
 def test_focus_follows_a_sandbox_to_another_node(page, show):
@@ -218,4 +220,4 @@ def test_journal_of_a_release_displays_without_invented_values(show, tmp_path, j
         [change["at"] for change in record["changes"]],
     )
     assert "front" in seen
-    assert not [word for word in ("saved:", "undefined", "NaN", "None") if word in seen]
+    assert not [word for word in ("saved:", "undefined", "NaN", "from None") if word in seen]

@@ -7,6 +7,7 @@ import random
 from itertools import accumulate
 
 import pytest
+from pace import scaled
 
 import superlearner as sl
 from superlearner.cluster.client.checkpoint_watch import CheckpointWatch
@@ -118,7 +119,7 @@ def test_replay_explains_the_seats_that_were_sold_twice(real):
         replies = sell(shop, 3)
         holders = shop.checkpoint()["nodes"]
         replies += sell(shop, 2)
-        cluster.sleep(0.3)
+        cluster.sleep(scaled(0.3))
         cluster.chaos.kill_node("alpha")
         replies += sell(shop, 2)
         shop.checkpoint()
@@ -144,7 +145,7 @@ def test_restore_names_the_state_directory_if_no_node_had_the_checkpoint():
         shop.checkpoint()
         with cluster.chaos.cut("alpha", "beta"), cluster.chaos.cut("alpha", "gamma"):
             sell(shop, 1)
-            cluster.sleep(1.5)
+            cluster.sleep(scaled(1.5))
             cluster.chaos.kill_node("alpha")
             assert sell(shop, 1) == ["seat 3"]
     _, last = steps_of(Storyboard(recording).view())[-1]
@@ -193,6 +194,20 @@ def test_values_are_taken_only_while_watched(cluster):
     cluster.destroy_sandbox("shop")
     cluster.sleep(1)
     assert cluster.live_snapshot.snapshot.saved == {}
+
+
+def test_value_of_a_busy_durable_sandbox_does_not_flicker(cluster):
+    shop = cluster.create_sandbox("shop", Hall, checkpoint=POLICIES["reply"])
+    sell(shop, 1)
+    cluster.sleep(0.5)
+    CheckpointWatch().renew(cluster, "shop")
+    cluster.sleep(0.1)
+    for _ in range(60):
+        sell(shop, 1)
+        cluster.sleep(0.1)
+        shown = values(stage(cluster.live_snapshot.snapshot))
+        assert shown
+        assert all(shown.values())
 
 
 class Vault(GenServer):

@@ -76,7 +76,8 @@ function grid(sides, width) {
 /** @type {(frame: Frame, side: Side, columns: number, height: number, isStacked: boolean) => Part} */
 function sidePicture(frame, side, columns, height, isStacked) {
   const { state } = frame;
-  const called = [...new Set([...frame.followed, ...Object.keys(state.callers ?? {})])].filter(
+  // Where nothing can be selected, all known callers are shown.
+  const called = (frame.chosen === undefined ? Object.keys(state.callers ?? {}) : frame.followed).filter(
     (id) => side.clients && entry(state.sandboxes, id),
   );
   const cards = side.nodes

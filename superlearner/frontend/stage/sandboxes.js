@@ -2,7 +2,7 @@
 import { caption, part, selectable } from "./patch.js";
 import { processTree } from "./processes.js";
 import { entry, labelOf, metric, processesOf, shows, whyOf } from "./state.js";
-import { FATES, joined, rounded, sandboxStatus } from "./words.js";
+import { duration, FATES, joined, rounded, sandboxStatus } from "./words.js";
 
 /** @import { Optional, Part } from "./patch.js" */
 /** @import { Frame } from "./types.js" */
@@ -23,6 +23,8 @@ export function symptom(frame, id) {
   if (queue >= LONG_QUEUE) return `▲ ${queue} queued`;
   const cpu = metric(frame, id, "cpu") ?? 0;
   if (cpu >= HOT) return `CPU ${Math.round(cpu * 100)} %`;
+  const waited = entry(frame.state.callers, id)?.waited;
+  if (waited && frame.flagged.has(id)) return `▲ no reply for ${duration(waited)}`;
   return frame.flagged.get(id) ?? "";
 }
 

@@ -9,6 +9,8 @@ Besides its tables, a state may have these keys, which all three renderings resp
 ``callers``
     By sandbox id, as far as measured: how many are ``waiting``, ``since`` when or how long the first had
     ``waited``, their ``rate``, and their ``noun``.
+``selected``
+    The key of the selection; in the browser, that is part of the view.
 ``notes``
     A few words about ``@node``, ``sandbox`` or ``sandbox/process``.
 """
@@ -44,7 +46,9 @@ def note(state: Row, key: str) -> str:
 
 def followed(state: Row) -> Row:
     """Return the sandboxes whose registry entries and checkpoints are shown."""
-    return state["sandboxes"] if len(state["sandboxes"]) <= FEW else {}
+    sandboxes = state["sandboxes"]
+    selected = state.get("selected", "").partition("/")[0]
+    return {id: row for id, row in sandboxes.items() if len(sandboxes) <= FEW or id == selected}
 
 
 def duration(seconds: float) -> str:

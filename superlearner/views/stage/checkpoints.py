@@ -16,6 +16,8 @@ from superlearner.views.text.numbers import seconds
 
 #: The sources of a restore that are not nodes.
 SHARED_STORES = ("state directory", "object store")
+#: Seconds for which a checkpoint with values is preferred to a newer one, whose values the rate limit may have dropped.
+_PREFERRED = 2.5
 
 
 def value_of(values: Mapping[str, str]) -> str:
@@ -47,7 +49,8 @@ def replicas(row: SandboxInfo, snapshot: ClusterSnapshot, nodes: Mapping[str, An
     if registered is not None:
         newest = Saved(registered.epoch, registered.seq, registered.at, {})
         for name in registered.nodes:
-            if _may_hold(nodes.get(name)):
+            is_fresh = name in held and snapshot.at - held[name].reported_at < _PREFERRED
+            if _may_hold(nodes.get(name)) and not is_fresh:
                 held[name] = max(held.get(name, newest), newest, key=_version)
 
     values = {_version(one): one.values for one in (watched.restored, *watched.replicas.values()) if one}

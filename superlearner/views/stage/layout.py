@@ -12,7 +12,6 @@ scheduler: reaches 1 of 1 nodes
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import islice
 from typing import Any
 
 from superlearner.core.health.alerts import Alert, by_cause
@@ -61,7 +60,7 @@ def stage(
         "ended": snapshot.ended,
         "nodes": nodes,
         "reach": [snapshot.cluster.reachable, snapshot.cluster.known],
-        "callers": dict(islice(_waiting(shown, snapshot, nodes), captions.FEW)),
+        "callers": dict(_waiting(shown, snapshot, nodes)),
         "sides": split,
         "links": list(faulty_links(snapshot.faults, split)),
         "sandboxes": {row.id: _sandbox(row, snapshot, recent, nodes) for row in shown},

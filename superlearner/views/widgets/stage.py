@@ -98,12 +98,16 @@ class StageWidget(ViewWidget):
 
     def text(self) -> str:
         """Return the latest state as text."""
-        lines = [text(self.state), self.view.get("note"), predictions.describe(self.marks)]
+        lines = [
+            text(self.state | {"selected": self.selected}),
+            self.view.get("note"),
+            predictions.describe(self.marks),
+        ]
         return f"({origin(self.view['real'])}) " + "\n".join(filter(None, lines))
 
     def svg(self) -> str:
         """Return the latest state as an SVG image."""
-        return still(self.state, real=self.view["real"])
+        return still(self.state | {"selected": self.selected}, real=self.view["real"])
 
 
 def _charts_of(stage: StageWidget, subject: Any, only: str | None = None) -> SeriesPanel:
