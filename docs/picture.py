@@ -1,4 +1,4 @@
-"""Record the README's animation, docs/dashboard.png, from a real run: python docs/picture.py
+"""Record the dashboard's animation, docs/dashboard.png, from a real run: python docs/picture.py
 
 It starts `superlearner lab` with a private three-node cluster and runs a short notebook in headless Chromium. The
 notebook sells tickets from the course's concert hall and kills the hall's node; the stage and the charts are live.

@@ -130,6 +130,10 @@ def test_a_design_problem_shows_its_starter_failing(name):
     assert "q.hint()" not in shown
 
 
+def test_the_page_of_the_tour_shows_its_recording():
+    assert 'real cluster</p><img src="../static/superlearner/tour_still.png' in page_of(BY_NUMBER["00"])
+
+
 def test_links_to_notebooks_lead_to_pages():
     assert "](04_who_else_must_fall.html)" in page_of(BY_NUMBER["03"])
 
@@ -218,6 +222,11 @@ def test_landing_page_autoplays_and_pages_have_figures(tmp_path):
         page.set_default_timeout(scaled(60_000))
         page.emulate_media(reduced_motion="no-preference")
         page.goto(f"http://127.0.0.1:{server.server_port}/")
+        shows = "name => document.images[0].currentSrc.includes(name) && document.images[0].naturalWidth"
+        page.wait_for_function(shows, arg="/tour.webp")
+        page.get_by_role("button", name="Stop the recording").press("Enter")
+        page.wait_for_function(shows, arg="/tour_still.png")
+        page.locator("#walkthrough").evaluate("place => place.scrollIntoView()")
         page.locator("#walkthrough .sl-debugger", has_text="Step 2 of").wait_for()
 
         page.get_by_role("link", name=CLASSICS.title).first.click()

@@ -319,6 +319,60 @@ def test_a_check_passes_in_pyodide(small_site, own):
     assert "2 of 2 done" in said
 
 
+@in_a_browser
+@pytest.mark.full
+def test_the_tour_plays_in_pyodide(served):
+    with browser_page(1366, 650) as page:
+        page.set_default_timeout(scaled(180_000))
+        page.goto(served)
+        page.get_by_role("link", name="Break the hall yourself").click()
+        page.locator(".jp-CodeCell .cm-line").first.click()
+        page.keyboard.press("Shift+Enter")
+        tour = page.locator(".sl-tour")
+        tour.get_by_role("button", name="Cut off its node").click()
+        tour.get_by_role("figure", name="22 tickets for 12 seats").wait_for()
+        tour.get_by_text("Results, simulated cluster").wait_for()
+        tour.get_by_role("link", name="Lesson 1").click()
+        page.get_by_role("heading", name="A process that dies").first.wait_for()
+
+
+@in_a_browser
+@pytest.mark.full
+def test_the_dashboard_creates_calls_and_inspects_in_pyodide(small_site, own):
+    board = site.published_notebook(own)
+    board["cells"] = [code_cell("board", "import superlearner as sl\n\nsl.dashboard(sl.connect())")]
+    (small_site / "files" / f"{own.name}.ipynb").write_text(json.dumps(board), "utf-8")
+    with static_server(small_site) as server, browser_page(1366, 650) as page:
+        open_lesson(page, f"http://127.0.0.1:{server.server_port}/", own)
+        start_all(page)
+        page.get_by_role("button", name="Create…").click()
+        page.set_default_timeout(scaled(60_000))
+        panel = page.get_by_role("region", name="Details")
+        panel.get_by_label("Durable").check()
+        panel.locator("select[name=node]").select_option("alpha")
+        panel.get_by_role("button", name="Create", exact=True, disabled=False).click()
+
+        def send(arguments: str, reply: str) -> None:
+            panel.get_by_label("Arguments").fill(arguments)
+            panel.get_by_role("button", name="Call", exact=True).click()
+            panel.locator(".reply", has_text=reply).wait_for()
+
+        send("41", "→ 41")
+        panel.locator(".state-tree", has_text="41").wait_for()
+        send("'one'", "TypeError")
+        panel.locator(".exception", has_text="in increment").wait_for()
+        for tab, text in {"Checkpoints": "Restore", "Story": "It was created on alpha"}.items():
+            panel.get_by_role("tab", name=tab).click()
+            panel.get_by_text(text).first.wait_for()
+
+        page.locator("[data-thing='@alpha']").press("Enter")
+        page.click("[data-action=kill_node]")
+        page.click(".sl-stage .sure")
+        page.locator("[data-thing=counter][data-status=running]", has_text="epoch 2").press("Enter")
+        send("", "→ 42")
+        page.locator(".sl-plot[data-ready]").first.wait_for()
+
+
 LOAD_RAFT = """
 from superlearner.teaching import Progress
 

@@ -1,4 +1,4 @@
-// The static site's landing page: plays its walkthrough, shows the learner's progress, and warns if it cannot be saved.
+// The static site's landing page: plays its recordings, shows the learner's progress, and warns if it cannot be saved.
 import { canStore, installServiceWorker, NOT_SAVED, storedJson } from "./storage.js";
 import { followTheme } from "./theme.js";
 
@@ -19,10 +19,28 @@ async function showProgress() {
   }
 }
 
-/** Press the walkthrough's Play button as soon as it is drawn, unless the reader prefers still pages. */
+const prefersStill = matchMedia("(prefers-reduced-motion: reduce)").matches;
+
+/** Let a button switch between the tour's still and its animation. */
+function playTour() {
+  const figure = document.getElementById("tour");
+  const image = figure?.querySelector("img");
+  const button = figure?.querySelector("button");
+  if (!image || !button) return;
+  const still = image.src;
+  const show = (/** @type {boolean} */ moving) => {
+    image.src = moving ? (image.dataset.animation ?? still) : still;
+    button.textContent = moving ? "Stop the recording" : "Play the recording";
+  };
+  button.addEventListener("click", () => show(image.src === still));
+  button.hidden = false;
+  show(!prefersStill);
+}
+
+/** Press the walkthrough's Play button once it is drawn and on screen, unless the reader prefers still pages. */
 function playWalkthrough() {
   const place = document.getElementById("walkthrough");
-  if (!place || matchMedia("(prefers-reduced-motion: reduce)").matches) return;
+  if (!place || prefersStill) return;
   const drawn = new MutationObserver(press);
   function press() {
     const play = [...(place?.querySelectorAll("button") ?? [])].find((button) =>
@@ -32,13 +50,22 @@ function playWalkthrough() {
     drawn.disconnect();
     play.click();
   }
-  drawn.observe(place, { childList: true, subtree: true });
-  press();
+  const onScreen = new IntersectionObserver(
+    (entries) => {
+      if (!entries.at(-1)?.isIntersecting) return;
+      onScreen.disconnect();
+      drawn.observe(place, { childList: true, subtree: true });
+      press();
+    },
+    { rootMargin: "0px 0px -30%" },
+  );
+  onScreen.observe(place);
 }
 
 // With the service worker already installed, a lesson starts Python immediately.
 const registered = installServiceWorker();
 followTheme();
+playTour();
 playWalkthrough();
 
 // The Back button and a switch of tabs return to this page without reloading it.

@@ -38,6 +38,7 @@ from superlearner.teaching.site.preload import start_early
 from superlearner.teaching.site.reading.edition import write_edition
 from superlearner.teaching.site.reading.recording import record_all
 from superlearner.teaching.site.syllabus import topics_and_minutes
+from superlearner.teaching.site.tour_recording import ANIMATION, STILL
 from superlearner.teaching.site.welcome import welcome_page
 
 #: The extensions of JupyterLab that the lessons need.
@@ -156,13 +157,13 @@ def build_site(
 
 
 def write_static(folder: Path) -> None:
-    """Write the scripts and style sheets of the site's own pages, and BokehJS, which the first chart loads."""
+    """Write the scripts, styles and pictures of the site's own pages, and BokehJS, which the first chart loads."""
     from superlearner.views.charts.chart import bokehjs_bundle
 
     (folder / "superlearner").mkdir(parents=True, exist_ok=True)
     (folder / "bokeh.bin").write_bytes(bokehjs_bundle())
     static = Path(superlearner.__file__).parent / "views" / "static"
-    for path in (*static.glob("site_*"), *static.glob("chart.*")):
+    for path in (*static.glob("site_*"), *static.glob("chart.*"), ANIMATION, STILL):
         shutil.copy(path, folder / "superlearner")
 
 

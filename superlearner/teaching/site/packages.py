@@ -49,6 +49,7 @@ _BROWSER |= {"python_version": "3.14", "python_full_version": "3.14.2"}
 _EXCLUDED = (
     *("superlearner/cli/", "superlearner/frontend/", "superlearner/cluster/local/"),
     *("superlearner/teaching/notebooks/", "superlearner/teaching/lessons/"),
+    *("superlearner/teaching/site/tour.webp", "superlearner/teaching/site/tour_still.png"),
     # A lesson that was made from a template may still have its solution.
     *("superlearner/teaching/authoring/template/", "superlearner/teaching/authoring/protocol_template/"),
 )

@@ -1,4 +1,4 @@
-"""The site's landing page: a walkthrough, the syllabus, a route to Raft, and the puzzles."""
+"""The site's landing page: the tour, a walkthrough, the syllabus, a route to Raft, and the puzzles."""
 
 from __future__ import annotations
 
@@ -9,8 +9,6 @@ from importlib.resources import files
 from string import Template
 from typing import get_args
 
-from superlearner.examples.hall import Counter, Hall
-from superlearner.otp import child, supervisor
 from superlearner.teaching.definition.check import Outcome, Puzzle
 from superlearner.teaching.definition.course import RAFT_ROUTE, REAL_ONLY
 from superlearner.teaching.definition.lesson import Lesson
@@ -19,12 +17,10 @@ from superlearner.teaching.learner.progress import Entry, completion, is_done
 from superlearner.teaching.questions.walkthroughs import show_walkthrough
 from superlearner.teaching.site.content_names import asset_url
 from superlearner.teaching.site.links import notebook_url, page_url, puzzle_url
-from superlearner.teaching.site.syllabus import by_part, facts_html, number, numbered_title
-from superlearner.testing import VirtualCluster
-from superlearner.views.stage.layout import stage
-from superlearner.views.stage.still import still
+from superlearner.teaching.site.syllabus import TOUR, by_part, facts_html, number, numbered_title
+from superlearner.teaching.site.tour_recording import tour_image
 
-#: The first of these walkthroughs that the site has plays at the top of the page. Each has its lesson, its id, and
+#: The first of these walkthroughs that the site has plays below the tour. Each has its lesson, its id, and
 #: the words that lead to the lesson's title.
 _SHOWCASES = (
     ("21_replicate_a_log", "repair", "A simulated run of Raft, which you write in"),
@@ -54,7 +50,8 @@ def welcome_page(lessons: list[Lesson], *, manual: bool = False) -> str:
         script=asset_url("site_welcome.js"),
         navigation=" ".join(link for link, wanted in navigation.items() if wanted),
         buttons=" ".join(_buttons(lessons, puzzles)),
-        figure=_walkthrough(by_name) or f'<figure class="still">{_picture()}</figure>',
+        tour=_tour(by_name),
+        walkthrough=_walkthrough(by_name),
         syllabus="\n".join(_syllabus(lessons)),
         route=_route(by_name) if has_route else "",
         puzzles="\n".join(_puzzles(puzzles)) if puzzles else "",
@@ -66,19 +63,30 @@ def _puzzles_of(lesson: Lesson) -> list[Puzzle]:
 
 
 def _buttons(lessons: list[Lesson], puzzles: dict[Lesson, list[Puzzle]]) -> Iterator[str]:
+    if tour := next((lesson for lesson in lessons if lesson.name == TOUR), None):
+        yield f'<a class="button" href="{escape(notebook_url(tour))}">Break the hall yourself</a>'
     if first := next((lesson for lesson in lessons if lesson.part == 1), None):
-        yield f'<a class="button" href="{page_url(first)}">Read lesson {number(first)}</a>'
+        yield f'<a class="button quiet" href="{page_url(first)}">Read lesson {number(first)}</a>'
     if first := next((lesson for lesson in puzzles if lesson.name == "break_it"), None):
         yield f'<a class="button quiet" href="{puzzle_url(first, puzzles[first][0])}">Play a puzzle</a>'
 
 
+def _tour(by_name: dict[str, Lesson]) -> str:
+    """Return the recording. Readers will click the buttons in it, so it leads to the real ones."""
+    if TOUR not in by_name:
+        return tour_image()
+    return f'<a href="{escape(notebook_url(by_name[TOUR]))}">{tour_image()}</a>'
+
+
 def _walkthrough(by_name: dict[str, Lesson]) -> str:
-    """Return the figure with the first of `_SHOWCASES`; empty if the site has none of them."""
+    """Return the section with the first of `_SHOWCASES`; empty if the site has none of them."""
     for name, id, introduction in _SHOWCASES:
         lesson = by_name.get(name)
         if lesson is not None and id in walkthroughs_of(lesson):
             link = f'<a href="{page_url(lesson)}">{escape(lesson.title)}</a>'
             return (
+                "<h2>Then build the mechanisms</h2><p>Watch a protocol work, message by message. Then write it "
+                "yourself, while our checks crash your nodes and lose your messages.</p>"
                 f'<figure><div id="walkthrough">{show_walkthrough(lesson, id).html}</div>'
                 f"<figcaption>{introduction} {link}.</figcaption></figure>"
             )
@@ -139,22 +147,3 @@ def _puzzles(puzzles: dict[Lesson, list[Puzzle]]) -> Iterator[str]:
 
 def _tile(url: str, title: str, text: str) -> str:
     return f'<li><a href="{url}"><b>{escape(title)}</b> <span class="soft">{escape(text)}</span></a></li>'
-
-
-def _picture() -> str:
-    """Return an SVG image of two ticket shops on a simulated cluster, after a process and a node were killed."""
-    parts = {"seats sold": Hall, "visitors": Counter}
-    app = supervisor([child(server, id=name, name=name) for name, server in parts.items()])
-    with VirtualCluster() as cluster:
-        for id, node, customers in (("opera", "alpha", 12), ("cinema", "beta", 5)):
-            shop = cluster.create_sandbox(id, app, node=node)
-            for _ in range(customers):
-                shop.call("visitors", "increment")
-                shop.call("seats sold", "buy")
-        shop.kill("visitors")
-        cluster.sleep(3)  # until the nodes have reported the states
-        cluster.chaos.kill_node("gamma")
-        cluster.sleep(0.1)
-        stop_watching = cluster.live_snapshot.watch(lambda: None)  # loads the snapshot
-        stop_watching()
-        return still(stage(cluster.live_snapshot.snapshot), real=False)

@@ -100,7 +100,7 @@ class HonestHall(Panel):
             f"{caption.headline} {caption.sentence}",
             self._picture.text(),
             *(plot.text() for plot in self._plots()),
-            table(("Your results", *words.COLUMNS.values()), rows),
+            table(("Results", *words.COLUMNS.values()), rows),
             self._footnote(),
         ]
         return "\n".join(filter(None, lines))
@@ -150,7 +150,7 @@ class HonestHall(Panel):
             self._link.outputs = () if caption.reading is None else (_link_output(caption.reading),)
 
     def _results_html(self) -> str:
-        headings = [f"Your results ({origin(self._cluster.real)} cluster)", *words.COLUMNS.values()]
+        headings = [f"Results, {origin(self._cluster.real)} cluster", *words.COLUMNS.values()]
         rows = ["".join(f'<th scope="col">{heading}</th>' for heading in headings)]
         for saving, label in words.ROWS.items():
             cells = f'<th scope="row">{label}</th>'

@@ -20,7 +20,8 @@ from superlearner.teaching.site.reading.outputs import is_interactive, is_sweep,
 from superlearner.teaching.site.reading.parts import Code, Part, Request, Text, parts_of
 from superlearner.teaching.site.reading.recording import Recorded, needs_real
 from superlearner.teaching.site.reading.starters import using_starters
-from superlearner.teaching.site.syllabus import facts_html, numbered_title
+from superlearner.teaching.site.syllabus import TOUR, facts_html, numbered_title
+from superlearner.teaching.site.tour_recording import tour_image
 from superlearner.teaching.ui.choices import arranged
 
 _TITLE = re.compile(r"^#[ \t]+.*$", re.MULTILINE)
@@ -127,6 +128,9 @@ class Page:
             return
         if needs_real(code, self._questions):
             yield _note(f"This cell has no recorded output, because it needs real processes: {_REAL}.")
+        if self._lesson.name == TOUR and "HonestHall(" in code.source:  # it shows nothing until it is played
+            label = '<p class="kind">Recorded on a real cluster</p>'
+            yield _raw(f'<div class="output">{label}{tour_image("../")}</div>')
         outputs = self._recorded.outputs.get(code, [])
         shown = [one for one in outputs if not reveals(one, self._secrets)]
         if html := "".join(map(output_html, shown)):
