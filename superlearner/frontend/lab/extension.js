@@ -89,7 +89,7 @@ import { followExecution } from "../shared/keep_in_view.js";
   function explainClosing(renderer) {
     const view = renderer.widgets?.at(-1);
     view?.disposed.connect(() => {
-      if (renderer.isDisposed || !view.node.matches(".sl-panel, .sl-board")) return;
+      if (renderer.isDisposed || !view.node.matches(".sl-panel, .sl-board, .sl-series")) return;
       const textContent = "This view has been closed. Run its cell again to use it.";
       renderer.node.append(Object.assign(document.createElement("p"), { textContent }));
       renderer.show();

@@ -68,7 +68,9 @@ class SeriesPanel(Board):
         self.chart = self.stage = self._new_chart()
         place = cluster.path if self._recorded else cluster.address
         super().__init__(
-            ("series", f"{owner} {place} {self._names} {ids}"), cluster, ipywidgets.VBox([self.chart])
+            ("series", f"{owner} {place} {self._names} {ids}"),
+            cluster,
+            ipywidgets.VBox([self.chart]).add_class("sl-series"),
         )
         if self._recorded:
             self._show()
