@@ -15,6 +15,7 @@ _SKIPPED = frozenset(
     {
         *("sandbox_created", "sandbox_restarting", "sandbox_exited", "restart_scheduled", "move_completed"),
         *("alert_resolved", "alert_acknowledged", "operation_called"),
+        "slow_call",  # the call's own steps show its wait
         "stale_checkpoint",  # has the time of the checkpoint, not that of its rejection
     }
 )
