@@ -20,7 +20,7 @@ VARYING = {
     r"\b(alpha|beta|gamma|delta)\b": "<node>",
     r"\bprocess \d+": "process <id>",
     r"\b\d[\d.,]* (s|ms|µs)\b": "<duration>",
-    r"\d+%": "<percent>",
+    r"\d[\d.]*%": "<percent>",
     r"Tickets: \d+": "Tickets: <count>",
     r"\berrors: [1-9]\d*": "errors: <some>",
 }

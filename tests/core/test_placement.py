@@ -60,7 +60,7 @@ def loads_of_any_kind(node):
         memory_total=st.sampled_from([None, 1000]),
         memory_used=st.sampled_from([None, 0, 400]),
         cpu=st.sampled_from([None, 0.0, 0.4, 1.0]),
-        cpus=st.sampled_from([1.0, 2.0]),
+        cpus=st.sampled_from([1.0, 2.0, 64.0]),
         network=st.sampled_from([None, 0.4]),
         reserved_memory=st.sampled_from([0, 300, 900]),
         reserved_cpu=st.sampled_from([0.0, 0.5, 7.0]),

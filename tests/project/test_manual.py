@@ -229,6 +229,7 @@ LIMITS = {
     "after 5 minutes": "core.scheduling.lease:MAX_SUSPENSION",
     "no worker after 30 s": "core.health.alert_rules:REPLACED_WITHIN",
     "10,000 samples": "core.health.samples:KEPT",
+    "10,000 of each kind": "cluster.storage.journal:ROUTINE_KEPT",
     "ten most recent": "core.control.version_history:MAX_VERSIONS",
     "up to 15 s for the sandboxes": "cli.restore_report:_WAIT",
     "160 characters": "core.message_reports:MAX_TEXT",

@@ -18,6 +18,8 @@ WEIGHTS = {"memory": 0.5, "cpu": 0.3, "network": 0.2}
 STARTING = 0.5
 #: Scores that differ by less than this are equal within the noise of their measurements.
 NOISE = 0.05
+#: With up to this many cores, a few sandboxes change a node's score by more than that.
+_SMALL = 2
 #: A node offers a Dask worker resource as a label with this prefix, such as ``{"resource:GPU": "2"}``.
 RESOURCE_LABEL = "resource:"
 
@@ -174,7 +176,7 @@ class Ranking:
         """
         first = self._loads[self._order[0].node]
         place = bisect_right(self._order, self._order[0].used, key=attrgetter("used"))
-        if place == len(self._order):
+        if place == len(self._order) or first.cpus <= _SMALL:
             return first
         rival = self._loads[self._order[place].node]
         emptier = rival.sandboxes < first.sandboxes and rival.fresh_cpu <= first.fresh_cpu
