@@ -51,8 +51,8 @@ def test_failed_sandbox_shows_reason_outside_node_columns(page, tmp_path):
     kiosk = page.locator("[data-thing=kiosk]")
     assert "its child 'till' did not start" in kiosk.text_content()
     assert WHY in kiosk.get_attribute("aria-label")
-    width = page.locator("svg.stage").bounding_box()["width"]
-    line = page.locator("svg.stage > path.rule").bounding_box()
+    width = page.locator(".stage").bounding_box()["width"]
+    line = page.locator(".unplaced").bounding_box()
     assert line["width"] > width * 0.9, "it separates them from the nodes, across all columns"
     assert line["y"] < kiosk.bounding_box()["y"]
 
@@ -64,12 +64,16 @@ def test_stage_reclaims_space_of_destroyed_sandboxes(page, tmp_path):
     record.add(gone, picture.after(gone))
     page.clock.install()
     show(page, tmp_path, record)
-    stage, slider = page.locator("svg.stage"), page.get_by_role("slider")
+    stage, slider = page.locator(".stage"), page.get_by_role("slider")
     low = stage.bounding_box()["height"]
     slider.press("Home")
+    page.wait_for_function(
+        "low => parseFloat(document.querySelector('.stage').style.minHeight) > low", arg=low
+    )
     high = stage.bounding_box()["height"]
     slider.press("End")
     assert stage.bounding_box()["height"] == high > low, "the layout does not jump immediately"
+    page.screenshot()  # a frame, in which the stage notices its new height
     page.clock.fast_forward(11_000)
     assert stage.bounding_box()["height"] == low
 

@@ -131,11 +131,11 @@ def test_metrics_follow_cursor_and_missing_ones_are_dashes(page):
 
 
 def test_busy_sandbox_shows_its_usage(page):
-    told = page.locator(".stage [data-thing=hall] text").last
+    told = page.locator(".stage [data-thing=hall] .remark")
     go_to(page, 0.2)
-    assert told.text_content() == "CPU 80 % · epoch 1"
+    assert told.all_inner_texts() == ["CPU 80 %", "epoch 1"]
     go_to(page, 0.7)  # beta is silent
-    assert told.text_content() == "epoch 1"
+    assert told.all_inner_texts() == ["epoch 1"]
 
 
 def test_a_node_that_has_left_keeps_its_past_on_the_time_axis(page):

@@ -128,7 +128,8 @@ def _over_time(
             color = _RED if quantity == "errors" else order.index(name)
             series.append(Series(label, [at for at, _ in points], values, style, color))
     in_window = sum(recent >= 0 for recent, _ in peaks.values())
-    top = f", top {len(shown)} of {in_window}" if len(shown) < in_window else ""
+    total = f" of {in_window}" if most == len(PALETTE) else ""  # a small plot has no room for it
+    top = f", top {len(shown)}{total}" if len(shown) < in_window else ""
     return Plot(f"{metric.title}{top} ({origin(real)})", series, "", metric.unit, bands, "time", x_range)
 
 
