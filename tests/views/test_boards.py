@@ -313,6 +313,13 @@ def test_rebalance_and_drain_confirm_and_report_migrations(cluster):
         cluster.destroy_sandbox(f"job-{number}")
 
 
+def test_add_node_button_starts_the_next_node():
+    with VirtualCluster() as cluster, Dashboard(cluster) as dashboard:
+        press(dashboard, "add_node")
+        says(dashboard, "delta has joined.")
+        assert len(cluster.nodes()) == 4
+
+
 def test_click_does_not_block_its_thread(cluster):
     with Dashboard(cluster) as dashboard:
         select(dashboard, "shop")
@@ -374,7 +381,7 @@ def test_a_recorded_run_is_shown_from_its_journal(tmp_path):
     )
     journal.close()
     shown = sl.dashboard(sl.open_history(tmp_path))
-    assert shown.text() == "(real) All is well.\nalpha: up"
+    assert shown.text() == "(real) All is well.\nalpha: up\nscheduler: reaches 1 of 1 nodes"
     assert [change["say"] for change in shown.view["record"]["changes"]] == ["● Node alpha joined."]
     assert "Call rate (real)" in shown.charts.text()
     shown.close()

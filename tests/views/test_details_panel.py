@@ -84,7 +84,10 @@ def test_the_charts_follow_the_selection(cluster, dashboard):
 
 def test_samples_reveal_problems(cluster, dashboard):
     def problems(**sample):
-        state = stage(replace(cluster.snapshot(), measured={"alpha": {"sandboxes": {"counter": sample}}}))
+        sample |= {"in_flight": 1}
+        state = stage(
+            replace(cluster.snapshot(), measured={"alpha": {"at": 9.0, "sandboxes": {"counter": sample}}})
+        )
         assert state["glance"].get("about") == ("counter" if state["problems"] else None)
         return [problem["text"] for problem in state["problems"]]
 

@@ -133,11 +133,12 @@ def test_in_a_narrow_view_the_panel_opens_below_a_stage_of_limited_height(page):
     page.set_viewport_size({"width": 420, "height": 650})
     failed = {f"box-{i}": {"node": "alpha", "epoch": 1, "status": "failed"} for i in range(40)}
     page.evaluate(TELL_SANDBOXES, failed)
-    page.locator(".narrow [data-thing=hall]").click()
+    page.locator(".narrow [data-thing=box-30]").click()
     stage = page.locator(".scene").bounding_box()
     panel = page.locator(".details").bounding_box()
     assert stage["y"] + stage["height"] <= panel["y"] < 420
-    assert stage["y"] <= page.locator("[data-thing=hall]").bounding_box()["y"] < panel["y"]
+    in_view = "([top, bottom]) => { const { y } = document.querySelector('.chosen').getBoundingClientRect();"
+    page.wait_for_function(f"{in_view} return top <= y && y < bottom }}", arg=[stage["y"], panel["y"]])
 
 
 def test_stopped_cluster_is_not_live_and_has_no_actions(page):

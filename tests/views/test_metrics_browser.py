@@ -255,12 +255,12 @@ def test_drag_zooms_above_axis_and_seeks_below(page):
     page.get_by_role("button", name="all", exact=True).click()
     go_to(page, 0.5)
     whole, at = times(page), page.locator(".clock").inner_text()
-    line = page.locator(".figures .series").first.get_attribute("d")
+    line = page.locator(".figures .series").nth(1).get_attribute("d")
     drag(page, 0.6, 0.4)
     near = times(page)
     assert (near[0] > whole[0], near[-1] < whole[-1]) == (True, True)
     assert page.locator(".clock").inner_text() == at
-    assert page.locator(".figures .series").first.get_attribute("d") != line
+    assert page.locator(".figures .series").nth(1).get_attribute("d") != line
     drag(page, 0.5, 0.9, y=30)
     assert page.locator(".clock").inner_text() > at
     page.get_by_role("button", name="Zoom out").click()

@@ -136,7 +136,9 @@ class Chart {
         : [];
       return { label, name, place, values: [...values] };
     };
-    const places = Object.entries(metric.lines);
+    const places = Object.entries(
+      metric.lines.p99 && run.samples.slowestOnly ? { slowest: 3 } : metric.lines,
+    );
     if (selected) return places.map(([label, place]) => line(label, selected, place));
     return [...measured.keys()]
       .map((name) => line(name, name, places[0][1]))

@@ -8,6 +8,8 @@ export class Samples {
     //: Seconds for which a sample stays valid unless a newer one arrives: three sampling intervals.
     this.hold = 6;
     this.count = 0;
+    //: Whether version 0.1 recorded them, which had no percentiles.
+    this.slowestOnly = false;
     //: The time of the first sample.
     this.start = Infinity;
     this.of = { node: new Map(), sandbox: new Map() };
@@ -23,6 +25,7 @@ export class Samples {
     for (const [id, row] of Object.entries(sandboxes)) {
       const one = this.thing("sandbox", id), before = one.rows.at(-1);
       if (at <= one.at.at(-1)) continue; // it has migrated, and its new node has reported first
+      if (row.length > 1) this.slowestOnly = row.length === 4;
       const same = row.length === 1 && before && before[0] === row[0] && before[1] === 0 && before[2] === 0 && !before[8];
       this.put(one, at, same ? before : row.length === 1 ? [...row, ...IDLE] : row);
     }

@@ -76,9 +76,19 @@ export class Toolbar {
     const result = playback.isLive && turn && (lasts || !wasRead) ? status.text : "";
     const isInPanel = Boolean(selection.key) && this.pressedFor === selection.key;
     setText(this.outcome, isInPanel ? result : "");
-    setText(this.advice, this.notice() || (!isInPanel && result) || playback.state.glance.advice || "");
+    setText(
+      this.advice,
+      this.notice() || (!isInPanel && result) || playback.state.glance.advice || this.hint(),
+    );
     this.outcome.classList.toggle("bad", status.tone === "bad");
     this.advice.classList.toggle("bad", status.tone === "bad" && this.advice.textContent === result);
+  }
+
+  hint() {
+    if (this.selection.isOpen || !this.canAct || this.connection.model.get("part")) return "";
+    if (!Object.keys(this.playback.state.sandboxes).length)
+      return "There are no sandboxes yet. Press Create to start one.";
+    return "Select a node, a sandbox or a process to see its details.";
   }
 
   notice() {

@@ -63,6 +63,7 @@ export interface Run {
   samples: {
     start: number;
     count: number;
+    slowestOnly: boolean;
     of: Record<string, Map<string, unknown>>;
     add(sample: unknown): void;
     forget(before: number): void;

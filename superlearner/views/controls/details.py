@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import asdict
 from typing import Any
 
 from superlearner.cluster.client.checkpoint_watch import CheckpointWatch
+from superlearner.cluster.wire.addresses import plain_address
 from superlearner.core.history import Event
 from superlearner.core.info import CheckpointListing, NodeInfo, ProcessInfo, SandboxInfo
 from superlearner.core.inspection import Inspection, last_exception, why_here
@@ -21,6 +23,8 @@ from superlearner.views.text import sentences
 
 #: The number of a story's newest events that are shown.
 STORY_LINES = 200
+#: Seconds without a read after which a panel counts as closed; its cached story may then have missed events.
+IDLE = 10.0
 
 
 def process_at(snapshot: ClusterSnapshot, key: str) -> ProcessInfo | None:
@@ -41,7 +45,7 @@ def node_details(snapshot: ClusterSnapshot, name: str) -> dict[str, Any]:
         "Network": fmt.rate(node.network),
         "Lease": _lease(node, snapshot),
         "Labels": ", ".join(f"{key}={value}" for key, value in node.labels.items()) or "none",
-        "Address": node.address,
+        "Address": plain_address(node.address),
         "OS process": str(node.pid or fmt.UNKNOWN),
     }
     is_down = node.status == "down"
@@ -68,8 +72,8 @@ class SandboxDetails:
     """Reads the details of one selected sandbox or process, repeatedly."""
 
     def __init__(self, cluster: Any, key: str, access: Access) -> None:
-        self.cluster = cluster
-        self.key = key
+        self._cluster = cluster
+        self._key = key
         self._id = key.partition("/")[0]
         self._sandbox = cluster.sandbox(self._id)
         self._access = access
@@ -77,12 +81,18 @@ class SandboxDetails:
         self._recorded: set[str] = set()
         self._story: Sequence[Event] = ()
         self._story_ends_with: Event | None = None
+        self._read_at = time.monotonic()
+
+    def is_open_for(self, cluster: Any, key: str) -> bool:
+        """Return whether a request continues the reads so far."""
+        return cluster is self._cluster and key == self._key and time.monotonic() - self._read_at < IDLE
 
     def read(self, tab: str, expand: Sequence[str]) -> dict[str, Any]:
         """Return the panel's heading and one tab; `expand` has the paths of the open rows of the state."""
-        snapshot: ClusterSnapshot = self.cluster.live_snapshot.snapshot
+        self._read_at = time.monotonic()
+        snapshot: ClusterSnapshot = self._cluster.live_snapshot.snapshot
         info = snapshot.sandbox(self._id)
-        self._checkpoint_watch.renew(self.cluster, self._id)  # for the stage
+        self._checkpoint_watch.renew(self._cluster, self._id)  # for the stage
         story = self._read_story()
         # Whoever may call an actor's methods may also see its attributes.
         refusal = self._access.refusal("call_actor")
@@ -108,9 +118,9 @@ class SandboxDetails:
         """Return what the process is doing, or why that is unknown."""
         if info.status != "running":
             return f"{info.id} is {info.status}, so its state cannot be read."
-        process = process_at(snapshot, self.key)
+        process = process_at(snapshot, self._key)
         pid = process.pid if process else None
-        if self.key != self._id and pid is None:
+        if self._key != self._id and pid is None:
             return "This process is not running."
         try:
             with self._reading("get_process_state"):
@@ -134,11 +144,11 @@ class SandboxDetails:
 
     def _read_story(self) -> Sequence[Event]:
         """Return the story, which is requested again only after a new event."""
-        events = reversed(list(self.cluster.live_snapshot.events))
+        events = reversed(list(self._cluster.live_snapshot.events))
         own = (event for event in events if event.sandbox == self._id and sentences.is_notable(event))
         newest = next(own, None)
         if not self._story or newest is not self._story_ends_with:
-            self._story = self.cluster.story(self._id)
+            self._story = self._cluster.story(self._id)
             self._story_ends_with = newest
         return self._story
 
@@ -147,7 +157,7 @@ class SandboxDetails:
         if operation in self._recorded and not self._access.refusal(operation):
             return nullcontext()
         self._recorded.add(operation)
-        return self._access.calling(operation, target=self.key)
+        return self._access.calling(operation, target=self._key)
 
 
 def _listed_value(snapshot: ClusterSnapshot, sandbox: str, pid: str) -> str:

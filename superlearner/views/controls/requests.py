@@ -62,7 +62,7 @@ class PanelRequests:
                 return node_details(cluster.live_snapshot.snapshot, key[1:])
             case {"ask": "details", "key": str(key), "tab": str(tab), "expand": list(expand)}:
                 details = self._details
-                if details is None or details.key != key or details.cluster is not cluster:
+                if details is None or not details.is_open_for(cluster, key):
                     details = self._details = SandboxDetails(cluster, key, self._access)
                 return details.read(tab, expand)
             case {"ask": "send", "sandbox": str(id), "method": str(method), "text": str(text)}:

@@ -39,7 +39,7 @@ export class Send {
     this.element.hidden = !details || Boolean(details.refusal) || !(methods.length || kind === "server");
     this.method.hidden = !isActor;
     this.text.ariaLabel = isActor ? "Arguments" : "Message";
-    this.text.placeholder = isActor ? "arguments, as literals" : 'a literal, such as "buy" or ("add", 5)';
+    this.text.placeholder = isActor ? "arguments" : 'a literal, such as "buy" or ("add", 5)';
     refill(this.title, [isActor, name], () => [isActor ? "Send" : `Send to ${name}`]);
     refill(this.method, methods, () =>
       methods.map(({ name, signature, doc }) =>
