@@ -125,7 +125,11 @@ def evening(condition):
             return None
         # The story ends with the first reply that breaks a requirement.
         last = seen.calls[-1] if condition is served else next(mismatches(seen)).evidence[-1]
-        return [*seen.of("fault_injected"), *seen.calls[1 : seen.calls.index(last) + 1]]
+        end = seen.calls.index(last) + 1
+        # If that reply promised a seat, the damage is its second sale.
+        resold = [call for call in seen.calls[end:] if call.argument == "buy" and call.value == last.value]
+        is_ticket = str(last.value).startswith("seat ")
+        return [*seen.of("fault_injected"), *seen.calls[1:end], *(resold[:1] if is_ticket else ())]
 
     return found
 
