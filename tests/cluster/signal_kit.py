@@ -54,7 +54,7 @@ class Worker:
         wait_for_file(path)
 
     def grow(self, size):
-        Worker.ballast = [*getattr(Worker, "ballast", ()), b"x" * size]
+        sys.ballast = b"x" * size  # outside the state, so that no checkpoint copies it
 
     def become_unpicklable(self):
         self.lock = threading.Lock()
