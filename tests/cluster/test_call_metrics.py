@@ -1,8 +1,9 @@
 """Errors, slow calls and queues are measured for every way in which a sandbox runs a call."""
 
 import pytest
-from signal_kit import Sink, Worker, sample_of, until
+from signal_kit import Sink, Worker, dropped, sample_of, until
 
+from superlearner.cluster.node import client_server
 from superlearner.testing import VirtualCluster
 
 
@@ -80,6 +81,23 @@ def test_a_call_that_ends_in_a_crash_is_an_error(virtual):
     assert call.exception() is not None
     virtual.sleep(4)
     assert sample_of(virtual, "worker")["errors"] == 1
+
+
+def test_a_suspended_node_counts_the_casts_that_it_cannot_defer(monkeypatch):
+    monkeypatch.setattr(client_server, "MAX_DEFERRED", 5)
+    with VirtualCluster(nodes=1) as cluster:
+        sink = cluster.create_sandbox("sink", Sink)
+        sink.call("Sink", "count")
+        cluster.chaos.cut("scheduler", "alpha", one_way=True)
+        cluster.sleep(3)
+        for number in range(20):
+            sink.cast("Sink", number)
+        cluster.sleep(1)
+        cluster.chaos.heal()
+        cluster.sleep(5)
+        handled = sink.call("Sink", "count")
+        assert 0 < handled <= 5
+        assert handled + dropped(cluster, "sink") == 20
 
 
 @pytest.mark.slow

@@ -489,6 +489,8 @@ async def _too_large(world):
     world.sender.posted_bytes = MAX_QUEUED_BYTES
     world.send("cast", b"the last one")
     world.send("ask", b"one too many", number=1)
+    world.send("cast", b"dropped")
+    assert world.backlog.take_refusals() == {"shop": {"refused": 1, "dropped": 1}}
     assert world.answers[1][1][0] == "overloaded"
     world.sender.stop()
 

@@ -29,7 +29,14 @@ def test_percentiles_are_within_one_percent_of_the_nearest_rank(durations):
 
 @pytest.mark.parametrize(("calls", "seconds", "mailbox"), [(0, None, 0), (0, None, 12), (5, 0.25, 0)])
 def test_a_stored_sample_keeps_percentiles_and_mailbox_length(calls, seconds, mailbox):
-    shop = {"memory": 7, "cpu": 0, "calls": calls, "mailbox": mailbox}
+    shop = {
+        "memory": 7,
+        "cpu": 0,
+        "calls": calls,
+        "mailbox": mailbox,
+        "error_rate": calls / 2,
+        "queue": mailbox,
+    }
     shop |= dict.fromkeys(("latency", "p50", "p99"), seconds)
     assert expand_sample(compact_sample("alpha", {"at": 1.0, "sandboxes": {"shop": shop}}))["sandboxes"] == {
         "shop": shop
