@@ -1,9 +1,4 @@
-"""Record the dashboard's animation, docs/dashboard.png, from a real run: python docs/picture.py
-
-It starts `superlearner lab` with a private three-node cluster and runs a short notebook in headless Chromium. The
-notebook sells tickets from the course's concert hall and kills the hall's node; the stage and the charts are live.
-The result is an animated PNG that plays in real time, except for the outage, which is slowed down.
-"""
+"""What the scripts that record pictures share: `superlearner lab` on a private cluster, in headless Chromium."""
 
 from __future__ import annotations
 
@@ -18,7 +13,6 @@ import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
-from itertools import pairwise
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -28,35 +22,7 @@ from playwright.sync_api import Page, sync_playwright
 
 from superlearner.teaching.definition.progress_path import PROGRESS_VARIABLE
 
-PICTURE = Path(__file__).with_name("dashboard.png")
-MAX_BYTES = 1_000_000
 FRAME_SECONDS = 0.2
-LAST_FRAME_SECONDS = 2.5
-SLOW_MOTION = 3
-
-SET_UP = """\
-import superlearner as sl
-from superlearner.teaching.content.shop import Customers, Hall
-from superlearner.views import series_panel, watch
-
-cluster = sl.connect()
-hall = cluster.create_sandbox("hall", Hall, node="alpha", checkpoint=sl.Checkpoint(durability="reply"))"""
-VIEWS = """\
-stage = watch(cluster)
-series_panel(hall, metrics=["calls", "restarts"], window=12)"""
-EXPERIMENT = """\
-with Customers(hall):
-    cluster.sleep(4)
-    cluster.chaos.kill_node("alpha")
-    cluster.sleep(6)"""
-#: Collects the Unix times at which the stage's headline reports a problem.
-WATCH_HEADLINE = """() => {
-    window.outage = [];
-    const headline = document.querySelector(".sl-stage h2");
-    const check = () => headline.textContent.startsWith("All is well") || outage.push(Date.now() / 1000);
-    new MutationObserver(check).observe(headline, {childList: true, characterData: true, subtree: true});
-    setInterval(check, 50);
-}"""
 
 
 class Frame(NamedTuple):
@@ -80,7 +46,6 @@ def jupyterlab(home: Path, *sources: str) -> Iterator[str]:
         PROGRESS_VARIABLE: str(home / "progress.json"),
         "SUPERLEARNER_STATE_DIR": str(home / "state"),
         "SUPERLEARNER_RUNTIME_DIR": str(home / "run"),
-        "DASK_SUPERLEARNER__TELEMETRY__INTERVAL": "0.5",  # the default of 2 s is too coarse for a short run
     }
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port = probe.getsockname()[1]
@@ -114,38 +79,6 @@ def notebook(*sources: str, width: int) -> Iterator[Page]:
         page.evaluate("jupyterapp.shell.collapseLeft()")
         yield page
         browser.close()
-
-
-def record(page: Page) -> list[Frame]:
-    """Run the notebook, and return the frames that show the views and the experiment's cell."""
-    cells = page.locator(".jp-CodeCell")
-
-    def run(index: int) -> None:
-        cells.nth(index).locator(".jp-InputPrompt").click()
-        page.keyboard.press("Shift+Enter")
-
-    run(0)
-    cells.nth(0).get_by_text("[1]:").wait_for()
-    run(1)
-    page.locator(".sl-plot[data-ready]").nth(1).wait_for()
-    page.evaluate(WATCH_HEADLINE)
-    run(2)
-    page.mouse.move(0, 0)
-    top, bottom = cells.nth(1).bounding_box(), cells.nth(2).bounding_box()
-    assert top is not None
-    assert bottom is not None
-    area = (top["x"], top["y"], top["x"] + top["width"], bottom["y"] + bottom["height"])
-    with screencast(page) as shots:
-        cells.nth(2).get_by_text("[3]:").wait_for()
-    outage = page.evaluate("outage")
-    if not outage or cells.nth(2).locator(".jp-OutputArea-output").count():
-        sys.exit(f"The run failed or showed no outage; nothing was written.\n{cells.nth(2).inner_text()}")
-    seconds = [
-        (end - start) * (SLOW_MOTION if outage[0] <= start <= outage[-1] else 1)
-        for start, end in pairwise(shots)
-    ]
-    images = (Image.open(io.BytesIO(png)).convert("RGB").crop(area) for png in shots.values())
-    return [Frame(*frame) for frame in zip(images, [*seconds, LAST_FRAME_SECONDS], strict=True)]
 
 
 @contextmanager
@@ -197,14 +130,3 @@ def save(frames: list[Frame], picture: Path, max_bytes: int) -> None:
         )
     picture.write_bytes(animation)
     print(f"{picture}: {len(frames)} frames, {len(animation) / 1000:.0f} kB")
-
-
-def main() -> None:
-    """Record the animation and replace the picture."""
-    with notebook(SET_UP, VIEWS, EXPERIMENT, width=1100) as page:
-        frames = record(page)
-    save(frames, PICTURE, MAX_BYTES)
-
-
-if __name__ == "__main__":
-    main()

@@ -40,7 +40,7 @@ def play(page: Page, saving: str, expected: str) -> None:
     page.wait_for_function(HAS_TICKETS, arg=8)
     page.mouse.move(kill["x"] + 10, kill["y"] + 10)
     page.mouse.down()
-    page.wait_for_function(HAS_TICKETS, arg=15)
+    page.wait_for_function(HAS_TICKETS, arg=17)  # shortly before the third checkpoint
     page.mouse.up()
     tour.get_by_role("button", name="Next show").wait_for()
     page.mouse.move(0, 0)
