@@ -239,7 +239,9 @@ def test_one_click_opens_the_dashboard_in_a_tab_of_its_own(cluster, tmp_path):
         tab = page.frame_locator("iframe")
         create_shop(tab)
         tab.locator("[data-thing='shop/counter'][data-status=up]").wait_for()
-        assert cluster.sandbox("shop").call("counter", "increment") == 1
+        tab.get_by_label("Message").fill("'increment'")
+        page.keyboard.press("Enter")
+        tab.get_by_text("→ 1").wait_for()
         picture(page, "tab")
         page.evaluate("jupyterapp.commands.execute('launcher:create')")
         page.locator(".jp-LauncherCard", has_text="Cluster").click()

@@ -194,7 +194,7 @@ class Figure {
     this.plot.setv({
       min_border_left: 40,
       min_border_right: 12,
-      toolbar_inner: true,
+
       toolbar_location: "above",
     });
     this.named.get("title")?.setv({ text_font_size: "12px" });

@@ -200,7 +200,7 @@ class Dashboard {
     this.log.draw(this.selection.key);
     // Bokeh's charts follow the time axis; live, they move in steps, since each step repaints them.
     const step = span / 30;
-    const end = isLive ? Math.ceil(to / step) * step : to;
+    const end = isLive && to <= now ? Math.ceil(to / step) * step : to;
     Object.assign(this.root, { time: { at: now, from: end - span, to: end, live: isLive } });
     this.root.dispatchEvent(new CustomEvent("sl-time", { bubbles: true }));
   }

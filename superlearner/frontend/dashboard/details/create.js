@@ -1,6 +1,7 @@
 // The form that creates a sandbox, from an example or an import path.
 import { html, setText } from "../../shared/elements.js";
 import { refill } from "../refill.js";
+import { submitButton } from "./parts.js";
 
 /** @import { Toolbar } from "../toolbar.js" */
 
@@ -21,7 +22,7 @@ export class CreateForm {
     this.name = html("input", { placeholder: "chosen automatically", spellcheck: "false", maxlength: 63 });
     this.node = html("select", { name: "node" });
     this.durable = html("input", { type: "checkbox" });
-    this.create = html("button", { class: "primary" }, "Create");
+    this.create = submitButton("Create", () => this.submit());
     this.status = html("p", { role: "status" });
     this.element = html(
       "form",
@@ -35,10 +36,6 @@ export class CreateForm {
       this.create,
       this.status,
     );
-    this.element.addEventListener("submit", (event) => {
-      event.preventDefault();
-      if (this.isReady && toolbar.canAct) this.submit();
-    });
     this.load();
   }
 

@@ -2,6 +2,7 @@
 import { html } from "../../shared/elements.js";
 import { refill } from "../refill.js";
 import { lasting } from "../units.js";
+import { submitButton } from "./parts.js";
 
 /** @import { Connection } from "../connection.js" */
 /** @import { Details, Inspection } from "./types.js" */
@@ -21,14 +22,10 @@ export class Send {
     this.title = html("h4");
     this.method = html("select", { "aria-label": "Method" });
     this.text = html("input", { autocomplete: "off", autocapitalize: "off", spellcheck: "false" });
-    this.call = html("button", { class: "primary" }, "Call");
+    this.call = submitButton("Call", () => this.submit());
     this.reply = html("div", { class: "reply", role: "status", tabindex: 0 });
     const row = html("div", { class: "row" }, this.method, this.text, this.call);
     this.element = html("form", { class: "send", hidden: true }, this.title, row, this.reply);
-    this.element.addEventListener("submit", (event) => {
-      event.preventDefault();
-      this.submit();
-    });
   }
 
   /** @param {Details | null} details */
@@ -50,7 +47,7 @@ export class Send {
 
   async submit() {
     const { process, call, sandbox } = this;
-    if (!process || call.ariaDisabled) return;
+    if (!process) return;
     call.ariaDisabled = "true";
     this.reply.replaceChildren("Waiting for the reply …");
     const receiver = process.kind === "actor" ? { method: this.method.value } : { process: process.name };
