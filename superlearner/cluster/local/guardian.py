@@ -108,7 +108,7 @@ class Guardian(BaseGuardian):
         with selectors.DefaultSelector() as selector:
             selector.register(self._wakeup, selectors.EVENT_READ)
             selector.register(ready, selectors.EVENT_READ)
-            if self._is_owned:
+            if self._has_owner:
                 # Nothing is ever written there: readable means that the owner has exited.
                 selector.register(0, selectors.EVENT_READ)
             while daemon.exitcode is None:

@@ -35,7 +35,7 @@ class SpawningGuardian(BaseGuardian):
         """Run daemons until one exits normally or the owner exits; return the exit code."""
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, self._stop)
-        if self._is_owned:
+        if self._has_owner:
             when_closed(self._stop)
         return super().run()
 
