@@ -26,7 +26,7 @@ from superlearner.errors import SuperlearnerError
 from superlearner.views.text.numbers import size
 
 #: The newest Python among the classifiers of ``pyproject.toml``.
-NEWEST_TESTED = (3, 14)
+NEWEST_TESTED = (3, 15)
 
 
 @immutable
