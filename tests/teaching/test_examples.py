@@ -49,7 +49,7 @@ def definitions(source: str) -> dict[str, str]:
 
 
 def test_each_lesson_has_its_stage():
-    modules = {path.stem for path in Path(examples.__file__).parent.glob("*.py")} - {"__init__"}
+    modules = {path.stem for path in Path(examples.__file__).parent.glob("*.py")} - {"__init__", "catalog"}
     assert {module for module, _ in STAGES} == modules
     assert [int(number) for _, number in STAGES] == list(range(1, 13))
 
