@@ -33,7 +33,11 @@ def paid(seen):
     """Return how often Ann has paid, by the number of the receipt that came after hers."""
     last = seen.calls[-1].value if seen.calls else None
     choice = {"receipt 1": "never", "receipt 2": "once", "receipt 3": "twice"}.get(last)
-    return (choice, [*seen.of("fault_injected"), *seen.calls]) if choice else None
+    if choice is None:
+        return None
+    # The replay rests on the last piece of evidence, which should be Ann's.
+    *anns, next_customer = seen.calls
+    return choice, [*seen.of("fault_injected"), next_customer, *anns]
 
 
 def after_two_losses(seen):

@@ -19,6 +19,7 @@ from superlearner.teaching.grading.kernel_history import NOTEBOOK
 from superlearner.testing import VirtualCluster
 from superlearner.views.replay.saved import saved
 from superlearner.views.replay.storyboard import opened_state, transcript
+from superlearner.views.stage import captions
 from superlearner.views.stage.playback import Playback
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
@@ -51,7 +52,7 @@ POINTS = {
     "03": {
         "poison": ("TypeError", "0", []),
         "finished": ("limit: 3 restarts", "SandboxFailed", []),
-        "done": ("reason 'done'", "'reading prices'", []),
+        "done": ("abnormal reason 'done'", "'reading prices'", []),
     },
     "04": {
         "alone": ("'list 2'", "'list 1'", []),
@@ -59,13 +60,13 @@ POINTS = {
         "finished": ("killed", "'printing'", []),
     },
     "07": {
-        "note": ("call by pid", "ProcessDied", [1]),
-        "thanks": ("cast by pid", "'seat 1'", [1]),
+        "note": ("call by old pid", "ProcessDied", [1]),
+        "thanks": ("cast by old pid", "'seat 1'", [1]),
         "node": ("killed", "'seat 2'", [1, 1]),
     },
     "08": {
         "empty": ("gamma killed", "gamma joined", []),
-        "copies": ("starts on beta", "starts on alpha", []),
+        "copies": ("the freest node", "starts on alpha", []),
         "rule": ("killed", "lost", []),
     },
     "09": {
@@ -78,7 +79,7 @@ POINTS = {
         "long": ("lease expired", "fenced", [1, 1]),
         "late": ("frozen", "'98 seats are free'", [1]),
     },
-    "12": {"ann": ("'receipt 1'", "'receipt 3'", [0, 1]), "repair": ("killed", "'seat 2'", [1, 1])},
+    "12": {"ann": ("'receipt 2'", "'seat 2'", [0, 1]), "repair": ("killed", "'seat 2'", [1, 1])},
 }
 #: The labels that the sequence diagram shows without scrolling.
 IN_VIEW = """scroller => {
@@ -155,6 +156,23 @@ def test_a_waiting_call_is_drawn_until_its_reply(cluster):
     view = resting_views("10")["short"]
     assert opened_state(view | {"opened": view["opened"] - 1})["callers"]["sandbox"]["waiting"] == 1
     assert opened_state(view)["callers"] == {}
+
+
+def test_placement_is_explained_from_the_record(cluster):
+    views = resting_views("08")
+    reasons = [step["marks"][0]["note"] for step in views["copies"]["steps"]]
+    assert reasons == ["as requested", "as requested", "the freest node", "the freest node"]
+    rejoined = opened_state(views["empty"])
+    assert captions.note(rejoined, "@gamma").startswith("empty")
+    assert not rejoined["left"]
+    refilled = opened_state(views["rule"] | {"opened": len(views["rule"]["steps"]) - 1})
+    assert not any(captions.note(refilled, f"@{node}") for node in refilled["nodes"])
+
+
+def test_a_partition_shows_whose_lease_is_still_renewed(cluster):
+    state = opened_state(resting_views("11")["alone"])
+    leases = {name: captions.lease(state, node, state["at"]) for name, node in state["nodes"].items()}
+    assert leases == {"alpha": "lease still renewed", "beta": "lease expired", "gamma": "lease expired"}
 
 
 def test_a_live_view_has_the_short_names_and_layers_of_its_lesson(cluster):

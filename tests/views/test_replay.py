@@ -10,7 +10,7 @@ import pytest
 
 import superlearner as sl
 from superlearner.core.message_reports import TRACED
-from superlearner.otp import GenServer, Reply, call, cast, child, supervisor
+from superlearner.otp import GenServer, Reply, Stop, call, cast, child, supervisor
 from superlearner.sandbox.host import message_reporter
 from superlearner.teaching.content.shop import Hall
 from superlearner.testing import VirtualCluster
@@ -38,6 +38,11 @@ class StartsOnce(GenServer):
         if await call("hall/Hall", "buy") != "seat 1":
             raise ConnectionError("closed")
         return "connected"
+
+
+class Quitter(GenServer):
+    def handle_call(self, request, sender, state):
+        return Stop("done", reply="bye", state=state)
 
 
 @pytest.fixture(params=["simulated", pytest.param("real", marks=pytest.mark.slow)])
@@ -120,6 +125,26 @@ def test_each_step_shows_the_state_of_its_moment(cluster):
         "0",
     ]
     assert transcript(view).count("A checkpoint") == 1, "only the one that is restored"
+
+
+def test_a_call_that_waited_arrives_after_the_restart(cluster):
+    with Recording(cluster) as recording:
+        hall = start(cluster, node="alpha")
+        cluster.chaos.kill_node("alpha")
+        hall.call("Hall", "buy", timeout=30)
+        flush(hall)
+    text = transcript(Storyboard(recording).view())
+    assert text.index("The call waits.") < text.index("restart") < text.index("'buy' reaches Hall"), text
+
+
+def test_a_last_reply_precedes_the_exit(cluster):
+    with Recording(cluster) as recording:
+        box = start(cluster, app=Quitter, node="alpha")
+        with cluster.chaos.delay("alpha", "client", 0.05):
+            box.call("Quitter", "quit")
+        flush(box)
+    labels = [mark["label"] for step in Storyboard(recording).view()["steps"] for mark in step["marks"]]
+    assert labels.index("'quit'") < labels.index("'bye'") < labels.index("dies")
 
 
 def test_a_repeated_request_id_gets_the_stored_reply(cluster):

@@ -10,7 +10,7 @@
 /** In pixels: how far an arrow advances, the room around a label, and the width of a symbol. */
 export const SLANT = 8;
 export const GAP = 5;
-const SYMBOL_WIDTH = 12;
+export const SYMBOL_WIDTH = 12;
 /** A longer label is wrapped, and a longer line is cut. */
 const WRAPPED_LETTERS = 9;
 const MAX_LETTERS = 32;

@@ -1,6 +1,6 @@
 // The sequence diagram of a replay: a lane for each participant, and steps from left to right.
 import { crossAt, headAt, html, svg } from "../shared/elements.js";
-import { copiesOf, GAP, layOut, SLANT } from "./layout.js";
+import { copiesOf, GAP, layOut, SLANT, SYMBOL_WIDTH } from "./layout.js";
 
 /**
  * @typedef {object} Mark An arrow from `lane` to `to`, or an event on `lane`.
@@ -93,7 +93,8 @@ export class Sequence {
         const end = x + (mark.kind === "reply" ? SLANT : 0);
         if (since)
           group.append(svg("path", { class: "wait", d: `M${since.x} ${this.y(since.lane)}H${end}` }));
-        if (mark.kind === "call" && mark.call) waiting.set(mark.call, { x, lane: mark.lane });
+        const start = mark.lane === mark.to ? x + SYMBOL_WIDTH : x;
+        if (mark.kind === "call" && mark.call) waiting.set(mark.call, { x: start, lane: mark.lane });
         this.drawMark(group, mark, lines, x);
       }
       group.prepend(

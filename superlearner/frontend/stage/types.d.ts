@@ -11,6 +11,8 @@ export interface NodeRow {
   /** What it has rejoined after. */
   outage?: string;
   apart?: string;
+  /** The endpoints from which it is cut off. */
+  cut?: string[];
   /** Its last renewal and its end, while it is not being renewed. */
   lease?: number[];
   expired?: boolean;

@@ -64,11 +64,18 @@ export function nodeStatus({ status, killed, frozen, unheard, outage }) {
   return WORDS[status] ?? status;
 }
 
-/** Empty while it is being renewed. @type {(frame: Frame, node: NodeRow) => string} */
-export function leaseStatus({ state, now }, { lease, expired }) {
+/**
+ * Empty while it is being renewed, unless it outlasts another without a majority.
+ * @type {(frame: Frame, node: NodeRow) => string}
+ */
+export function leaseStatus({ state, now }, { status, lease, expired, unheard, killed, cut }) {
   if (!shows(state, "leases")) return "";
   if (lease && lease[1] > now) return `lease ends in ${duration(lease[1] - now)}`;
-  return lease || expired ? "lease expired" : "";
+  if (lease || expired) return "lease expired";
+  const isInTouch = !(unheard || killed || cut?.includes("scheduler"));
+  const [reachable, known] = state.reach ?? [1, 1];
+  const standsOut = 2 * reachable <= known && Object.values(state.nodes).some((other) => other.expired);
+  return status === "up" && isInTouch && standsOut ? "lease still renewed" : "";
 }
 
 /** Empty while all is well. @param {SandboxRow} sandbox */

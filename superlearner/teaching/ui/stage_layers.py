@@ -18,12 +18,13 @@ _LAYERS = {
     "07_names_not_handles": _FAILOVER,
     "07_names_not_handles/note": _TREES,
     "07_names_not_handles/thanks": _TREES,
-    "08_where_should_it_live": (),
+    "08_where_should_it_live": ("placement",),
     "09_moving_house": _FAILOVER,
     "09_moving_house/file": ("callers", "registry"),
     "10_slow_is_not_dead": (*_FAILOVER, "leases"),
     "10_slow_is_not_dead/late": ("callers", "epochs", "leases"),
     "11_split_in_two": (*_FAILOVER, "leases"),
+    "11_split_in_two/alone": ("checkpoints", "callers", "leases"),
     "12_sale_night/ann": ("callers",),
 }
 

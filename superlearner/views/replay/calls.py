@@ -31,6 +31,8 @@ class Attempt:
     sent: Position
     delivery: Observation | None = None
     reply: Observation | None = None
+    #: Whether the callee started or resumed between the transmission and its delivery.
+    waited: bool = False
 
 
 @dataclass
@@ -43,6 +45,8 @@ class Call:
     attempts: list[Attempt] = field(default_factory=list)
     #: What the caller got; None while it waits, or if it is not traced.
     outcome: Observation | None = None
+    #: Whether it was addressed to the pid of a process that had already exited.
+    to_old_pid: bool = False
 
 
 def sandbox_of(address: str) -> str:
@@ -139,7 +143,8 @@ def call_steps(
             unanswered = retried or _failed(call)
             over = unanswered if call.request.verb == "call" else not live
             lost = over and attempt.delivery is None and sandbox_of(call.target) in traced
-            yield _request(call, attempt, name, again=again, lost=lost)
+            request = _request(call, attempt, name, again=again, lost=lost)
+            yield from _with_wait(request, call, attempt, name)
             reply = attempt.delivery if _is_duplicate(attempt) else attempt.reply
             if unanswered and reply is not None:
                 yield _lost_reply(call, reply, name)
@@ -167,7 +172,10 @@ def _request(
     resent = attempt is not call.attempts[0]
     id = f" (request id {request.request_id!r})" if request.request_id else ""
     note = f"id {request.request_id!r}" if request.request_id else ""
-    if request.target.endswith(">"):
+    if call.to_old_pid:
+        note = f"{request.verb} by old pid"
+        target = f"{target} by its old pid"
+    elif request.target.endswith(">"):
         note = f"{request.verb} by pid"
         target = f"{target} by pid"
     if request.verb == "signal":
@@ -195,6 +203,24 @@ def _request(
         note=note,
     )
     return ReplayStep(attempt.sent, attempt.sent, text, (mark,))
+
+
+def _with_wait(
+    request: ReplayStep, call: Call, attempt: Attempt, name: Callable[[str], str]
+) -> Iterator[ReplayStep]:
+    """Yield a request. If it waited for its callee, the wait begins on the caller's lane, and the arrow comes later."""
+    if not attempt.waited or attempt.delivery is None:
+        yield request
+        return
+    [arrow] = request.marks
+    target = name(call.target)
+    arrival = attempt.delivery.order
+    text = request.text
+    if attempt is call.attempts[0]:  # during a retry, the caller is waiting already
+        waits = replace(arrow, to="", repeated=False, note="waits", summary=f"a call waits for {target}")
+        yield replace(request, text=f"{text} The call waits.", marks=(waits,))
+        text = f"The waiting call {arrow.label} reaches {target}."
+    yield ReplayStep(arrival, arrival, text, (arrow,))
 
 
 def _lost_reply(call: Call, reply: Observation, name: Callable[[str], str]) -> ReplayStep:
@@ -262,7 +288,8 @@ def join_round_trips(steps: Iterable[ReplayStep]) -> list[ReplayStep]:
             and before.marks[-1].call == reply.call
             and step.end.at - before.start.at < LONG_WAIT
         ):
-            text = f"{before.text.removesuffix('.')} and gets {reply.label}."
+            result = f"{reply.label} {reply.note}".rstrip()
+            text = f"{before.text.removesuffix('.')} and gets {result}."
             joined[-1] = replace(before, end=step.end, text=text, marks=(*before.marks, reply))
         else:
             joined.append(step)

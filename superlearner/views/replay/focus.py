@@ -34,4 +34,5 @@ def felt_by_caller(step: ReplayStep, steps: Sequence[ReplayStep]) -> ReplayStep:
 
 
 def _ends_client_call(step: ReplayStep) -> bool:
-    return (step.marks[-1].to or step.marks[-1].lane) == CLIENT
+    last = step.marks[-1]
+    return last.kind != "call" and (last.to or last.lane) == CLIENT

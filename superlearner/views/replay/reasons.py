@@ -6,6 +6,7 @@ import re
 
 from superlearner.core.history import Event
 from superlearner.views.text import numbers as fmt
+from superlearner.views.text.sentences import was_intended
 
 
 def reason_of(event: Event, restart: Event | None = None) -> str:
@@ -26,8 +27,10 @@ def reason_of(event: Event, restart: Event | None = None) -> str:
             return _error_name(reason)
         case "process_exited", _ if restart and reason == "normal":
             return "normal, but permanent"
+        case "process_exited", _ if was_intended(event):
+            return f"reason {event.reason!r}"
         case "process_exited", _:
-            return "(killed)" if reason == "killed" else f"reason {event.reason!r}"
+            return "(killed)" if reason == "killed" else f"abnormal reason {event.reason!r}"
         case "start_failed", _:
             return _error_name(reason) if event.name else f"on {event.node}"
         case "process_restarted", _:
@@ -49,8 +52,8 @@ def reason_of(event: Event, restart: Event | None = None) -> str:
         case "checkpoint_incomplete", {"skipped": skipped}:
             explanation = re.search(r"\(([^()]+)\)$", " ".join(skipped.values()))
             return explanation[1] if explanation else f"cannot save {', '.join(skipped)}"
-        case "node_recovered", {"silent": silent}:
-            return f"in time, after {fmt.seconds(silent)}"
+        case "node_recovered", _:
+            return "before its lease expired"
         case "node_lost", _ if "lease" in reason:
             return "lease expired"
         case "node_fenced", {"sandboxes": [_, *_]}:

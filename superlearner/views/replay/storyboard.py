@@ -16,6 +16,8 @@ from superlearner.core.snapshot.rows import MEASURED
 from superlearner.views.replay.calls import Call, call_steps, join, join_round_trips, sandbox_of, waiting_at
 from superlearner.views.replay.events import event_step, lane_of, notable, suspension
 from superlearner.views.replay.focus import felt_by_caller, step_of
+from superlearner.views.replay.lifetimes import Lifetimes
+from superlearner.views.replay.placements import Placements
 from superlearner.views.replay.recording import Recording
 from superlearner.views.replay.sales import seat_maps, tickets_in
 from superlearner.views.replay.states import States
@@ -31,7 +33,7 @@ from superlearner.views.replay.steps import (
     without_numbers,
 )
 from superlearner.views.stage.layout import State
-from superlearner.views.stage.lesson_look import MAIN, short_names
+from superlearner.views.stage.lesson_look import MAIN, main_label, short_names
 from superlearner.views.stage.playback import difference, merged
 from superlearner.views.text.status_marks import origin
 
@@ -106,6 +108,8 @@ class Storyboard:
         states[0] = states[0] | {"callers": {}}
         for number, step in enumerate(steps, 1):
             states[number] = states[number] | {"callers": waiting_at(calls, step.end)}
+        if "placement" in self._stage.get("layers", ()):
+            steps, states = self._with_placements(steps, states)
         halls = seat_maps(tickets_in(calls) if self._seats else [], steps)
         lanes, places = self._lanes([mark for step in steps for mark in step.marks])
         view = {
@@ -113,7 +117,7 @@ class Storyboard:
             "real": self._recording.real,
             "live": live,
             "note": " ".join(notes),
-            "start": states[0] | self._stage,
+            "start": states[0] | self._labels(states) | self._stage,
             "lanes": lanes,
             "opened": opened,
             "steps": [
@@ -129,6 +133,17 @@ class Storyboard:
             ],
         }
         return dict(json.loads(self._shorten(json.dumps(view))))
+
+    def _with_placements(
+        self, steps: Sequence[ReplayStep], states: Sequence[State]
+    ) -> tuple[list[ReplayStep], list[State]]:
+        placements = Placements(list(self._recording.events))
+        times = [-inf, *(step.end.at for step in steps)]
+        notes = self._stage.get("notes", {})
+        noted = [
+            placements.with_empty_nodes(state, at, notes) for state, at in zip(states, times, strict=True)
+        ]
+        return list(map(placements.with_reason, steps)), noted
 
     def _steps(self, *, live: bool) -> tuple[list[ReplayStep], list[Call], list[str]]:
         """Return all steps in the order of time, their calls, and notes about what is missing."""
@@ -148,6 +163,9 @@ class Storyboard:
             if self._shown(call.source, call.request.at) and self._shown(call.target, call.request.at)
         ]
         chosen = list(notable([event for event in events if self._shown(lane_of(event), event.at)]))
+        lifetimes = Lifetimes((orders[id(event)], event) for event, _ in chosen)
+        for call in calls:
+            lifetimes.align(call)
         name = self._namer(
             [
                 *(lane_of(event) for event, _ in chosen),
@@ -209,6 +227,9 @@ class Storyboard:
         }
 
     # -- Names
+
+    def _labels(self, states: Sequence[State]) -> State:
+        return {"labels": {self._prefix: main_label(self._prefix, states)}} if self._prefix else {}
 
     def _shorten(self, text: str) -> str:
         return short_names(text, self._prefix) if self._prefix else text

@@ -3,7 +3,7 @@
 Besides its tables, a state may have these keys, which all three renderings respect:
 
 ``layers``
-    Those of `LAYERS` that are shown; all by default.
+    Those of `LAYERS` that are shown; all by default. A replay also has ``placement``, if it is listed.
 ``labels``
     Short names by sandbox id.
 ``callers``
@@ -20,6 +20,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from superlearner.core.link_faults import SCHEDULER
 from superlearner.core.scheduling.quorum import has_quorum
 
 Row = Mapping[str, Any]
@@ -82,12 +83,17 @@ def status_label(node: Row) -> str:
 
 
 def lease(state: Row, node: Row, now: float) -> str:
-    """Return the state of a lease that is not being renewed; empty for any other."""
+    """Return the state of a lease that is not being renewed, or that outlasts another without a majority."""
     if not shows(state, "leases"):
         return ""
     if "lease" in node and node["lease"][1] > now:
         return f"lease ends in {duration(node['lease'][1] - now)}"
-    return "lease expired" if "lease" in node or node.get("expired") else ""
+    if "lease" in node or node.get("expired"):
+        return "lease expired"
+    is_in_touch = not (node.get("unheard") or node.get("killed") or SCHEDULER in node.get("cut", ()))
+    has_majority = has_quorum(*state.get("reach", (1, 1)))
+    stands_out = not has_majority and any(other.get("expired") for other in state["nodes"].values())
+    return "lease still renewed" if node["status"] == "up" and is_in_touch and stands_out else ""
 
 
 def sandbox_status(sandbox: Row) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from superlearner.views.stage.layout import State
 
-#: The display name of the sandbox whose id is a notebook's prefix itself.
+#: The short id of the sandbox whose id is a notebook's prefix itself.
 MAIN = "sandbox"
 #: The layers of each open lesson, by the prefix of its sandboxes' ids. Live views read this on every change.
 LESSON_LAYERS: dict[str, Sequence[str]] = {}
@@ -20,6 +20,23 @@ def short_names(text: str, prefix: str) -> str:
     'sandbox calls bank'
     """
     return text.replace(f"{prefix}-", "").replace(prefix, MAIN)
+
+
+def main_label(prefix: str, states: Sequence[State]) -> str:
+    """Return a replay's label for the unnamed sandbox: the name of its only worker, unless that is taken.
+
+    >>> state = {"sandboxes": {"q": {}}, "processes": {"q/Hall": {"name": "Hall"}}}
+    >>> main_label("q", [state]), main_label("q", [state | {"sandboxes": {"q": {}, "q-hall": {}}}])
+    ('hall', 'main sandbox')
+    """
+    workers: set[str] = {
+        str(row["name"]).lower()
+        for state in states
+        for key, row in state["processes"].items()
+        if key.startswith(f"{prefix}/") and row.get("type") != "supervisor"
+    }
+    taken = {short_names(id, prefix) for state in states for id in state["sandboxes"]}
+    return workers.pop() if len(workers) == 1 and not workers & taken else f"main {MAIN}"
 
 
 def with_lesson_look(state: State, only: str | None) -> State:

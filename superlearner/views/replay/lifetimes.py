@@ -1,0 +1,64 @@
+"""Relates calls to the starts and exits of their callees, so that no arrow touches a process that is not running."""
+
+from __future__ import annotations
+
+from bisect import bisect
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+
+from superlearner.core.history import Event
+from superlearner.views.replay.calls import LONG_WAIT, Call, sandbox_of
+from superlearner.views.replay.events import lane_of
+from superlearner.views.replay.steps import Position
+
+_STARTS = {"process_restarted", "sandbox_started", "sandbox_restarted", "sandbox_moved", "move_rolled_back"}
+
+
+class Lifetimes:
+    """When the processes and sandboxes of a replay started, saved and exited."""
+
+    def __init__(self, events: Iterable[tuple[Position, Event]]) -> None:
+        self._starts: defaultdict[str, list[Position]] = defaultdict(list)
+        self._exits: defaultdict[str, list[Position]] = defaultdict(list)
+        self._checkpoints: defaultdict[str, list[Position]] = defaultdict(list)
+        self._exit_of_pid: dict[str | None, Position] = {}
+        for order, event in sorted(events, key=lambda pair: pair[0]):
+            if event.kind in _STARTS:
+                self._starts[lane_of(event)].append(order)
+            elif event.kind == "checkpoint_stored":
+                self._checkpoints[lane_of(event)].append(order)
+            elif event.kind == "process_exited":
+                self._exits[lane_of(event)].append(order)
+                self._exit_of_pid[event.pid] = order
+
+    def align(self, call: Call) -> None:
+        """Update a call with what happened to its callee meanwhile."""
+        sandbox = f"{sandbox_of(call.target)}/"
+        exited = self._exit_of_pid.get(call.request.target.rpartition("/")[2])
+        call.to_old_pid = exited is not None and exited < call.attempts[0].sent
+        for attempt in call.attempts:
+            if attempt.delivery and call.request.verb == "call":
+                attempt.waited = any(
+                    _first_between(self._starts[lane], attempt.sent, attempt.delivery.order)
+                    for lane in (call.target, sandbox)
+                )
+        self._put_reply_before_exit(call, sandbox)
+
+    def _put_reply_before_exit(self, call: Call, sandbox: str) -> None:
+        """Move a reply that was in transit when its sender exited, unless it was slow or a checkpoint came first."""
+        reply = call.attempts[-1].reply
+        outcome = call.outcome
+        if reply is None or outcome is None or outcome.report.phase != "returned":
+            return
+        exited = _first_between(self._exits[call.target], reply.order, outcome.order)
+        if (
+            exited is not None
+            and outcome.order.at - exited.at < LONG_WAIT
+            and not _first_between(self._checkpoints[sandbox], exited, outcome.order)
+        ):
+            call.outcome = outcome._replace(order=exited._replace(messages=reply.order.messages))
+
+
+def _first_between(positions: Sequence[Position], start: Position, end: Position) -> Position | None:
+    index = bisect(positions, start)
+    return positions[index] if index < len(positions) and positions[index] < end else None

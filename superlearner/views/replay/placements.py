@@ -1,0 +1,65 @@
+"""The ``placement`` layer of a replay: why a sandbox started on its node, and why a node is empty."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+
+from superlearner.core.history import Event
+from superlearner.views.replay.steps import ReplayStep
+from superlearner.views.stage.layout import State
+
+_EMPTY = "empty: sandboxes are placed when they start, and none was placed since it joined"
+
+
+class Placements:
+    """The scheduler's recorded choices of nodes."""
+
+    def __init__(self, events: Iterable[object]) -> None:
+        #: By the sequence number of a sandbox's start.
+        self._reasons: dict[int, str] = {}
+        #: The joins of nodes, and the choices among them.
+        self._events: list[Event] = []
+        latest: dict[str | None, str] = {}
+        for event in events:
+            match event:
+                case Event(detail={"placement": [best, *others]}):
+                    latest[event.sandbox] = _reason(best["reason"], [row["reason"] for row in others])
+                    self._events.append(event)
+                case Event(kind="node_joined"):
+                    self._events.append(event)
+                case Event(kind="sandbox_started") if event.sandbox in latest:
+                    self._reasons[event.seq] = latest.pop(event.sandbox)
+
+    def with_reason(self, step: ReplayStep) -> ReplayStep:
+        """Add the reason for the choice of node, if the step is a sandbox's start."""
+        reason = self._reasons.get(step.seq)
+        if reason is None:
+            return step
+        text = f"{step.text.removesuffix('.')} ({reason})."
+        return replace(step, text=text, marks=(replace(step.marks[0], note=reason),))
+
+    def with_empty_nodes(self, state: State, at: float, notes: Mapping[str, str]) -> State:
+        """Show the nodes that have joined since the last choice as empty, with a note besides the given ones."""
+        joined: set[str | None] = set()
+        for event in self._events:
+            if event.at <= at:
+                joined = joined | {event.node} if event.kind == "node_joined" else set()
+        empty = [name for name, node in state["nodes"].items() if name in joined and node["status"] == "up"]
+        return state | {
+            "notes": {**notes, **{f"@{name}": _EMPTY for name in empty}},
+            "left": {id: old for id, old in state["left"].items() if old["node"] not in empty},
+        }
+
+
+def _reason(chosen: str, others: Iterable[str]) -> str:
+    """Shorten the scheduler's verdicts on the chosen node and on the others.
+
+    >>> _reason("the freest", ["ranks 2"]), _reason("the freest", ["it is being drained"])
+    ('the freest node', 'the freest allowed')
+    """
+    verdict = chosen.partition(";")[0]
+    if verdict == "the freest":
+        all_allowed = all(other.startswith("ranks") for other in others)
+        return "the freest node" if all_allowed else "the freest allowed"
+    return "as requested" if verdict == "it was asked for" else verdict
