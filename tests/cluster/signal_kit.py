@@ -50,7 +50,7 @@ class Worker:
     async def wait(self, seconds):
         await asyncio.sleep(seconds)
 
-    def block(self, path):
+    def block(self, path, ballast=None):
         wait_for_file(path)
 
     def grow(self, size):

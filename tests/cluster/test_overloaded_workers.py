@@ -3,9 +3,10 @@
 import os
 import signal
 
+import psutil
 import pytest
 from cluster_kit import dask_by_hand, end, start_worker, wait_for_nodes
-from signal_kit import Sink, dropped, firing, flood, until
+from signal_kit import Sink, Worker, dropped, firing, flood, until
 
 import superlearner as sl
 from superlearner.errors import Overloaded
@@ -37,6 +38,29 @@ def test_three_flooded_servers_spare_their_worker_and_every_cast_is_accounted_fo
         (tmp_path / "go").touch()
         until(lambda: all(accounted_for(cluster, name) == count for name, (count, _) in floods.items()))
         assert not cluster.events(kind="node_lost")
+
+
+def test_calls_that_wait_inside_slow_actors_count_towards_the_limit_of_their_worker(tmp_path):
+    go = tmp_path / "go"
+    floods = {"batched": (15_000, 10_000), "medium": (1500, 100_000), "large": (150, 1_000_000)}
+    with dask_by_hand(tmp_path, ["a"], worker=LIMITED) as address, sl.connect(address) as cluster:
+        bystander = cluster.actor(Worker, name="bystander")
+        actors = {name: cluster.actor(Worker, name=name) for name in floods}
+        hosts = [psutil.Process(cluster.sandbox(name).info().pid) for name in floods]
+        before = sum(host.memory_info().rss for host in hosts)
+        calls = []
+        for name, (count, size) in floods.items():
+            for _ in range(50):  # in steps, so that the sandbox keeps up with reading
+                calls += [actors[name].block(go, bytes(size)) for _ in range(count // 50)]
+                assert bystander.divide(1).result(60) == 1
+            assert isinstance(calls[-1].exception(60), Overloaded)
+        assert sum(host.memory_info().rss for host in hosts) - before < 250 * 2**20
+
+        go.touch()
+        assert {type(call.exception(60)) for call in calls} == {type(None), Overloaded}
+        for actor in actors.values():  # the space is free again
+            again = [actor.block(go, bytes(1_000_000)) for _ in range(50)]
+            assert not any(call.exception(60) for call in again)
 
 
 def accounted_for(cluster, name):

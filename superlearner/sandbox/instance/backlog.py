@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections import Counter, defaultdict
+from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Sized
 from typing import Any, Protocol
 from weakref import WeakKeyDictionary
@@ -22,11 +22,43 @@ WORKER_FULL = overloaded("the queues on a worker have reached their share of its
 
 
 class Queue(Protocol):
-    """Holds messages in the node's memory."""
+    """Holds messages in the memory of the node or of its sandboxes."""
 
     @property
     def held(self) -> int:
         """Its size in bytes."""
+
+
+class CallSizes:
+    """The payloads of a host's unanswered calls. A host reads ahead, so they may wait in its memory.
+
+    >>> sizes = CallSizes()
+    >>> for number, size in enumerate((5000, 1000, 2000)):
+    ...     sizes.add(number, size)
+    >>> sizes.waiting
+    3000
+    >>> sizes.discard(0)
+    >>> sizes.total, sizes.waiting
+    (3000, 2000)
+    """
+
+    def __init__(self) -> None:
+        self._sizes: OrderedDict[int, int] = OrderedDict()
+        self.total = 0
+
+    @property
+    def waiting(self) -> int:
+        """Bytes of all calls but the oldest, which is running."""
+        return self.total - next(iter(self._sizes.values()), 0)
+
+    def add(self, number: int, size: int) -> None:
+        """Include a call."""
+        self._sizes[number] = size
+        self.total += size
+
+    def discard(self, number: int) -> None:
+        """Remove a call, if it is included."""
+        self.total -= self._sizes.pop(number, 0)
 
 
 class Backlog:

@@ -12,7 +12,13 @@ from typing import Any
 
 from superlearner._util.clocks import call_clock
 from superlearner._util.cpython_compat.event_loops import running_loop
-from superlearner.sandbox.instance.backlog import REQUEST_BYTES, SHORT_QUEUE, WORKER_FULL, payload_size
+from superlearner.sandbox.instance.backlog import (
+    REQUEST_BYTES,
+    SHORT_QUEUE,
+    WORKER_FULL,
+    CallSizes,
+    payload_size,
+)
 from superlearner.sandbox.instance.call_statistics import CallStatistics
 from superlearner.sandbox.instance.services import NodeServices, ResponseCallback
 from superlearner.sandbox.protocol import statuses
@@ -27,7 +33,7 @@ MAX_REQUESTS = 200_000
 MAX_QUEUED_BYTES = 256 * 2**20
 #: Maximum number of failed series that are remembered; each matters only until its client has read the failure.
 _MAX_FAILED_SERIES = 100_000
-#: Number of requests in flight below which no limit can apply, while the host keeps reading.
+#: Number of requests in flight below which a small one is always admitted, while the host keeps reading.
 _FEW_REQUESTS = SHORT_QUEUE // REQUEST_BYTES
 _TOO_MANY = statuses.overloaded(f"{MAX_REQUESTS:,} requests are queued for it")
 _TOO_LARGE = statuses.overloaded(f"{MAX_QUEUED_BYTES // 2**20} MiB of messages are queued for it")
@@ -53,6 +59,8 @@ class RequestQueue:
         self._closed: str | None = None
         self._numbers = itertools.count(1)
         self._inflight: dict[int, _InFlight] = {}
+        #: Of the calls in flight, except those whose payloads are negligible: at most `REQUEST_BYTES`.
+        self._sizes = CallSizes()
         #: The series with a call that was in flight when a host died, oldest first; see `Envelope.series`.
         self._failed_series: dict[bytes, None] = {}
         #: Monitors held by processes of other sandboxes; the response is sent when the monitored process exits.
@@ -84,9 +92,10 @@ class RequestQueue:
 
     @property
     def held(self) -> int:
-        """Bytes of the node's memory that the requests occupy."""
+        """Bytes that the requests occupy, in the node or in the host."""
         unread = 0 if self._stream is None else self._stream.held
-        return unread + self._waiting_bytes + REQUEST_BYTES * (len(self._inflight) + len(self._waiting))
+        passed_on = max(unread, self._sizes.waiting)  # an unread call is in both
+        return passed_on + self._waiting_bytes + REQUEST_BYTES * (len(self._inflight) + len(self._waiting))
 
     def sample(self) -> dict[str, Any]:
         """Return the metrics of the calls, see `Cluster.metrics`."""
@@ -142,6 +151,7 @@ class RequestQueue:
         self.statistics.forget_queue()
         unanswered = {**self._inflight, **self._watches}
         self._inflight = {}
+        self._sizes = CallSizes()
         self._watches = {}
         for number, (call_id, respond, target, came, series) in unanswered.items():
             if series is not None:
@@ -249,6 +259,9 @@ class RequestQueue:
         except FrameError:
             return False
         self.statistics.sent += len(ids)
+        if max(map(len, payloads)) > REQUEST_BYTES:
+            for number, payload in zip(numbers, payloads, strict=True):
+                self._sizes.add(number, len(payload))
         self._inflight.update(zip(numbers, ((id, respond, target, came, None) for id in ids), strict=True))
         return True
 
@@ -262,8 +275,8 @@ class RequestQueue:
 
     def _send(self, host: FrameStream, frame: list[Any], respond: ResponseCallback, came: float) -> None:
         verb, call_id, _, target, payload, timeout = frame
-        # A large payload is not bytes, and does not block the stream.
-        may_be_full = host.blocked or type(payload) is not bytes or len(self._inflight) >= _FEW_REQUESTS
+        is_small = type(payload) is bytes and len(payload) <= REQUEST_BYTES
+        may_be_full = host.blocked or not is_small or len(self._inflight) >= _FEW_REQUESTS
         if may_be_full and (why := self._why_full(host, frame)) is not None:
             self._refuse_overloaded(frame, respond, why)
             return
@@ -293,12 +306,16 @@ class RequestQueue:
         else:
             if verb in _MESSAGES:
                 self.statistics.sent += 1
+                if number and not is_small:
+                    self._sizes.add(number, len(payload))
 
     def reply(self, number: int, status: int, payload: Any) -> None:
         """Pass on a response of the host."""
         if self._frozen is not None:
             self._frozen.append((number, status, payload))
             return
+        if self._sizes.total:
+            self._sizes.discard(number)
         found = self._inflight.pop(number, None)
         if found is None and (found := self._watches.pop(number, None)) is None:
             return
@@ -318,6 +335,9 @@ class RequestQueue:
         if self._frozen is not None:
             self._frozen += [(number, OK, payload) for number, payload in zip(numbers, payloads, strict=True)]
             return
+        if self._sizes.total:
+            for number in numbers:
+                self._sizes.discard(number)
         ids: list[Any] = []
         bodies: list[bytes] = []
         way: ResponseCallback | None = None
@@ -352,6 +372,7 @@ class RequestQueue:
         for number, (_, hold_response, _, came, _) in self._inflight.items():
             if hold_response is respond:
                 del self._inflight[number]
+                self._sizes.discard(number)
                 if came:
                     self.statistics.note_unanswered(came, failed=False)
                 break
