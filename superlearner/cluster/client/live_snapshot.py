@@ -45,9 +45,9 @@ class LiveSnapshot:
         self._loading: asyncio.Task[None] | None = None
 
     @property
-    def events(self) -> list[Event]:
+    def events(self) -> deque[Event]:
         """The newest events, oldest first."""
-        return list(self._log)
+        return deque(self._log)
 
     def watch(self, changed: Callable[[], None]) -> Callable[[], None]:
         """Call `changed` after each change of the snapshot; return a function that unsubscribes it.
