@@ -52,7 +52,7 @@ class Event:
 
 FIELDS = tuple(field.name for field in fields(Event))
 #: The kinds of events that a cluster records for as long as it has work.
-ROUTINE = frozenset({"checkpoint_stored", "slow_call", "sandbox_overloaded"})
+ROUTINE = frozenset({"checkpoint_stored", "slow_call", "sandbox_overloaded", "messages_dropped"})
 
 
 def is_routine(event: Event) -> bool:
@@ -142,11 +142,21 @@ class EventLog:
         return sum(map(len, list(self._kept.values())))
 
 
+#: What a printed story shows of an event's detail, by kind.
+_DETAILS = {
+    "slow_call": "{method}() waited {waited:.3f} s and ran {ran:.3f} s",
+    "sandbox_overloaded": "{refused:,} refused, {dropped:,} dropped",
+    "messages_dropped": "{dropped:,} dropped",
+}
+
+
 class Story(list[Event]):
     """The events of one sandbox, oldest first; it prints as a table.
 
     >>> print(Story([Event("sandbox_started", seq=1, at=10.0, sandbox="shop", node="alpha", epoch=1)]))
        +0.000 s  sandbox_started          alpha:1
+    >>> print(Story([Event("slow_call", node="alpha", epoch=1, detail={"method": "fit", "waited": 0.5, "ran": 3})]))
+       +0.000 s  slow_call                 alpha:1  fit() waited 0.500 s and ran 3.000 s
     """
 
     def __str__(self) -> str:
@@ -156,6 +166,8 @@ class Story(list[Event]):
         where = f"{event.node or '-'}:{event.epoch if event.epoch is not None else '-'}"
         parts = [f"{event.at - self[0].at:+9.3f} s", f"{event.kind:<24}", where]
         parts += [str(part) for part in (event.name, event.pid) if part is not None]
+        if event.kind in _DETAILS:
+            parts.append(_DETAILS[event.kind].format_map(event.detail))
         if event.reason is not None:
             parts.append(f"reason: {event.reason}")
         return "  ".join(parts)

@@ -1,5 +1,7 @@
 """Errors, slow calls and queues are measured for every way in which a sandbox runs a call."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 from signal_kit import Sink, Worker, dropped, sample_of, until
 
@@ -98,6 +100,31 @@ def test_a_suspended_node_counts_the_casts_that_it_cannot_defer(monkeypatch):
         handled = sink.call("Sink", "count")
         assert 0 < handled <= 5
         assert handled + dropped(cluster, "sink") == 20
+
+
+@pytest.mark.slow
+def test_every_cast_during_a_migration_is_handled_or_counted(cluster, fresh, caplog):
+    sink = cluster.create_sandbox(fresh, Sink)
+    sent = 0
+
+    def undelivered():
+        return sum(
+            event.detail["dropped"] for event in cluster.events(kind="messages_dropped", sandbox=fresh)
+        )
+
+    with ThreadPoolExecutor(1) as pool:
+        for _ in range(3):
+            sink.call("Sink", "count")
+            target = next(node.name for node in cluster.nodes() if node.name != sink.info().node)
+            migration = pool.submit(cluster.migrate_sandbox, fresh, target)
+            while not migration.done():
+                sink.cast("Sink", sent)
+                sent += 1
+            migration.result()
+    handled = sink.call("Sink", "count")
+    assert handled < sent
+    until(lambda: handled + undelivered() == sent)
+    until(lambda: "were dropped" in caplog.text)
 
 
 @pytest.mark.slow

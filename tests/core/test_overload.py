@@ -28,6 +28,13 @@ def overloaded(at, refused=0, dropped=0):
     return Event("sandbox_overloaded", at=at, sandbox="shop", detail={"refused": refused, "dropped": dropped})
 
 
+def test_messages_dropped_at_an_old_address_are_counted_but_are_no_overload():
+    overloads = Overloads()
+    assert not overloads.note(Event("messages_dropped", sandbox="shop", detail={"dropped": 3}))
+    assert overloads.totals["dropped"] == 3
+    assert overloads.conditions(0.0) == []
+
+
 def test_overload_becomes_critical_with_a_dropped_message_and_ends_after_its_window():
     overloads = Overloads()
     overloads.note(overloaded(0, refused=2))

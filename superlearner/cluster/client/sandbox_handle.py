@@ -230,7 +230,8 @@ class SandboxHandle(HasMode[Mode]):
     def cast(self, target: Any, message: Any) -> None:
         """Send a message to a process's ``handle_cast``; no reply, and no error if there is no such process.
 
-        If the sandbox's queue is full, the message is dropped, and the alert ``overload`` fires.
+        If the sandbox's queue is full, the message is dropped, and the alert ``overload`` fires. One that arrives
+        during a migration is dropped too, and counted in a ``messages_dropped`` event.
 
         Parameters
         ----------

@@ -81,6 +81,12 @@ class StateWarnings:
             self._log(str(event.reason))  # the loss came just before the first use
         elif event.kind == "alert_firing" and event.detail["rule"] == "overload":
             self._log(str(event.reason))
+        elif event.kind == "messages_dropped" and event.kind not in logged:
+            logged.add(event.kind)
+            self._log(
+                f"Casts or sends to sandbox {event.sandbox} were dropped, because it was migrating or not running. "
+                "Its story has the numbers. Use calls for messages that must arrive."
+            )
         elif (risk := risk_of(event)) is not None and risk.key not in logged:
             logged.add(risk.key)
             self._log(risk.summary)

@@ -99,7 +99,7 @@ def _counters(totals: Totals) -> Iterator[tuple[str, str, Labels, Rows]]:
     yield "calls_refused_total", "Calls that found a queue full", (), [((), overloads["refused"])]
     yield (
         "messages_dropped_total",
-        "Casts and sends that found a queue full",
+        "Casts and sends that found a queue full, or their sandbox migrating or gone",
         (),
         [((), overloads["dropped"])],
     )

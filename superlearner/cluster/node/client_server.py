@@ -10,8 +10,9 @@ from superlearner.cluster.node.lease import Lease
 from superlearner.cluster.node.message_receiver import FENCED
 from superlearner.cluster.node.node import Node, refusals
 from superlearner.cluster.wire.channel import ServedChannel, ServedChannels
+from superlearner.errors import StaleEpoch
 from superlearner.sandbox.instance.backlog import REQUEST_BYTES, Backlog, payload_size
-from superlearner.sandbox.protocol.statuses import REFUSED, overloaded
+from superlearner.sandbox.protocol.statuses import REFUSED, Refusal, overloaded
 
 if TYPE_CHECKING:
     from distributed.comm import Comm
@@ -58,9 +59,16 @@ class ClientServer:
                 for id in ids if type(ids) is list else [ids]:
                     channel.answer(id, REFUSED, FENCED)
 
+        def drop(sandbox: str, refusal: list[Any]) -> None:
+            # A client keeps no copy of a cast or a send, so it cannot follow the sandbox as it does with a call.
+            _, _, why = refusal
+            if Refusal.of(why).code == StaleEpoch.code:  # a full queue counts its own
+                node.undelivered[sandbox] += 1
+
         def handle(message: tuple[Any, ...]) -> None:
             if lease.holds and not lease.deferred:
-                node.take(message, answer, channel.spawn)
+                _, id, sandbox, _, _, _, _ = message
+                node.take(message, answer if id else partial(drop, sandbox), channel.spawn)
             else:
                 defer(message)
 
@@ -79,6 +87,8 @@ class ClientServer:
                     channel.answer(id, REFUSED, _OVERLOADED)
             elif (sandbox, epoch) in node.instances and lease.defer(resume):
                 queue.held += size
+            elif verb in ("cast", "send"):
+                node.undelivered[sandbox] += 1
             else:
                 for refused in refusals(message):
                     channel.answer(*refused)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+from collections import Counter
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -64,6 +65,8 @@ class Node(NodeServices):
         """Initialise the node's state; call it on the event loop that the node will use."""
         self._began = monotonic()
         self.backlog = Backlog(self.memory_limit if self.is_limited else None)
+        #: By sandbox: the casts and sends of clients that have found it migrating or gone, since the last report.
+        self.undelivered: Counter[str] = Counter()
         self.durations = CallDurations()
         #: By sandbox and epoch: an old instance may still be stopping when the next one starts.
         self.instances: dict[tuple[str, int], SandboxActor] = {}
@@ -285,12 +288,16 @@ class Node(NodeServices):
             delay.close()
 
     def report_refusals(self) -> None:
-        """Report the requests that have found a queue full since the last such report."""
+        """Report the requests that have found a queue full, or their sandbox gone, since the last such report."""
         for sandbox, counts in self.backlog.take_refusals().items():
-            event = Event(
-                "sandbox_overloaded", at=unix_time(), sandbox=sandbox, node=self.node, detail=counts
-            )
-            self.report("events", events=[event.as_dict()])
+            self._record("sandbox_overloaded", sandbox, counts)
+        for sandbox, count in self.undelivered.items():
+            self._record("messages_dropped", sandbox, {"dropped": count})
+        self.undelivered.clear()
+
+    def _record(self, kind: str, sandbox: str, counts: Mapping[str, int]) -> None:
+        event = Event(kind, at=unix_time(), sandbox=sandbox, node=self.node, detail=counts)
+        self.report("events", events=[event.as_dict()])
 
     def meter(self) -> Measure:
         """Return a function that samples this node's processes."""

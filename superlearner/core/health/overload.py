@@ -55,6 +55,8 @@ class Overloads:
         """Process an event; return whether it reports an overload."""
         if event.kind == "sandbox_destroyed":
             self._episodes.pop(str(event.sandbox), None)
+        elif event.kind == "messages_dropped":  # at a sandbox's old address, which is no overload
+            self.totals["dropped"] += event.detail["dropped"]
         if event.kind != "sandbox_overloaded":
             return False
         episode = self._episodes.setdefault(str(event.sandbox), _Episode())

@@ -172,7 +172,7 @@ class Playback:
                 change["doing"] = details
             if event.cause and event.kind in GROUPED and not lost_its_state(event):
                 change["with"] = f"{event.kind} {event.cause}"
-            elif event.kind in {"slow_call", "sandbox_overloaded"}:
+            elif event.kind in {"slow_call", "sandbox_overloaded", "messages_dropped"}:
                 change["with"] = f"{event.kind} {event.sandbox}"
             elif self._in_crash_loop(event):
                 change["with"] = f"{event.sandbox}/{place_of(event.detail['path'])} fails"
