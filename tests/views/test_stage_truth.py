@@ -23,6 +23,7 @@ from superlearner.testing import VirtualCluster
 from superlearner.views.replay.recording import Recording
 from superlearner.views.replay.storyboard import Storyboard, transcript
 from superlearner.views.stage.layout import stage, text
+from superlearner.views.stage.lesson_look import LESSON_LAYERS
 from superlearner.views.stage.playback import Playback, merged
 from superlearner.views.text.seats import SeatMap
 
@@ -208,6 +209,23 @@ def test_value_of_a_busy_durable_sandbox_does_not_flicker(cluster):
         shown = values(stage(cluster.live_snapshot.snapshot))
         assert shown
         assert all(shown.values())
+
+
+def test_live_view_of_a_lesson_uses_its_labels_and_omits_earlier_node_failures(cluster, monkeypatch):
+    monkeypatch.setitem(LESSON_LAYERS, "lesson-3f2a", ())
+    live = cluster.live_snapshot
+    playback = Playback(live.snapshot, only="lesson-3f2a-bank")
+    cluster.chaos.kill_node("gamma")
+    cluster.sleep(10)
+    bank = cluster.create_sandbox("lesson-3f2a-bank", Hall, node="alpha")
+    cluster.chaos.pause_node("alpha")
+    cluster.sleep(1)
+    playback.follow(list(live.events), live.snapshot)
+    lines = [change["say"] for change in playback.changes if "say" in change]
+    assert "bank was created on alpha" in lines[0]
+    assert any("alpha" in line and "bank" not in line for line in lines)
+    assert "alpha is frozen; bank will fail over" in text(playback.state)
+    assert bank.id not in " ".join(lines)
 
 
 class Vault(GenServer):

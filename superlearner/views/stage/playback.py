@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import time
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
@@ -166,7 +167,8 @@ class Playback:
             change["rows"] = rows
         if event is not None and listed:
             sentence = sentences.describe(event, companion)
-            change |= {"kind": event.kind, "say": f"{sentence.symbol} {sentence.text}"}
+            labels = self.state.get("labels", {}) | state.get("labels", {})  # a destroyed sandbox has none
+            change |= {"kind": event.kind, "say": f"{sentence.symbol} {_relabel(sentence.text, labels)}"}
             change |= {name: about for name in ("sandbox", "node") if (about := getattr(event, name))}
             if details := sentences.crash_details(event):
                 change["doing"] = details
@@ -179,7 +181,7 @@ class Playback:
             if rows and event.kind in HOLD:
                 change["hold"] = HOLD[event.kind]
             if mark := _mark(event, snapshot):
-                change["mark"] = mark
+                change["mark"] = mark | {"word": _relabel(mark["word"], labels)}
             if event.kind == "run_ended":
                 change["off"] = event.detail.get("last_heard", event.at)
         self.state = state
@@ -200,6 +202,8 @@ class Playback:
         sandbox = self.state["sandboxes"].get(event.sandbox)
         if event.kind == "process_started" and (sandbox is None or sandbox["status"] != "running"):
             return False
+        if self._only and self._only not in self.state["sandboxes"] and event.node and not event.sandbox:
+            return False  # what happens to a node does not concern a sandbox that does not exist
         return sentences.is_notable(event) and (self._only is None or event.sandbox in {None, self._only})
 
     def as_dict(self) -> dict[str, Any]:
@@ -215,7 +219,25 @@ class Playback:
     def _stage(self, snapshot: ClusterSnapshot) -> State:
         state = stage(snapshot, self._recent, only=self._only, known=self._row_cache)
         self._row_cache = {id: known for id, known in self._row_cache.items() if id in state["sandboxes"]}
-        return with_lesson_look(state, self._only)
+        state = with_lesson_look(state, self._only)
+        if labels := state.get("labels"):
+            state["glance"] = _relabel_line(state["glance"], labels)
+            for name in ("problems", "alerts", "faults"):
+                state[name] = [_relabel_line(line, labels) for line in state[name]]
+        return state
+
+
+def _relabel(text: str, labels: Mapping[str, str]) -> str:
+    """Replace the ids in `text` with the labels under which the stage shows them; pids stay whole.
+
+    >>> _relabel("q-1 calls q-1-bank and <alpha.q-1.7>.", {"q-1": "hall", "q-1-bank": "bank"})
+    'hall calls bank and <alpha.q-1.7>.'
+    """
+    return re.sub(r"(?<![\w.-])[\w-]+", lambda word: labels.get(word[0], word[0]), text) if labels else text
+
+
+def _relabel_line(line: dict[str, Any], labels: Mapping[str, str]) -> dict[str, Any]:
+    return line | {key: _relabel(line[key], labels) for key in ("text", "advice") if key in line}
 
 
 def has_changed(view: Mapping[str, Any], before: Mapping[str, Any]) -> bool:
