@@ -225,6 +225,20 @@ async def test_slow_checkpoints_run_in_forked_child(node):
     assert pickled_by(version) != pid
 
 
+@with_files
+async def test_forked_checkpoint_has_values_while_watched(node):
+    box = await node.start(checkpoint=Checkpoint(every=0.02))
+    await box.call(("do", forking()))
+    await box.call(("set", Large()))
+    seq = (await box.instance.checkpoint())["seq"]
+    await box.instance.take_values()
+    version = await saved_after_a_call(node, box, seq + 1)
+    assert pickled_by(version) != box.instance._host.pid
+    reported = (await node.heard("values_stored"))["saved"].values
+    assert "hangs=False" in reported["counter"]
+    assert read_snapshot(version.payload.path, version.checksum)["values"] == reported
+
+
 class Slow:
     """A small state that is slow to pickle."""
 

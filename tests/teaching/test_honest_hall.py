@@ -120,6 +120,25 @@ def test_a_fault_between_shows_waits_for_sales_and_a_second_one_is_ignored(learn
     assert len(learner.cluster.events(kind="fault_injected")) == 1
 
 
+def test_the_stage_says_how_long_customers_have_waited(learner):
+    learner.press("Cut off its node")
+    learner.watch_until(lambda: learner.office.show.waiting == 4)
+    learner.press("Pause")
+    learner.cluster.sleep(0.5)
+    learner.tour._draw()
+    learner.tour._picture.draw(learner.cluster.snapshot())
+    assert "4 customers wait, the first for 1." in learner.tour.text()
+
+
+def test_its_faults_leave_no_open_alert_for_the_first_lesson(learner):
+    for fault in ["Kill its node", "Cut off its node"] * 2:
+        learner.play("every sale", fault, after=1)
+        learner.cluster.sleep(box_office.HEAL_AFTER + 3)
+    (alert,) = learner.cluster.alerts("firing")
+    assert alert.rule == "flapping"
+    assert alert.acknowledged is not None
+
+
 def test_a_sold_out_hall_begins_the_next_show(learner, monkeypatch):
     monkeypatch.setattr(box_office, "SEATS", 12)
     learner.press("Open the doors")
@@ -191,15 +210,26 @@ def real_learner():
 
 
 @pytest.mark.slow
-def test_a_restore_from_the_shared_directory_is_not_called_safe(real_learner):
+def test_a_restore_from_the_shared_directory_is_not_called_safe(real_learner, monkeypatch):
     learner = real_learner
-    text = learner.play("every 2 s", "Cut off its node", after=2)
-    assert learner.red_seats() == learner.forgotten_seats()
-    source = learner.cluster.events(kind="sandbox_restarted")[-1].detail.get("restored_from")
-    # On a busy machine, a checkpoint may reach the other nodes just before the cut, or the lease may expire first.
-    was_rescued = source == "state directory" and not learner.red_seats()
-    assert ("machines without a shared disk would have lost" in text) == was_rescued
-    assert (words.SHARED_DISK in text) == was_rescued
+    cluster = learner.cluster
+    monkeypatch.setitem(box_office.CHECKPOINTS, "every 2 s", sl.Checkpoint(every=0.2))
+    learner.press("every 2 s")
+    learner.watch_until(lambda: learner.office.show.last_seat)
+    (shop,) = cluster.sandboxes()
+    # However the partition is timed, the next sales are saved in the directory and on no other node.
+    for other in {node.name for node in cluster.nodes()} - {shop.node}:
+        cluster.chaos.cut(shop.node, other)
+    replicated = len(learner.office.show.customers)
+    learner.watch_until(lambda: learner.office.show.last_seat > replicated)
+    learner.press("Pause")
+    cluster.sleep(scaled(0.5))
+    learner.press("Cut off its node")
+    text = learner.result()
+    assert learner.office.show.restart.detail["restored_from"] == "state directory"
+    assert learner.red_seats() == learner.forgotten_seats() == []
+    assert "machines without a shared disk would have lost" in text
+    assert words.SHARED_DISK in text
     assert "✓" not in text
 
 

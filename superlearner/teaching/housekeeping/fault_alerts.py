@@ -10,6 +10,7 @@ from typing import Any
 from superlearner import setting
 from superlearner.core.health.alerts import Alert
 from superlearner.core.history import Event
+from superlearner.core.link_faults import SCHEDULER
 from superlearner.errors import SuperlearnerError
 
 
@@ -37,7 +38,15 @@ def explained(alerts: Iterable[Alert], faults: Iterable[Event], most: int) -> It
     >>> list(explained([alert], faults, most=3)), list(explained([alert], faults[1:], most=3))
     (['flapping-1'], [])
     """
-    struck = Counter(fault.node for fault in faults if fault.sandbox is None and fault.node is not None)
+    struck = Counter(node for fault in faults if fault.sandbox is None for node in _victims(fault))
     for alert in alerts:
         if alert.rule == "flapping" and alert.acknowledged is None and struck[alert.node or ""] > most:
             yield alert.id
+
+
+def _victims(fault: Event) -> set[str]:
+    """Return the node that a fault was aimed at, or those whose link to the scheduler it affects."""
+    if fault.node is not None:
+        return {fault.node}
+    links = fault.detail.get("links") or ()
+    return {end for link in links if SCHEDULER in link for end in link} - {SCHEDULER}

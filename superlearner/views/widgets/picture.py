@@ -62,10 +62,10 @@ class LivePicture(Board):
         self.changed()
 
     def set_callers(
-        self, *, waiting: int = 0, since: float | None = None, rate: float = 0.0, noun: str = "call"
+        self, *, waiting: int = 0, waited: float | None = None, rate: float = 0.0, noun: str = "call"
     ) -> None:
-        """Show how many callers are waiting, since which Unix time, and how many arrive per second."""
-        self._callers = {"waiting": waiting, "since": since, "rate": rate, "noun": noun}
+        """Show how many callers are waiting, for how many seconds at most, and how many arrive per second."""
+        self._callers = {"waiting": waiting, "waited": waited, "rate": rate, "noun": noun}
         self.changed()
 
     def draw(self, snapshot: ClusterSnapshot) -> None:

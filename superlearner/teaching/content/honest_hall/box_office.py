@@ -144,6 +144,8 @@ class BoxOffice:
             await self._follow_recovery(self.show.strike)
         if self.is_selling:
             await self._sell()
+        elif self.show.waiting:
+            self._changed()  # their waiting times still grow
 
     async def _handle(self, button: Button) -> None:
         show = self.show

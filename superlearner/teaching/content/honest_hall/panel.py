@@ -136,9 +136,18 @@ class HonestHall(Panel):
         if self._pictured != office.halls:
             self._pictured = office.halls
             self._picture.show(self._id, label="shop")
+        self._draw_callers()
+
+    def _draw_callers(self) -> None:
         now = self._cluster.time()
-        waiting = sum(one.reply is None and one.waited(now) > _NOTICEABLE for one in show.customers)
-        self._picture.set_callers(waiting=waiting, rate=RATE if office.is_selling else 0, noun="customer")
+        waits = [one.waited(now) for one in self._office.show.customers if one.reply is None]
+        noticeable = [wait for wait in waits if wait > _NOTICEABLE]
+        self._picture.set_callers(
+            waiting=len(noticeable),
+            waited=max(noticeable, default=None),
+            rate=RATE if self._office.is_selling else 0,
+            noun="customer",
+        )
 
     def _draw_caption(self, caption: words.Caption) -> None:
         self._caption.value = (
