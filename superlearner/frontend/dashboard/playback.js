@@ -10,14 +10,19 @@ const LATE = 2;
 const CLOSEST = 0.02;
 /** Seconds for which metrics are kept. */
 export const LONGEST_SPAN = 3600;
+/** Seconds by which the page may run ahead of a simulated clock, which can lag or stand still. */
+const MAX_LEAD = 2;
 /** Milliseconds between two frames. */
 const FRAME = { playing: 50, countdown: 200, idle: 1000 };
 
 /** @type {(record: any) => RunData} */
 const runOf = (record) => /** @type {any} */ (new Run(record));
 
+/** The cluster's time when a view was sent. @param {View} view */
+const timeOf = ({ now, state }) => Math.max(now ?? 0, state.at);
+
 /** How far this clock is ahead of the cluster's, including the message's latency. @param {View} view */
-const skewOf = ({ now, state }) => Date.now() / 1000 - Math.max(now ?? 0, state.at);
+const skewOf = (view) => Date.now() / 1000 - timeOf(view);
 
 /** The total of the pauses that last at least `least` seconds. @type {(changes: Change[], least: number) => number} */
 const totalHold = (changes, least) =>
@@ -77,7 +82,10 @@ export class Playback {
 
   /** The latest time that can be shown. */
   get end() {
-    return this.hasEnded ? this.run.last.at : (this.kernelEnded || Date.now() / 1000) - this.skew;
+    if (this.hasEnded) return this.run.last.at;
+    const view = this.model.get("view");
+    const estimate = (this.kernelEnded || Date.now() / 1000) - this.skew;
+    return view.real ? estimate : Math.min(estimate, timeOf(view) + MAX_LEAD);
   }
 
   /** The time that is shown. */
@@ -233,7 +241,8 @@ export class Playback {
   extend(view) {
     const { state, n, changes = [], samples = [], placed = [] } = view;
     if (this.hasEnded && this.isLive) this.mode = "still";
-    this.skew = Math.min(this.skew, skewOf(view)); // the least latency gives the best estimate
+    // For a real clock, the least latency gives the best estimate.
+    this.skew = view.real ? Math.min(this.skew, skewOf(view)) : skewOf(view);
     const unseen = changes.filter((change) => change.n > this.run.count);
     const hasGap = n > this.run.count && unseen[0]?.n !== this.run.count + 1;
     if (hasGap) this.replace({ start: state, first: n });

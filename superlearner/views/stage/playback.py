@@ -141,7 +141,7 @@ class Playback:
             "real": real,
             "live": True,
             "note": note,
-            "now": time.time(),
+            "now": time.time() if real else snapshot.at,
             "state": self.state,
             "n": self.count,
             "changes": changes,
