@@ -13,6 +13,7 @@ from panel_kit import ask
 from superlearner.testing import VirtualCluster
 from superlearner.views import Dashboard
 from superlearner.views.stage.layout import stage
+from superlearner.views.stage.playback import live_playback
 
 
 @pytest.fixture
@@ -80,6 +81,24 @@ def test_the_charts_follow_the_selection(cluster, dashboard):
     assert lines("") == ["counter", "hall"]
     assert lines("hall/hall_a") == ["hall errors", "hall calls"]
     assert lines("@alpha") == ["counter"]
+
+
+def test_a_lost_node_stays_listed_after_it_has_rejoined(cluster, dashboard):
+    live = cluster.live_snapshot
+    playback = live_playback(live.snapshot)
+    cluster.chaos.kill_node("gamma")
+    cluster.sleep(20)
+    view = playback.update(live, real=False, note="")
+    (problem,) = view["state"]["problems"]
+    assert problem["about"] == "@gamma"
+    assert problem["text"].endswith("and has rejoined.")
+
+
+def test_the_page_follows_the_simulated_clock(cluster, dashboard):
+    live = cluster.live_snapshot
+    cluster.sleep(20)
+    view = live_playback(live.snapshot).update(live, real=False, note="")
+    assert view["now"] == pytest.approx(live.samples["alpha"][-1]["at"], abs=1)
 
 
 def test_samples_reveal_problems(cluster, dashboard):

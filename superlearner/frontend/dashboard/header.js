@@ -91,8 +91,10 @@ export class Header {
         total(faults, plural(faults, "fault")),
       ].map((parts) => html("span", {}, ...parts)),
     );
-    const problems = state.alerts.length + (state.problems?.length ?? 0);
-    refill(this.problems, problems, () => total(problems, plural(problems, "problem")));
-    this.problems.classList.toggle("bad", problems > 0);
+    const problems = [...state.alerts, ...(state.problems ?? [])];
+    const count = problems.length;
+    const isAnyActive = problems.some(({ tone }) => tone !== "well");
+    refill(this.problems, count, () => total(count, plural(count, "problem")));
+    this.problems.classList.toggle("bad", isAnyActive);
   }
 }

@@ -1,5 +1,5 @@
 // Lists of what is wrong: the active faults, which are always in view, and the problems and alerts in the panel.
-import { html } from "../shared/elements.js";
+import { html, setText } from "../shared/elements.js";
 import { sandboxIn } from "./keys.js";
 import { refill } from "./refill.js";
 
@@ -43,11 +43,15 @@ export class Problems {
     const ownerOf = (key = "") => sandboxIn(key) || key;
     const owner = ownerOf(selection.key);
     const listed = [...problems, ...alerts].filter(({ about }) => !owner || ownerOf(about) === owner);
-    refill(this.element, [listed, owner, toolbar.canAct], () => {
+    // A text may contain a count that keeps changing, which must not replace the links.
+    const subjects = listed.map(({ key, about, known }) => [key, about, known]);
+    refill(this.element, [subjects, owner, toolbar.canAct], () => {
       if (!owner && !listed.length)
         return [html("li", { class: "soft" }, "There are no problems or alerts.")];
-      return listed.map(({ key, text, about, known }) => {
-        const what = html("span", {}, "▲ ", about && !owner ? selection.link(about, text) : text);
+      return listed.map(({ key, about, known }) => {
+        const label = about && !owner ? selection.link(about) : html("span");
+        label.classList.add("problem-text");
+        const what = html("span", {}, "▲ ", label);
         if (!key) return html("li", {}, what); // only an alert has a key
         const action = known
           ? html("small", {}, `acknowledged by ${known}`)
@@ -55,5 +59,8 @@ export class Problems {
         return html("li", { "data-key": key, "data-known": Boolean(known) }, what, action);
       });
     });
+    for (const [index, label] of this.element.querySelectorAll(".problem-text").entries()) {
+      setText(label, listed[index].text);
+    }
   }
 }

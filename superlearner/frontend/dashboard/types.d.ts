@@ -5,6 +5,8 @@ export interface Problem {
   /** The id of an alert. */
   key?: string;
   text: string;
+  /** `well` if it is over. */
+  tone?: string;
   /** The key of its subject on the stage. */
   about?: string;
   /** Who has acknowledged the alert. */

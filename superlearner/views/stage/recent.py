@@ -36,6 +36,8 @@ class RecentEvents:
     stuck: frozenset[str] = frozenset()
     #: "lost" or "fenced" for each such node, until it rejoins.
     gone: Mapping[str, str] = field(default_factory=dict)
+    #: When each node last failed, and why.
+    lost_nodes: Mapping[str, tuple[float, str]] = field(default_factory=dict)
     aftermath: Aftermath = field(default_factory=Aftermath)
     #: When each sandbox last restarted without a checkpoint.
     fresh: Mapping[str, float] = field(default_factory=dict)
@@ -61,6 +63,7 @@ class RecentEvents:
         return {
             "fresh": [id for id, at in self.fresh.items() if at > since and id in shown],
             "gave_up": {id: name for id, (name, at) in self.gave_up.items() if at > since and id in shown},
+            "lost_nodes": {name: why for name, (at, why) in self.lost_nodes.items() if at > since},
             "again": self.again > since,
             "storm": len(self.deaths) == STORM
             and self.deaths[0][0] > now - CRASH_WINDOW
@@ -97,6 +100,9 @@ class RecentEvents:
         if not _is_failure(event):
             return later
         known = {id: at for id, at in later.trouble.items() if at > event.at - RECENT_SECONDS}
+        if event.kind == "node_lost" and event.node:
+            lost = {name: last for name, last in later.lost_nodes.items() if name in before.node_rows}
+            later = replace(later, lost_nodes={**lost, event.node: (event.at, reason(event.reason))})
         deaths = later.deaths
         if event.kind == "process_exited":
             deaths = (*deaths, (event.at, event.sandbox or ""))[-STORM:]

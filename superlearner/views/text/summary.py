@@ -56,8 +56,8 @@ def names(ids: Sequence[str], plural: str = "sandboxes") -> str:
 
 
 def problems(state: State) -> list[Headline]:
-    """Return what is wrong with single sandboxes and processes, the most important first."""
-    rules = (_failed, _failing, _suspended, _stuck, _queues, _symptoms)
+    """Return what is wrong with single sandboxes and processes, the most important first, and recent outages."""
+    rules = (_failed, _failing, _suspended, _stuck, _queues, _symptoms, _rejoined)
     return list(islice((line for rule in rules for line in rule(state)), MAX_PROBLEMS))
 
 
@@ -103,6 +103,13 @@ def _lost_nodes(state: State) -> Iterator[Headline]:
         verb = ("is " if len(gone) == 1 else "are ") + ("now running" if run else "starting")
         outcome = f"{names(gone)} {verb} on {names(homes, 'nodes')}"
         yield {"tone": "busy", "text": f"{name} is {word}; {outcome}.", "about": f"@{name}"}
+
+
+def _rejoined(state: State) -> Iterator[Headline]:
+    """Report recent outages: a killed node is often back, and its alert resolved, before anyone has looked."""
+    for name, why in state.get("recent", {}).get("lost_nodes", {}).items():
+        if state["nodes"].get(name, {}).get("status") == "up":
+            yield {"tone": "well", "text": f"{name} was lost ({why}), and has rejoined.", "about": f"@{name}"}
 
 
 def _failed(state: State) -> Iterator[Headline]:
