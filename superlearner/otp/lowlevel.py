@@ -32,6 +32,7 @@ from superlearner.otp._processes.class_host import ClassHost
 from superlearner.otp._processes.deadlines import Deadline, Deadlines
 from superlearner.otp._processes.gateway import Gateway, OnDown, SandboxAddress
 from superlearner.otp._processes.kernel import Kernel, label
+from superlearner.otp._processes.private_calls import PrivateCaller
 from superlearner.otp._processes.process import (
     CALL,
     CAST,

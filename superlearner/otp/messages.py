@@ -235,14 +235,14 @@ def exit_reason(error: BaseException) -> Any:
 
 
 def _traceback(error: BaseException) -> str:
-    where = _without_otp_frames(error)
+    where = without_otp_frames(error)
     try:
         return "".join(tracebacks.format_exception(type(error), error, where))
     except Exception:  # the error may contain objects that cannot be formatted, such as notes
         return "".join([*tracebacks.format_tb(where), one_line(error)])
 
 
-def _without_otp_frames(error: BaseException) -> TracebackType | None:
+def without_otp_frames(error: BaseException) -> TracebackType | None:
     """Return the traceback without the runtime's frames at its beginning."""
     step = error.__traceback__
     while (

@@ -12,10 +12,12 @@ import pytest
 import superlearner as sl
 from superlearner.cluster.client.literal_calls import parse_arguments, send
 from superlearner.core.inspection import last_exception, why_here
-from superlearner.errors import MethodRaised, RequestIdTaken
+from superlearner.errors import CheckpointFailed, MethodRaised, RequestIdTaken
 from superlearner.examples.catalog import EXAMPLES, create
 from superlearner.otp import GenServer, Reply, child, monitor, self_, send_after, supervisor
 from superlearner.testing import VirtualCluster
+from superlearner.views.controls.access import Access
+from superlearner.views.controls.details import SandboxDetails
 
 
 class Cart:
@@ -182,7 +184,8 @@ def test_paused_sandbox_times_out_and_recovers(either, fresh):
 def test_story_has_the_last_crash_and_the_reason_for_the_node(virtual):
     office = virtual.create_sandbox("office", OFFICE, node="alpha")
     assert why_here(virtual.story("office")) == "It was created on alpha (placement: it was asked for)."
-    assert "no change" in send(office, "'crash'", process="ann").text
+    with pytest.raises(sl.ProcessDied):
+        office.call("ann", "crash")
     office.migrate("beta")
     assert why_here(virtual.story("office")).startswith("It migrated from alpha to beta")
     virtual.chaos.kill_node("beta")
@@ -199,6 +202,75 @@ def test_line_of_python_does_what_was_sent(either, fresh):
     failed = send(either.sandbox(fresh), '"plum"', method="add")
     assert (failed.ok, failed.text, failed.outcome) == (False, "KeyError: 'plum'", "method_raised")
     assert "pear" not in repr(either.events(sandbox=fresh))
+
+
+class Vault(GenServer):
+    def init(self):
+        return {}
+
+    def handle_call(self, request, sender, state):
+        return state[request] if isinstance(request, str) else request
+
+
+class AsyncVault(Vault):
+    async def handle_call(self, request, sender, state):
+        await asyncio.sleep(0)
+        return super().handle_call(request, sender, state)
+
+
+@pytest.mark.parametrize(
+    ("server", "text", "recover", "restarts"),
+    [
+        (Vault, "'moonlight'", True, 3),
+        (AsyncVault, "'moonlight'", False, 0),
+        (Vault, "('moonlight', 1)", False, 3),
+    ],
+)
+def test_a_crash_from_send_is_logged_without_the_message(either, fresh, server, text, recover, restarts):
+    app = supervisor([child(server, id="vault", name="vault", recover=recover)], max_restarts=restarts)
+    sandbox = either.create_sandbox(fresh, app)
+    assert "moonlight" in send(sandbox, text, process="vault").text
+    while not (crash := last_exception(either.story(fresh))):
+        either.sleep(0.02)
+    assert crash.text in ("KeyError", "BadReturn")
+    either.sleep(0.3)  # for the events of the restart
+    assert "moonlight" not in repr([event.as_dict() for event in either.events(sandbox=fresh)])
+
+
+class Ledger:
+    def __init__(self):
+        self.entries = sl.DurableDict()
+
+    def add(self):
+        self.entries[len(self.entries)] = bytes(100_000)
+        return len(self.entries)
+
+
+def test_a_listed_checkpoint_can_be_restored_after_it_was_replaced(either, fresh, request):
+    ledger = either.actor(Ledger, name=fresh, durable=True)
+    ledger.add().result()
+    request.addfinalizer(either.live_snapshot.watch(lambda: None))
+    panel = SandboxDetails(either, fresh, Access())
+    chosen = panel.read("Checkpoints", [])["checkpoints"][0]["id"]
+    for _ in range(8):
+        ledger.add().result()
+        assert panel.read("Checkpoints", [], choosing=True)["checkpoints"][0]["id"] == chosen
+    assert panel.read("Checkpoints", [])["checkpoints"][0]["id"] != chosen
+    either.sandbox(fresh).restore(*map(int, chosen.split("-")))
+    either.sandbox(fresh).migrate()
+    assert ledger.add().result() == 2
+
+
+def test_a_closed_panel_keeps_no_checkpoint(virtual):
+    ledger = virtual.actor(Ledger, name="ledger", durable=True)
+    ledger.add().result()
+    virtual.live_snapshot.watch(lambda: None)
+    listed = SandboxDetails(virtual, "ledger", Access()).read("Checkpoints", [])["checkpoints"][0]["id"]
+    for _ in range(8):
+        ledger.add().result()
+    virtual.sleep(31)
+    with pytest.raises(CheckpointFailed, match="no checkpoint"):
+        virtual.sandbox("ledger").restore(*map(int, listed.split("-")))
 
 
 def test_message_is_one_literal(virtual):

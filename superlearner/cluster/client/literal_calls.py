@@ -45,7 +45,7 @@ def send(sandbox: Any, text: str, *, process: str | None = None, method: str | N
         call = partial(sandbox.call_method, method, args, kwargs)
         python = f"cluster.actor({sandbox.id!r}).{method}{written}.result()"
     elif len(args) == 1 and not kwargs:
-        call = partial(sandbox.call, process, args[0])
+        call = partial(sandbox._call_privately, process, args[0])  # noqa: SLF001
         python = f"cluster.sandbox({sandbox.id!r}).call({process!r}, {written.removeprefix('(')}"
     else:
         raise InvalidSpec('A message is one value, such as "buy" or ("add", 5); nothing was sent.')

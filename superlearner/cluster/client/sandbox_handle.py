@@ -759,6 +759,16 @@ class SandboxHandle(HasMode[Mode]):
             verb, self.id, target, body, timeout=timeout, idempotent=idempotent
         )
 
+    def _call_privately(self, target: Any, request: Any) -> Any:
+        """Like `call`, but a crash that the request causes is logged without it."""
+        work = self._request("ask", process_address(target), (None, request), setting.get("call-timeout"))
+        return self._session.run(work)
+
+    def _pin_checkpoints(self, again: list[tuple[int, int]]) -> Any:
+        """Keep checkpoints restorable for a while, see `Instance.pin_checkpoints`."""
+        work = self._request("instance", "pin_checkpoints", ((again,), {}), INSPECT_TIMEOUT, idempotent=True)
+        return self._session.run(work)
+
     async def _inspect(self, request: bytes, timeout: float) -> Any:
         with contextlib.suppress(CallTimeout):
             arguments = (request, timeout)

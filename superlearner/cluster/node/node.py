@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from superlearner.cluster.node.sandbox_actor import SandboxActor
 
 #: Requests handled by the instance itself, not its host process.
-INSTANCE_QUERIES = frozenset({"info", "inspect", "logs", "output_after", "take_values"})
+INSTANCE_QUERIES = frozenset({"info", "inspect", "logs", "output_after", "pin_checkpoints", "take_values"})
 #: Same signature as `superlearner.cluster.node.telemetry.NodeMeter.sample`.
 Measure = Callable[[Iterable[int], Mapping[str, int]], Awaitable[dict[str, Any]]]
 

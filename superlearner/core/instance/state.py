@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Literal
 
@@ -250,8 +250,10 @@ class InstanceState:
         started: dict[str, Any] = yield RunExclusively(_RESTARTS, self._restart(reason))
         return started
 
-    def restore(self, epoch: int, seq: int) -> Steps[dict[str, Any]]:
-        """Start the host again from an existing checkpoint, and store its state as the newest.
+    def restore(
+        self, epoch: int, seq: int, pinned: Sequence[CheckpointVersion] = ()
+    ) -> Steps[dict[str, Any]]:
+        """Start the host again from a stored or `pinned` checkpoint, and store its state as the newest.
 
         Raises
         ------
@@ -260,17 +262,17 @@ class InstanceState:
         StartFailed
             The host did not start again; the instance has been closed.
         """
-        stored: dict[str, Any] = yield RunExclusively(_RESTARTS, self._restore(epoch, seq))
+        stored: dict[str, Any] = yield RunExclusively(_RESTARTS, self._restore(epoch, seq, pinned))
         return stored
 
-    def _restore(self, epoch: int, seq: int) -> Steps[dict[str, Any]]:
+    def _restore(self, epoch: int, seq: int, pinned: Sequence[CheckpointVersion]) -> Steps[dict[str, Any]]:
         if self.status != "running":
             raise CheckpointFailed(self.spec.id, f"the sandbox is {self.status}")
         try:
             versions = yield from fetch(self._order, self.checkpoints)
         except Interrupted as error:
             raise CheckpointFailed(self.spec.id, f"nothing was restored, as {error.reason}") from None
-        if (version := find(versions, (epoch, seq))) is None:
+        if (version := find([*versions, *pinned], (epoch, seq))) is None:
             raise CheckpointFailed(self.spec.id, f"there is no checkpoint {seq} of epoch {epoch}")
         started = yield from self._restart(f"{RESTORED} {seq} of epoch {epoch}", version)
         stored = yield from self.checkpoint()

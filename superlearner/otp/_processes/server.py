@@ -23,6 +23,7 @@ from superlearner.otp._processes.brief import brief, head
 from superlearner.otp._processes.class_host import ClassHost
 from superlearner.otp._processes.code_change import after_code_change, converts, why_doubtful, why_unfit
 from superlearner.otp._processes.kernel import Kernel, label
+from superlearner.otp._processes.private_calls import PrivateCaller, PrivateExit
 from superlearner.otp._processes.process import (
     CALL,
     CAST,
@@ -80,6 +81,8 @@ class ServerProcess(Process):
         self.pickled_version: bytes | None = None
         self._continuation: Any = ABSENT
         self._terminating = False
+        #: The caller of the latest call.
+        self._caller: Pid | None = None
         #: Sends the reply of ``Stop(reply=...)``, after `terminate`.
         self._final_reply: Callable[[], None] | None = None
         self._timeout: float | None = None
@@ -298,6 +301,7 @@ class ServerProcess(Process):
 
     def _serve_call(self, sender: Sender) -> bool:
         self.current = "handle_call"
+        self._caller = sender.pid
         self.unanswered[sender] = None
         request = sender.request
         sender.request = None
@@ -431,7 +435,11 @@ class ServerProcess(Process):
             return
         reason = exit_reason(error)
         if isinstance(reason, Exit):
-            self._note_failure(error, message)
+            if self.current == "handle_call" and isinstance(self._caller, PrivateCaller):
+                reason = PrivateExit(error)
+                self.failure = {"message": "a call from the dashboard"}
+            else:
+                self._note_failure(error, message)
         if self.outcome is None:
             self._start_ended("error", reason)
         else:

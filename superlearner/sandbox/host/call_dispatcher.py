@@ -10,7 +10,7 @@ from typing import Any, NoReturn
 from superlearner._util.clocks import monotonic
 from superlearner.core.durability.stamps import Stamp
 from superlearner.errors import CallTimeout, ProcessDied
-from superlearner.otp.lowlevel import Deadline, Deadlines, Kernel
+from superlearner.otp.lowlevel import Deadline, Deadlines, Kernel, PrivateCaller
 from superlearner.sandbox.host.actor import Invoke, Read
 from superlearner.sandbox.host.batched_calls import BatchedCalls, ResponseBatcher
 from superlearner.sandbox.host.checkpointed_responses import CheckpointedResponses, post_deferred
@@ -101,9 +101,10 @@ class CallDispatcher:
         self._loop.call_soon(self._encoder.fail, self._write_batched, number, error)
 
     def ask(self, number: int, target: Any, payload: bytes, timeout: float | None, arrived: float) -> None:
-        """Handle a call from a process of another sandbox, which the callee sees as the sender."""
+        """Handle a call from a process of another sandbox, or (without a caller) a client's private call."""
         try:
             caller, request = loads(payload, "the request")
+            caller = PrivateCaller(self._kernel.outside) if caller is None else caller
             answer = self._post_call(target, request, caller, None, arrived)
         except BaseException as error:
             self._encoder.fail(self._write, number, error)

@@ -11,7 +11,7 @@
  ``["calls", first number, target, payloads, timeout]`` | as for calls, or ``[numbers, OK, values]`` |
  ``["pause_timers", paused]``: its instance has stopped passing on requests, or resumes | none |
  ``["cast" or "send", 0, target, payload, None]`` | none |
- ``["ask", number, target, payload, timeout]``: a call from another sandbox, ``(caller, request)`` | as for a call |
+ ``["ask", number, target, payload, timeout]``: from another sandbox or Send, ``(caller, request)`` | as for a call |
  ``["once", number, envelope, payload, timeout]``: a call with an id, ``(caller, id, request)`` | as for a call |
  ``["watch", number, target, key, None]`` | ``[number, OK, (pid, text, reason)]`` when that process exits |
  ``["unwatch", 0, key, payload, None]`` | ``[number of the watch, OK, nothing]`` |

@@ -22,6 +22,7 @@ from superlearner._util.clocks import monotonic, unix_time
 from superlearner.core.control.instructions import StartInstance
 from superlearner.core.durability.checkpoints import CheckpointVersion, LargeState
 from superlearner.core.history import Event
+from superlearner.core.info import CheckpointInfo
 from superlearner.core.instance import decisions, quiescing
 from superlearner.core.instance.decisions import Decision, HostCheckpoint, Interrupted, StartedHost, Steps
 from superlearner.core.instance.state import InstanceState
@@ -37,6 +38,7 @@ from superlearner.sandbox.instance.output import (
     exit_output,
     join_output,
 )
+from superlearner.sandbox.instance.pinned_checkpoints import PinnedCheckpoints
 from superlearner.sandbox.instance.request_queue import RequestQueue
 from superlearner.sandbox.instance.services import NodeServices, OutgoingMessages, Peer, ResponseCallback
 from superlearner.sandbox.instance.value_reports import ValueReports
@@ -80,6 +82,7 @@ class Instance:
         self._recovery: asyncio.Task[None] | None = None
         self._traced = order.spec.labels.get(TRACED) == "yes"
         self._values = ValueReports(self._report, traced=self._traced)
+        self._pinned = PinnedCheckpoints()
         self._last_cpu = (0.0, 0.0)
 
     @property
@@ -108,6 +111,7 @@ class Instance:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
         self._checkpoints.release()
+        self._pinned.release()
         self._values.cancel()
         self._requests.statistics.latency.take()  # passes its last calls on to the node's next sample
         return {"reason": self._state.reason, "turned_away": self._requests.turned_away}
@@ -124,7 +128,17 @@ class Instance:
 
     async def restore(self, epoch: int, seq: int) -> dict[str, Any]:
         """Roll back to an existing checkpoint, see `InstanceState.restore`; return the same as `checkpoint`."""
-        return await self._run(self._state.restore(epoch, seq))
+        return await self._run(self._state.restore(epoch, seq, tuple(self._pinned.versions().values())))
+
+    async def pin_checkpoints(self, again: Sequence[tuple[int, int]]) -> list[CheckpointInfo]:
+        """Keep checkpoints for `restore`, and list them: those of `again` that are still pinned, or else the newest."""
+        pinned = self._pinned.versions()
+        versions = [pinned[one] for one in again if one in pinned]
+        if not versions:
+            stored = self._services.checkpoints.newest(self.spec.id)
+            versions = [one for one in stored if one.epoch == self.epoch]
+        self._pinned.pin(versions)
+        return [CheckpointInfo(*one.version, one.size, one.at, (self.node,)) for one in versions]
 
     async def checkpoint(self, settle: float = 0) -> dict[str, Any]:
         """Take a checkpoint now and store it on the node and its peers, see `InstanceState.checkpoint`."""

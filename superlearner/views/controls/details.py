@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
-from contextlib import AbstractContextManager, nullcontext
-from dataclasses import asdict
+from contextlib import AbstractContextManager, nullcontext, suppress
+from dataclasses import asdict, replace
 from typing import Any
 
 from superlearner.cluster.client.checkpoint_watch import CheckpointWatch
 from superlearner.cluster.wire.addresses import plain_address
 from superlearner.core.history import Event
-from superlearner.core.info import CheckpointListing, NodeInfo, ProcessInfo, SandboxInfo
+from superlearner.core.info import CheckpointInfo, CheckpointListing, NodeInfo, ProcessInfo, SandboxInfo
 from superlearner.core.inspection import Inspection, last_exception, why_here
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import SuperlearnerError, UnknownNode
@@ -78,6 +78,7 @@ class SandboxDetails:
         self._sandbox = cluster.sandbox(self._id)
         self._access = access
         self._checkpoint_watch = CheckpointWatch()
+        self._pinned: Sequence[CheckpointInfo] = ()
         self._recorded: set[str] = set()
         self._story: Sequence[Event] = ()
         self._story_ends_with: Event | None = None
@@ -87,8 +88,13 @@ class SandboxDetails:
         """Return whether a request continues the reads so far."""
         return cluster is self._cluster and key == self._key and time.monotonic() - self._read_at < IDLE
 
-    def read(self, tab: str, expand: Sequence[str]) -> dict[str, Any]:
-        """Return the panel's heading and one tab; `expand` has the paths of the open rows of the state."""
+    def read(self, tab: str, expand: Sequence[str], *, choosing: bool = False) -> dict[str, Any]:
+        """Return the panel's heading and one tab; `expand` has the paths of the open rows of the state.
+
+        While the user is `choosing` a checkpoint, their list stays the same.
+        """
+        if not choosing:
+            self._pinned = ()
         self._read_at = time.monotonic()
         snapshot: ClusterSnapshot = self._cluster.live_snapshot.snapshot
         info = snapshot.sandbox(self._id)
@@ -136,11 +142,26 @@ class SandboxDetails:
                     return {"log": final_output(story) if info.status in DOWN else self._sandbox.logs()}
             case "Checkpoints":
                 with self._reading("list_checkpoints"):
-                    return _checkpoints(self._sandbox.checkpoints(), info)
+                    return _checkpoints(self._restorable(info), info)
             case "Story":
                 return {"why": why_here(story), "story": _story_lines(story)}
             case _:
                 return {}
+
+    def _restorable(self, info: SandboxInfo) -> CheckpointListing:
+        """List the checkpoints, and pin those that the sandbox would soon replace."""
+        again = [(one.epoch, one.seq) for one in self._pinned]
+        self._pinned = ()
+        if info.status == "running":
+            with suppress(SuperlearnerError):  # the listing names the nodes that do not respond
+                self._pinned = self._sandbox._pin_checkpoints(again)  # noqa: SLF001
+        listing: CheckpointListing = self._sandbox.checkpoints()
+        if not self._pinned:
+            return listing
+        found = {(one.epoch, one.seq): one for one in self._pinned}
+        newest = max(found)
+        found |= {(one.epoch, one.seq): one for one in listing.found if (one.epoch, one.seq) <= newest}
+        return replace(listing, found=tuple(found[key] for key in sorted(found, reverse=True)))
 
     def _read_story(self) -> Sequence[Event]:
         """Return the story, which is requested again only after a new event."""

@@ -64,7 +64,7 @@ class PanelRequests:
                 details = self._details
                 if details is None or not details.is_open_for(cluster, key):
                     details = self._details = SandboxDetails(cluster, key, self._access)
-                return details.read(tab, expand)
+                return details.read(tab, expand, choosing=bool(request.get("choosing")))
             case {"ask": "send", "sandbox": str(id), "method": str(method), "text": str(text)}:
                 return self._send("call_actor", cluster.sandbox(id), text, method=method)
             case {"ask": "send", "sandbox": str(id), "process": str(process), "text": str(text)}:

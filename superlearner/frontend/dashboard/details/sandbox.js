@@ -71,7 +71,13 @@ export class SandboxDetails {
   }
 
   get question() {
-    return { key: this.key, tab: this.tab, expand: [...this.state.expanded] };
+    return { key: this.key, tab: this.tab, expand: [...this.state.expanded], choosing: this.isChoosing };
+  }
+
+  /** Whether the user is about to restore a checkpoint, so that their list must not change. */
+  get isChoosing() {
+    if (this.tab !== "Checkpoints") return false;
+    return this.list.matches(":hover, :focus-within") || this.toolbar.state.armed?.name === "restore";
   }
 
   /** @param {string} tab */
