@@ -75,7 +75,7 @@ def packages() -> Iterator[Check]:
             "package superlearner",
             ok=False,
             found="not installed",
-            advice="run `pip install -e .` in its directory",
+            advice="run `pip install .` in its directory",
         )
         return
     for text in wanted:

@@ -231,7 +231,7 @@ def page(measured: Mapping[str, Any]) -> str:
     tables = [table(what, sizes) for what, sizes in measured["sizes"].items() if sizes]
     others = [one["others"] for sizes in measured["sizes"].values() for one in sizes.values()]
     return "\n".join(tables) + (
-        f"\nMeasured once each, the last on {measured['date']}, with `.venv/bin/python tests/benchmarks/growth.py`: "
+        f"\nMeasured once each, the last on {measured['date']}, with `python tests/benchmarks/growth.py`: "
         f"{measured['machine']}. Other work used up to {max(others, default=0):.0f} % of the processors.\n"
     )
 

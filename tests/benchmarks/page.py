@@ -145,7 +145,7 @@ def hardware() -> str:
 def machine(busy: float) -> str:
     """Describe the machine, and the other load on its CPUs."""
     return (
-        f"Measured on {dt.datetime.now(dt.UTC):%Y-%m-%d} with `.venv/bin/python tests/benchmarks/page.py`: "
+        f"Measured on {dt.datetime.now(dt.UTC):%Y-%m-%d} with `test-venv/bin/python tests/benchmarks/page.py`: "
         f"{hardware()}. Background CPU load: {busy:.0f} %.\n"
     )
 

@@ -218,7 +218,7 @@ class ClusterTransport:
             else:
                 error.advice = (
                     "Restart the cluster with this client's version: for the local cluster, run "
-                    "`superlearner stop --keep`, then `superlearner start`."
+                    "`superlearner stop --keep`, then connect again."
                 )
             raise error
         if self.cluster_id not in {None, hello.get("cluster")}:
