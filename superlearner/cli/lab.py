@@ -204,12 +204,13 @@ class JupyterLab:
 @contextmanager
 def jupyterlab(root: Path, *, port: int, browser: bool, simulated: bool = False) -> Iterator[JupyterLab]:
     """Start JupyterLab without waiting for it, and stop it after the block."""
+    from superlearner._util.os_compat.process_trees import module_arguments
+
     token = secrets.token_urlsafe(24)
     server = subprocess.Popen(
         [
             sys.executable,
-            "-m",
-            "superlearner.cli.server",
+            *module_arguments("superlearner.cli.server"),
             *arguments(root, port=port, browser=browser, simulated=simulated),
         ],
         # Not on the command line, which every user of the machine can read.
@@ -248,9 +249,8 @@ def serve(server: JupyterLab, root: Path) -> None:
         )
         code = server.process.wait()
     finally:
-        shut_down(
-            server.process
-        )  # before the cluster stops, so that kernels can destroy their temporary sandboxes
+        # Before the cluster stops, so that kernels can destroy their temporary sandboxes.
+        shut_down(server.process)
     if code != 0 or not listened:
         raise LabFailed(f"JupyterLab exited with code {code}.")
 

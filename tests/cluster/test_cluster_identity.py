@@ -8,7 +8,8 @@ import os
 import socket
 import subprocess
 import sys
-from contextlib import contextmanager
+import threading
+from contextlib import closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
@@ -24,6 +25,8 @@ from superlearner._util.os_compat.process_trees import start_python
 from superlearner._util.os_compat.signals import has_exited
 from superlearner.cluster.local.hub_servers import HubServers, server_of_kernel
 from superlearner.cluster.local.launch import start_daemon, stop_daemon
+from superlearner.cluster.local.not_found import not_found
+from superlearner.cluster.storage import state_dir
 from superlearner.cluster.storage.connection_file import (
     GUARDIAN_LOCK,
     ConnectionInfo,
@@ -89,11 +92,36 @@ def test_a_pinned_machine_id_survives_a_new_host_name_and_clock(monkeypatch):
     assert processes.machine_id() == before
 
 
-@pytest.mark.parametrize(("user", "parent", "server"), [("ann", "7", 7), ("", "7", None), ("ann", "", None)])
-def test_only_a_kernel_under_a_hub_has_a_server(monkeypatch, user, parent, server):
-    monkeypatch.setenv("JUPYTERHUB_USER", user)
-    monkeypatch.setenv("JPY_PARENT_PID", parent)
-    assert server_of_kernel() == server
+@pytest.mark.parametrize(
+    ("before", "after", "rebooted"),
+    [("100", "100", False), ("100", "200", True), ("on-linux", "on-another-linux", False)],
+)
+def test_a_new_host_name_hides_no_power_cut_of_a_mac(monkeypatch, tmp_path, before, after, rebooted):
+    monkeypatch.setattr(state_dir, "machine_id", lambda: before)
+    with closing(state_dir.StateDirectory(tmp_path)) as directory:
+        directory.lock()
+        wait_until((tmp_path / "running").exists)
+        mark = (tmp_path / "running").read_bytes()
+    (tmp_path / "running").write_bytes(mark)
+    monkeypatch.setattr(state_dir, "machine_id", lambda: after)
+    monkeypatch.setattr(socket, "gethostname", lambda: "on-another-network")
+    with closing(state_dir.StateDirectory(tmp_path)) as directory:
+        directory.lock()
+        assert directory.rebooted == rebooted
+
+
+def test_only_a_kernel_under_a_hub_has_a_server(monkeypatch):
+    def server(user, parent):
+        monkeypatch.setenv("JUPYTERHUB_USER", user)
+        monkeypatch.setenv("JPY_PARENT_PID", str(parent))
+        return server_of_kernel()
+
+    assert server("ann", os.getpid()) == os.getpid()
+    assert server("", os.getpid()) is None
+    assert server("ann", "") is None
+    assert server("ann", 2**30) is None, "a job on another machine"
+    monkeypatch.setitem(sys.modules, "jupyter_core", None)
+    assert server("ann", os.getpid()) is None
 
 
 def test_the_last_server_counts_but_stale_files_do_not(monkeypatch, tmp_path):
@@ -110,7 +138,7 @@ def test_the_last_server_counts_but_stale_files_do_not(monkeypatch, tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("method", ["fork", pytest.param("spawn", marks=pytest.mark.full)])
+@pytest.mark.parametrize("method", ["auto", pytest.param("spawn", marks=pytest.mark.full)])
 def test_a_cluster_stops_with_its_killed_lab_or_server_and_keeps_its_state(
     own_folders, monkeypatch, tmp_path, method
 ):
@@ -139,6 +167,44 @@ def test_a_cluster_stops_with_its_killed_lab_or_server_and_keeps_its_state(
         with sl.connect() as cluster:
             assert cluster.call("shop/Counter", "increment", timeout=scaled(30)) == 2
         kill(server)
+
+
+@pytest.mark.slow
+def test_a_kernel_waits_for_the_cluster_of_a_killed_lab_and_starts_the_next(own_folders):
+    with running(LAB), sl.connect() as cluster:
+        old = find_connection()
+        rarely = sl.Checkpoint(every=3600)
+        shop = cluster.create_sandbox("shop", "superlearner.cli.demo_app:Counter", checkpoint=rarely)
+        assert shop.call("Counter", "increment") == 1
+        daemon = psutil.Process(cluster.nodes()[0].pid)
+        while daemon.ppid() != old.pid:
+            daemon = daemon.parent()
+        cluster.close()
+        daemon.suspend()  # prolongs the stop
+    resuming = threading.Timer(0.5, daemon.resume)
+    try:
+        wait_until(lambda: find_connection() is None)
+        assert "is stopping" in str(not_found())
+    finally:
+        resuming.start()
+    try:
+        with sl.connect(nodes=1) as cluster:
+            assert not old.alive
+            assert cluster.call("shop/Counter", "increment", timeout=scaled(30)) == 2
+    finally:
+        resuming.join()
+        stop_daemon(find_connection() or old)
+
+
+@pytest.mark.slow
+def test_a_cluster_ignores_a_clone_in_the_working_directory(own_folders, monkeypatch, tmp_path):
+    clone = tmp_path / "clone"
+    (clone / "superlearner").mkdir(parents=True)
+    (clone / "superlearner/__init__.py").write_text("raise ImportError('another version')")
+    monkeypatch.chdir(clone)
+    with sl.Cluster(nodes=1) as cluster:
+        shop = cluster.create_sandbox("shop", "superlearner.cli.demo_app:Counter")
+        assert shop.call("Counter", "increment") == 1
 
 
 @pytest.mark.slow

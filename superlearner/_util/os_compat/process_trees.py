@@ -8,6 +8,7 @@ import sys
 import threading
 import time
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
 from superlearner._util.cpython_compat.stdlib import BASE_EXECUTABLE
@@ -22,6 +23,16 @@ _CREATE_NO_WINDOW = 0x8000000
 #: Seconds to wait for killed descendants, which may be stuck in the kernel, and between two checks.
 _PATIENCE = 5.0
 _POLL = 0.002
+
+
+def module_arguments(module: str) -> list[str]:
+    """Return the arguments with which Python runs a module of this very copy of superlearner.
+
+    ``-m`` alone prefers a copy in the working directory, such as a clone that has changed since it was installed.
+    """
+    here = Path("superlearner/__init__.py")
+    is_shadowed = os.access(here, os.F_OK) and not here.parent.samefile(Path(__file__).parents[2])
+    return ["-P", "-m", module] if is_shadowed else ["-m", module]
 
 
 def start_python(

@@ -54,9 +54,8 @@ class QuietScheduler(Scheduler):
 
         Dask measures silence by the wall clock, so every worker is overdue when a laptop wakes up.
         """
-        for _ in range(
-            _GRACE if SLEEP_GRACE.available else 0
-        ):  # in steps, so that another sleep counts only as one
+        # In steps, so that another sleep of the machine uses up only one of them.
+        for _ in range(_GRACE if SLEEP_GRACE.available else 0):
             if all(time.time() - worker.last_seen <= self.worker_ttl for worker in self.workers.values()):
                 return
             await asyncio.sleep(1)

@@ -14,7 +14,7 @@ from typing import Any
 from superlearner._util.os_compat.files import held
 from superlearner._util.os_compat.liveness import showing_liveness
 from superlearner.cluster.local.hub_servers import HubServers
-from superlearner.cluster.storage.connection_file import GUARDIAN_LOCK, remove_files
+from superlearner.cluster.storage.connection_file import GUARDIAN_LOCK, ORPHANED, remove_files
 from superlearner.errors import ClusterNotFound
 
 #: Restart intensity: after more restarts than this within `MOST_SECONDS`, the cluster is given up.
@@ -79,7 +79,13 @@ class BaseGuardian(ABC):
     def _check_servers(self) -> None:
         """Stop if the cluster was started for Jupyter servers that have all exited."""
         if self._servers is not None and self._servers.have_exited():
-            self._stopping = True
+            self._stop_orphaned()
+
+    def _stop_orphaned(self) -> None:
+        """Stop, and let clients know: nobody waits for this stop, so the next lab may already be starting."""
+        with suppress(OSError):  # the disk is full, or the directory was cleaned
+            Path(self._directory, ORPHANED).touch(0o600)
+        self._stopping = True
 
     def _daemon_settings(self) -> dict[str, Any]:
         takes_over = self._connection is not None  # a previous daemon was killed

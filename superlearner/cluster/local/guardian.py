@@ -123,7 +123,7 @@ class Guardian(BaseGuardian):
                             self._report_ready(read_report(received.splitlines()))
                     elif key.fileobj == 0:
                         selector.unregister(0)
-                        self._stopping = True
+                        self._stop_orphaned()
                     elif self._stop_requested():
                         self._stopping = True
                 self._check_servers()

@@ -7,6 +7,7 @@ watches from outside, and finds further servers as ``jupyter server list`` does.
 from __future__ import annotations
 
 import contextlib
+import importlib.util
 import json
 import os
 from pathlib import Path
@@ -19,7 +20,10 @@ from superlearner.cluster.storage.connection_file import is_zombie
 def server_of_kernel() -> int | None:
     """Return the pid of the server that started this kernel; None outside a kernel, or without JupyterHub."""
     pid = os.environ.get("JPY_PARENT_PID", "")
-    return int(pid) if pid.isdecimal() and os.environ.get("JUPYTERHUB_USER") else None
+    if not (pid.isdecimal() and os.environ.get("JUPYTERHUB_USER")):
+        return None
+    # A kernel's programs inherit its variables, even a job on another machine or a Python without Jupyter.
+    return int(pid) if psutil.pid_exists(int(pid)) and importlib.util.find_spec("jupyter_core") else None
 
 
 class HubServers:

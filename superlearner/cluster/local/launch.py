@@ -22,10 +22,10 @@ from typing import IO
 import psutil
 
 from superlearner import setting
-from superlearner._util.os_compat.process_trees import start_python
+from superlearner._util.os_compat.process_trees import module_arguments, start_python
 from superlearner._util.paths import state_dir
 from superlearner._util.simulated_mode import SIMULATED_VARIABLE
-from superlearner.cluster.local.base_guardian import STOP_FILE, read_report
+from superlearner.cluster.local.base_guardian import STOP_FILE, STOP_TIMEOUT, read_report
 from superlearner.cluster.local.locks import STARTING, locked
 from superlearner.cluster.storage.connection_file import (
     GUARDIAN,
@@ -33,6 +33,7 @@ from superlearner.cluster.storage.connection_file import (
     connection_path,
     daemon_process,
     find_connection,
+    is_orphaned,
     is_zombie,
     journal_path,
     read_connection,
@@ -125,10 +126,12 @@ def start_daemon(
             "config": setting.everything() if setting.is_loaded() else None,
         }
         relay = (
-            ["-m", "superlearner.cluster.local.relay_main"] if not owned and _KERNELS_KILL_DESCENDANTS else []
+            module_arguments("superlearner.cluster.local.relay_main")
+            if not owned and _KERNELS_KILL_DESCENDANTS
+            else []
         )
         daemon = start_python(
-            [*relay, "-m", GUARDIAN, json.dumps(settings)],
+            [*relay, *module_arguments(GUARDIAN), json.dumps(settings)],
             # An owned daemon stops when its standard input closes, which happens however the owner exits.
             stdin=subprocess.PIPE if owned else subprocess.DEVNULL,
             stdout=subprocess.PIPE,
@@ -157,12 +160,31 @@ def _starting_shared(abort: int | None) -> Iterator[None]:
     """Start the shared cluster in the block; of two concurrent starts, the second waits and raises `AlreadyRuns`."""
     with locked(state_dir() / STARTING, wait=True, abort=abort):
         before = read_connection(connection_path())
+        if before is not None and is_orphaned(before):
+            _await_stop(before, abort)
         if before is not None and before.alive:
             raise AlreadyRuns(before.pid)
         yield
         if before is not None:
             # It has exited, even if it ran in another container: the new daemon holds the journal's lock.
             before.forget()
+
+
+def _await_stop(orphan: ConnectionInfo, abort: int | None) -> None:
+    """Wait until a cluster that is stopping has saved its state and exited."""
+    deadline = time.monotonic() + STOP_TIMEOUT + _EXIT_TIMEOUT
+    while orphan.alive:
+        _raise_if_aborted(abort)
+        if time.monotonic() >= deadline:
+            error = DaemonFailed("The previous local cluster is still stopping; no new one was started.")
+            error.advice = f"Try again, or kill its process, {orphan.pid}."
+            raise error
+        time.sleep(_ABORT_POLL)
+
+
+def _raise_if_aborted(abort: int | None) -> None:
+    if abort is not None and select.select([abort], [], [], 0)[0]:
+        raise DaemonFailed("The start of the local cluster was cancelled.")
 
 
 #: Daemons started by this process, which must reap them and hold the standard input of owned ones.
@@ -217,8 +239,7 @@ def _await_ready(
     """Return the connection info that a daemon reports when ready; raise `DaemonFailed` if it exits or is too slow."""
     deadline = time.monotonic() + timeout
     while not wait([report], _ABORT_POLL).done:
-        if abort is not None and select.select([abort], [], [], 0)[0]:
-            raise DaemonFailed("The start of the local cluster was cancelled.")
+        _raise_if_aborted(abort)
         if time.monotonic() >= deadline:
             raise DaemonFailed(f"The local cluster was not ready within {timeout:g} s.")
     if report.result():

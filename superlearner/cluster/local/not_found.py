@@ -6,12 +6,20 @@ from pathlib import Path
 
 from superlearner._util.paths import runtime_dir, state_dir
 from superlearner.cluster.local.locks import STARTING, holder_name, lock_holder
-from superlearner.cluster.storage.connection_file import journal_path
+from superlearner.cluster.storage.connection_file import (
+    connection_path,
+    is_orphaned,
+    journal_path,
+    read_connection,
+)
 from superlearner.errors import ClusterNotFound
 
 
 def not_found(waiting: str = "") -> ClusterNotFound:
     """Return the error for a program that needs a running cluster; `waiting` is appended if none is running."""
+    last = read_connection(connection_path())
+    if last is not None and is_orphaned(last) and last.alive:
+        return ClusterNotFound(f"The local cluster is stopping, because its JupyterLab has exited.{waiting}")
     if lock_holder(state_dir() / STARTING) is None:  # else the connection file may not be written yet
         held = lock_holder(Path(f"{journal_path()}.lock"))
         if held is not None:

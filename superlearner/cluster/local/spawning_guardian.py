@@ -36,7 +36,7 @@ class SpawningGuardian(BaseGuardian):
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, self._stop)
         if self._has_owner:
-            when_closed(self._stop)
+            when_closed(self._stop_orphaned)
         return super().run()
 
     def _stop(self, *_: object) -> None:

@@ -29,6 +29,8 @@ DAMAGED = ".damaged-"
 #: The module that a local cluster's first process runs, and the file in its directory that it keeps locked.
 GUARDIAN = "superlearner.cluster.local.guardian"
 GUARDIAN_LOCK = "guardian.lock"
+#: The guardian creates this file in its directory when it stops because its owner or its last server has exited.
+ORPHANED = "orphaned"
 
 
 @dataclass(frozen=True)
@@ -145,9 +147,15 @@ def state_path() -> Path:
 
 
 def find_connection() -> ConnectionInfo | None:
-    """Return the running shared local cluster of this machine, or None."""
+    """Return the running shared local cluster of this machine; None if there is none, or it is orphaned."""
     connection = read_connection(connection_path())
-    return connection if connection is not None and connection.alive else None
+    # In this order: the mark is deleted only after the guardian has released its lock.
+    return connection if connection is not None and not is_orphaned(connection) and connection.alive else None
+
+
+def is_orphaned(connection: ConnectionInfo) -> bool:
+    """Return whether a cluster has begun to stop because the process that it was started for has exited."""
+    return connection.directory is not None and os.access(Path(connection.directory, ORPHANED), os.F_OK)
 
 
 def read_connection(path: Path) -> ConnectionInfo | None:

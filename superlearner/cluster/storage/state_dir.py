@@ -122,7 +122,9 @@ class StateDirectory:
         boot = (machine_id() or "").partition(" ")[0]
         with contextlib.suppress(OSError, SuperlearnerError):  # the last run was stopped
             last_host, _, last_boot = read_newest(self.path / _RUNNING).decode().rpartition(" ")
-            self.rebooted = last_host == host and last_boot != boot
+            # Outside Linux a boot is a number, and the name proves nothing: a Mac takes it from the network.
+            is_same_machine = last_host == host or (boot.isdecimal() and last_boot.isdecimal())
+            self.rebooted = is_same_machine and last_boot != boot
         with contextlib.suppress(OSError):  # a full disk must not prevent a start
             self._files.write(self.path / _RUNNING, f"{host} {boot}".encode())
 
