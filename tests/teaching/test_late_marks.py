@@ -82,6 +82,34 @@ def test_a_mark_that_is_set_back_on_canvas_stays(title: str):
     assert ("0.00 is kept, because it was set on the platform" in report["said"]) == (title == "Lab 1")
 
 
+@pytest.mark.parametrize("is_created_by_hand", [False, True])
+def test_a_mark_that_is_cleared_on_canvas_stays_so_until_its_assignment_is_deleted(is_created_by_hand: bool):
+    canvas = Canvas(STUDENTS, "Lab 1")
+    for _ in range(2):
+        mark_for(canvas, {ANN: RIGHT})
+        canvas.upload(load())
+    canvas.grades[901, ANN] = ""
+    for _ in range(3):
+        assert mark_for(canvas, {ANN: RIGHT, BOB: RIGHT})["kept"] == [
+            "ann (4711): the empty cell is kept, because it was cleared on the platform; grading gives 2.5."
+        ]
+        assert column(4)[1:] in (["", "2.5", ""], ["", "2.50", ""])
+        canvas.upload(load())
+    del canvas.titles[901]
+    if is_created_by_hand:
+        canvas.create("Lab 1")
+    assert mark_for(canvas, {ANN: RIGHT, BOB: RIGHT})["entered"] == 2
+
+
+def test_a_mark_from_canvas_is_replaced_once_it_is_cleared_in_the_table():
+    canvas = Canvas(STUDENTS, "Lab 1")
+    canvas.grades[901, ANN] = "1.00"
+    assert mark_for(canvas, {ANN: RIGHT})["entered"] == 0
+    edit(2, {4: ""})
+    mark_for(canvas, {ANN: RIGHT})
+    assert column(4)[1] == "2.5"
+
+
 def test_a_zero_stays_if_a_new_assignment_is_renamed_before_its_first_export():
     canvas = Canvas(STUDENTS)
     mark_for(canvas, {ANN: RIGHT})
@@ -102,7 +130,9 @@ def test_a_forgotten_upload_is_listed_with_its_backup_until_it_is_marked_again()
         assert report["missing"] == ["Column lab 1 (901), saved in marks.backup.csv. ann (4711): 2.5."]
         assert column(4)[1:] == ["0.00", "2.5", ""]
     assert load(name="marks.backup.csv")[2][4] == "2.5"
-    assert mark_for(canvas, {ANN: RIGHT})["missing"] == []
+    report = mark_for(canvas, {ANN: RIGHT})
+    assert report["missing"] == []
+    assert "ann (4711): the export has 0.00, as if 2.5 was never uploaded" in report["said"]
     assert column(4)[1:] == ["2.5", "2.5", ""]
 
 
@@ -199,6 +229,8 @@ class Term:
         #: Who has been graded, and the cells that an export has shown to be changed on Canvas.
         self.graded = set()
         self.edited = set()
+        #: The graded cells that an export has shown to be cleared.
+        self.cleared = set()
         self.known = set(self.canvas.titles)
 
     def grades(self) -> dict:
@@ -220,6 +252,13 @@ class Term:
     def mark(self, lab: int, verdicts: dict, *, uploads: bool) -> None:
         before = self.grades()
         self.edited |= {cell for cell in before if before[cell] != self.exported[cell]}
+        self.cleared = {
+            cell
+            for cell in self.graded
+            if (self.exported[cell] or cell in self.cleared)
+            and not before[cell]
+            and self.canvas.find(self.titles[cell[0]]) in self.known
+        }
         self.exported = before
         self.known = set(self.canvas.titles)
         work = {id: RIGHT if is_right else WRONG for id, is_right in verdicts.items()}
@@ -230,7 +269,7 @@ class Term:
             total = "2.50" if is_right else "0.00"
             is_first = before[cell] in ("0.00", total) and cell not in self.graded
             is_ours = before[cell] == self.entered.get(cell)
-            if cell in self.edited and before[cell] and not (is_first or is_ours):
+            if cell in self.cleared or (cell in self.edited and before[cell] and not (is_first or is_ours)):
                 assert after[cell] == before[cell], "an edit is undone"
                 assert any(f"({id})" in line for line in report["kept"])
                 self.entered.setdefault(cell, total)

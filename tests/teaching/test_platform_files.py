@@ -42,6 +42,8 @@ SITE_ZIP = "superlearner-work-2026-10-05.zip"
             "intento",
             "Necesita calificación",
         ),
+        ("Nom,Prénom,Nom d'utilisateur,Lab 1 [Total : 10] |664617", "tentative", "Nécessite une notation"),
+        ("Achternaam,Voornaam,Gebruikersnaam,Lab 1 [Totaal: 10] |664617", "poging", "Cijfer nodig"),
     ],
 )
 def test_blackboards_placeholder_gets_the_mark(header: str, word: str, placeholder: str):

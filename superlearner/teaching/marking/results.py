@@ -16,8 +16,8 @@ from superlearner.views.text import numbers as fmt
 
 _HEADINGS = {
     "changes": "Changes to the table:",
-    "kept": "Marks that were kept (to replace one, clear its cell and mark again):",
-    "missing": "Earlier marks that the export lacks (to restore one, mark that work again or type it in):",
+    "kept": "Marks that were kept (to replace one, overwrite it in the table, or clear it there and mark again):",
+    "missing": "Earlier marks that the export lacks (to restore one, type it in; if you forgot to upload, mark again):",
     "unmatched": "Not entered (name the file after the student's id, or pass --id-column):",
     "review": "To review, since missing points may not be the student's fault:",
 }

@@ -28,6 +28,8 @@ class Given(BaseModel):
     state: Literal["written", "missing", "settled"] = "written"
     #: The name of the file that has a missing mark, if there is one.
     backup: str = ""
+    #: Whether one export had a mark in this cell, and the later ones have none.
+    is_cleared: bool = False
 
 
 class Column(BaseModel):
@@ -93,6 +95,14 @@ class Record(BaseModel):
             self.columns[new] = Column(marks=self.columns.pop(old).marks | self.marks(new))
             renamed[old] = new
         return renamed
+
+    def note_cleared(self, column: str, export: Cells, *, is_new: bool) -> None:
+        """Find the marks that were cleared since the last export. An assignment that `is_new` has none."""
+        for key, given in self.marks(column).items():
+            if is_new or export.get(key, {}).get(column, "").strip():
+                given.is_cleared = False
+            elif key in export and _cell(self.roster, key, column):
+                given.is_cleared = True
 
     def compare(self, export: Cells, table: Cells, backup: str) -> list[Lacking]:
         """Find what has become of each mark, now that a new `export` replaces the `table`, which goes to `backup`.

@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from superlearner.teaching.marking.headings import same_assignment
+from superlearner.teaching.marking.headings import assignment, same_assignment
 from superlearner.teaching.marking.marks import Mark, Scheme
 from superlearner.teaching.marking.roster import Roster, points_possible
 from superlearner.teaching.marking.roster_record import Cells, Given, Record
@@ -130,6 +130,12 @@ class RosterTable:
         replaces = update.replaces(who, entry, mark)
         if mark.total is None:
             return None
+        if replaces and key in given and self._is_missing(key, self._column, cell, given[key]):
+            # The exports cannot tell a forgotten upload from a mark that was taken back before the next export.
+            update.changes.append(
+                f"{who}: the export has {mark_in(cell) or 'no mark'}, as if {given[key].total:g} was never uploaded, "
+                f"so {mark.total:g} is entered."
+            )
         if replaces or key not in given:
             is_exported = equals(self._export[key].get(self._column, ""), mark.total)
             given.pop(key, None)
@@ -160,6 +166,8 @@ class RosterTable:
         is_exported = same_mark(cell, self._export.get(key, {}).get(self._column, ""))
         on_platform = is_exported and not self._in_place
         if given is not None:
+            if given.is_cleared and not cell and on_platform:
+                return Entry(cell, edited=True, is_cleared=True)
             if self._is_missing(key, self._column, cell, given):
                 cell = f"{given.total:g}"
             other_lesson = "" if given.lesson == self._scheme.lesson else given.lesson
@@ -181,7 +189,7 @@ class RosterTable:
             cell = mark_in(cells[key].get(column, ""))
             if self._is_missing(key, column, cell, given) or (self._in_place and not cell):
                 update.missing.append(Lacking(column, given.student, f"{given.total:g}", given.backup))
-            elif column == self._column and cell and not equals(cell, given.total):
+            elif column == self._column and (cell or given.is_cleared) and not equals(cell, given.total):
                 update.edited[given.student] = self._entry(key, cell, given)
                 update.overruled.add(given.student.removesuffix(f", {key}"))
 
@@ -202,6 +210,7 @@ class RosterTable:
             names = known.follow(_column_keys(sheet), is_canvas=self._roster.is_canvas)
             known.roster = _renamed(known.roster, names)
             table = _renamed(self._cells(earlier), names) if earlier else {}
+            self._note_cleared(known, names)
             update.dropped = known.compare(self._export, table, backup)
             if earlier is not None:
                 update.start = (
@@ -210,6 +219,17 @@ class RosterTable:
         known.roster = self._export
         known.headings = self._headings
         return sheet
+
+    def _note_cleared(self, known: Record, renamed: Mapping[str, str]) -> None:
+        """An assignment that was deleted and created again is empty too, but has another id or none yet."""
+
+        def id_of(name: str) -> str:
+            return assignment(name, is_canvas=self._roster.is_canvas).id
+
+        recreated = {new for old, new in renamed.items() if id_of(old) != id_of(new)}
+        for column in known.columns.keys() & {*self._headings, self._column}:
+            is_new = column in recreated or column not in self._headings
+            known.note_cleared(column, self._export, is_new=is_new)
 
     def _continues(self, earlier: Sheet, known: Record) -> bool:
         """Return whether the export is the recorded one, and the earlier table still has its rows and columns."""

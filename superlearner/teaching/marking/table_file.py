@@ -89,7 +89,7 @@ class TableFile:
     def kept(self) -> list[str]:
         """A sentence for each mark that the teacher has edited, or that this run has not replaced."""
         edited = {
-            who: f"{entry.cell} is kept, because {entry.edit}." for who, entry in self._latest.edited.items()
+            who: f"{entry.label} is kept, because {entry.edit}." for who, entry in self._latest.edited.items()
         }
         return [f"{who}: {reason}" for who, reason in sorted((edited | self._reasons).items())]
 

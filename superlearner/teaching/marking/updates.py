@@ -3,7 +3,8 @@
 What happens to a mark in the table:
 
 - A mark from an earlier run: replaced, and printed if it changes.
-- A mark that was edited, in the table or on the platform: kept and listed, unless the total was cleared.
+- A mark that was edited, in the table or on the platform: kept and listed.
+- A mark that was cleared: entered again, unless the exports show that it was cleared on the platform.
 - A mark for a later attempt, or for a student whose new upload cannot be graded: kept and listed. Its feedback page is
   kept too.
 - A mark that came with the roster: kept and listed if it differs. A zero in Canvas's export is replaced and printed
@@ -30,9 +31,10 @@ from superlearner.teaching.submissions.platforms import Student
 #: The platforms export marks with two decimal places.
 _ROUNDING = 0.00501
 #: What Blackboard exports for an attempt without a mark, followed by the mark of an earlier attempt, if any.
+#: The German, French and Dutch terms are those of help.blackboard.com.
 _PLACEHOLDER = re.compile(
-    r"(needs (grading|marking)|in progress|necesita calificación|(bewertung|benotung) erforderlich"
-    r"|not(e|ation) requise|(beoordeling|cijfer) vereist|precisa de (nota|avaliação)) ?(\((?P<mark>.*)\))?"
+    r"(needs (grading|marking)|in progress|necesita calificación|benotung erforderlich"
+    r"|nécessite une notation|cijfer nodig|precisa de (nota|avaliação)) ?(\((?P<mark>.*)\))?"
 )
 
 
@@ -49,10 +51,19 @@ class Entry:
     other_lesson: str = ""
     #: Whether the platform's export has this cell.
     is_exported: bool = False
+    #: Whether it is empty because the mark was cleared on the platform.
+    is_cleared: bool = False
+
+    @property
+    def label(self) -> str:
+        """The cell, as the subject of a sentence."""
+        return self.cell.strip() or "the empty cell"
 
     @property
     def edit(self) -> str:
         """Where an edit comes from, as a clause."""
+        if self.is_cleared:
+            return "it was cleared on the platform"
         return "it was set on the platform" if self.is_exported else "you have edited it"
 
 
@@ -95,7 +106,7 @@ def why_kept(entry: Entry, total: float | None, attempt: int) -> str | None:
     >>> why_kept(Entry("0.5", edited=True), 1, attempt=0)
     'you have edited it; grading gives 1'
     """
-    if not entry.cell.strip():
+    if not entry.cell.strip() and not entry.is_cleared:
         return None
     if total is None:
         return "this submission could not be graded"
@@ -140,7 +151,7 @@ class Update:
         """Apply the rule to one row, and report its outcome."""
         cell = entry.cell.strip()
         if reason := why_kept(entry, mark.total, mark.student.attempt):
-            self.kept[who] = f"{cell} is kept, because {reason}."
+            self.kept[who] = f"{entry.label} is kept, because {reason}."
             self.declined.add(mark.identity)
         elif mark.total is not None:
             self.entered += 1
