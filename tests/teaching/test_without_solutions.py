@@ -38,6 +38,7 @@ from superlearner.teaching.definition.lesson import (
 )
 from superlearner.teaching.definition.lesson_files import files_in, notebook_files, prepare_scratch
 from superlearner.teaching.definition.notebook import render
+from superlearner.teaching.definition.walkthroughs import walkthroughs_of
 from superlearner.teaching.learner.progress import Progress
 from superlearner.teaching.questions import Questions
 from superlearner.teaching.site.build import build_site
@@ -184,8 +185,32 @@ def test_the_discussion_of_a_design_problem_is_withheld(name, tmp_path):
     for text in ("Two designs", "<summary>Discussion", r"q.walkthrough(\"b\")"):
         assert text in render(COURSE[name])
         assert text not in render(copy)
-    with pytest.raises(NoWorkedSolution, match="this walkthrough"):
-        Questions(copy, Progress()).walkthrough("b")
+    assert not walkthroughs_of(copy).keys() & {"a", "b"}
+    assert not [path.name for path in copy.folder.glob("*.py") if "run.say(" in path.read_text("utf-8")]
+
+
+def withhold_walkthrough(lesson: Lesson, id: str) -> None:
+    """Add a walkthrough whose id is the expression `id`. A cell imports the function that makes its network."""
+    (lesson.folder / "story.py").write_text(f"def pair(): ...\ndef explain(run): run.say({ANSWER!r})\n")
+    with (lesson.folder / "check.py").open("a", encoding="utf-8") as file:
+        file.write("from story import explain as script_of_why, pair\n")
+        file.write(f"WALKTHROUGHS += (Walkthrough({id}, 'Why', network=pair, script=script_of_why),)\n")
+    append(lesson, "```{code-cell}\nfrom story import pair\n```")
+    append(lesson, "### BEGIN SOLUTION\n```{code-cell}\nq.walkthrough('why')\n```\n### END SOLUTION")
+
+
+def test_a_withheld_walkthrough_loses_its_captions_but_not_what_a_cell_needs(own, tmp_path):
+    others = walkthroughs_of(own).keys()
+    withhold_walkthrough(own, "'why'")
+    copy = without_solutions(own, tmp_path / "copies")
+    assert walkthroughs_of(copy).keys() == others
+    assert (copy.folder / "story.py").read_text() == "def pair(): ...\n"
+
+
+def test_a_walkthrough_that_cannot_be_withheld_is_refused(own, tmp_path):
+    withhold_walkthrough(own, "'WHY'.lower()")
+    with pytest.raises(InvalidLesson, match="the walkthrough why is computed"):
+        without_solutions(own, tmp_path / "copies")
 
 
 def test_an_added_assignment_checks_and_hints(own):

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from superlearner.teaching.authoring.lint import place_in_checks
 from superlearner.teaching.authoring.mistake_examples import mistakes_with_examples, without_examples
+from superlearner.teaching.authoring.withheld_walkthroughs import without_walkthroughs
 from superlearner.teaching.authoring.written_solutions import written_solutions
 from superlearner.teaching.definition.lesson import RECORDINGS, InvalidLesson, Lesson
 from superlearner.teaching.definition.lesson_files import files_in, notebook_files
@@ -24,12 +25,12 @@ _IMAGES = (".gif", ".jpeg", ".jpg", ".png", ".svg", ".webp")
 def without_solutions(lesson: Lesson, parent: Path) -> Lesson:
     """Copy a lesson into the folder `parent`, without marked solutions, proofs and mistakes' examples.
 
-    The walkthroughs that play a worked solution are recorded.
+    The walkthroughs that play a worked solution are recorded. Those that only a marked solution shows are removed.
 
     Raises
     ------
     InvalidLesson
-        If a marker is not understood, a walkthrough fails, or an example cannot be removed.
+        If a marker is not understood, a walkthrough fails, or a walkthrough or an example cannot be removed.
     """
     if not lesson.has_solutions:
         return _copy(lesson, parent)
@@ -37,8 +38,11 @@ def without_solutions(lesson: Lesson, parent: Path) -> Lesson:
         lesson.cut(cell, solution=False)  # here, an error has the author's line number
     copy = _copy(lesson, parent)
     (copy.folder / "lesson.md").write_text(_text(copy), "utf-8")
-    (copy.folder / RECORDINGS).write_text(json.dumps({"walkthroughs": _recordings(lesson, copy)}), "utf-8")
-    _remove_examples(lesson, copy)
+    withheld = _walkthroughs_in(lesson) - _walkthroughs_in(copy)
+    (copy.folder / RECORDINGS).write_text(
+        json.dumps({"walkthroughs": _recordings(lesson, withheld)}), "utf-8"
+    )
+    _reduce_modules(lesson, copy, withheld)
     return copy
 
 
@@ -91,10 +95,9 @@ def _source(lesson: Lesson, cell: Cell) -> str:
     return cell.source if is_prediction else blank
 
 
-def _recordings(lesson: Lesson, copy: Lesson) -> dict[str, dict[str, str]]:
+def _recordings(lesson: Lesson, withheld: set[str]) -> dict[str, dict[str, str]]:
     from superlearner.teaching.questions.walkthroughs import show_walkthrough  # loads the debugger
 
-    withheld = _walkthroughs_in(lesson) - _walkthroughs_in(copy)
     with lesson.importing():
         shown = {
             id: show_walkthrough(lesson, id)
@@ -108,7 +111,14 @@ def _walkthroughs_in(lesson: Lesson) -> set[str]:
     return set(re.findall(r"""q\.walkthrough\(\s*["']([^"']+)""", lesson.text()))
 
 
-def _remove_examples(lesson: Lesson, copy: Lesson) -> None:
+def _names_in_cells(lesson: Lesson) -> set[str]:
+    """Return the words of the code cells, which may use a definition that the modules no longer do."""
+    code = "\n".join(cell.source for cell in lesson.cells() if cell.kind == "code")
+    return set(re.findall(r"\w+", re.sub(r"(?m)^\s*#.*", "", code)))
+
+
+def _reduce_modules(lesson: Lesson, copy: Lesson, withheld: set[str]) -> None:
+    """Remove the mistakes' examples and the `withheld` walkthroughs from the modules of `copy`."""
     modules = {}
     for name, path in files_in(copy.folder).items():
         if path.suffix == ".py":
@@ -122,6 +132,7 @@ def _remove_examples(lesson: Lesson, copy: Lesson) -> None:
             f"{lesson.name}/{error.filename}:{error.lineno}: this file is not valid Python, so it cannot be "
             "searched for examples. Fix it, or move it out of the lesson's folder."
         ) from None
+    reduced = without_walkthroughs(reduced, withheld, keep=_names_in_cells(copy))
     for name, source in reduced.items():
         if source != modules[name]:
             (copy.folder / name).write_text(source, "utf-8")
@@ -129,4 +140,9 @@ def _remove_examples(lesson: Lesson, copy: Lesson) -> None:
         raise InvalidLesson(
             f"{place_in_checks(lesson, mistake.id)}: the example of {mistake.id} is computed, so it cannot be "
             "removed. Write it out as a string or a dict."
+        )
+    for id in sorted(withheld & walkthroughs_of(copy).keys()):
+        raise walkthroughs_of(lesson)[id].invalid(
+            lesson,
+            f"is computed, so it cannot be withheld. Write Walkthrough({id!r}, ...) out in WALKTHROUGHS",
         )

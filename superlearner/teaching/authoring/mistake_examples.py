@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import ast
-from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import fields
-from itertools import accumulate
 from typing import Any
 
 from superlearner._util.garbage import parse
+from superlearner.teaching.authoring.source_edits import with_replacements, without_unused
 from superlearner.teaching.definition.check import Exercise, Mistake
 from superlearner.teaching.definition.lesson import Lesson
 
@@ -34,14 +33,7 @@ def without_examples(modules: Mapping[str, str], examples: Collection[object]) -
     {'check.py': "SLIP = slip('off', {})\n"}
     """
     sources = {name: _emptied(name, source, examples) for name, source in modules.items()}
-    before = _mentions(modules)
-    while True:
-        now = _mentions(sources)
-        unused = {name for name in before if not now[name]}
-        reduced = {name: _without_definitions(source, unused) for name, source in sources.items()}
-        if reduced == sources:
-            return sources
-        sources = reduced
+    return without_unused(sources, before=modules)
 
 
 def _emptied(filename: str, source: str, examples: Collection[object]) -> str:
@@ -55,22 +47,16 @@ def _emptied(filename: str, source: str, examples: Collection[object]) -> str:
                     constants[name] = constant
     arguments = set(_example_arguments(tree))
 
-    def found(node: ast.AST) -> Iterator[tuple[ast.expr, bytes]]:
+    def found(node: ast.AST) -> Iterator[tuple[ast.expr, str]]:
         if isinstance(node, ast.expr):
             value = _value(node, constants)
             if node in arguments or (isinstance(value, str | dict) and value in examples):
-                yield node, b"{}" if isinstance(value, dict) else b'""'
+                yield node, "{}" if isinstance(value, dict) else '""'
                 return
         for child in ast.iter_child_nodes(node):
             yield from found(child)
 
-    content = source.encode()  # columns count bytes
-    starts = [0, 0, *accumulate(map(len, content.splitlines(keepends=True)))]
-    for node, empty in sorted(found(tree), key=lambda one: (one[0].lineno, one[0].col_offset), reverse=True):
-        start = starts[node.lineno] + node.col_offset
-        end = starts[node.end_lineno or 0] + (node.end_col_offset or 0)
-        content = content[:start] + empty + content[end:]
-    return content.decode()
+    return with_replacements(source, dict(found(tree)))
 
 
 def _value(node: ast.expr, constants: Mapping[str, Any]) -> Any:
@@ -91,31 +77,3 @@ def _example_arguments(node: ast.AST) -> Iterator[ast.expr]:
         case _ if not isinstance(node, _FUNCTIONS):
             for child in ast.iter_child_nodes(node):
                 yield from _example_arguments(child)
-
-
-def _mentions(modules: Mapping[str, str]) -> Counter[str]:
-    """Count how often each name is read or imported."""
-    names = Counter[str]()
-    for source in modules.values():
-        for node in ast.walk(parse(source)):
-            match node:
-                case ast.Name(name, ast.Load()) | ast.Attribute(attr=name) | ast.alias(name):
-                    names[name] += 1
-    return names
-
-
-def _without_definitions(source: str, names: Collection[str]) -> str:
-    """Return a module without its constants and functions of these names, and the comments above them."""
-    lines = source.encode().splitlines(keepends=True)
-    for statement in reversed(parse(source).body):
-        match statement:
-            case (
-                ast.Assign([ast.Name(name)])
-                | ast.AnnAssign(ast.Name(name))
-                | ast.FunctionDef(name, decorator_list=[])
-            ) if name in names:
-                start = statement.lineno - 1
-                while start and lines[start - 1].startswith(b"#"):
-                    start -= 1
-                del lines[start : statement.end_lineno]
-    return b"".join(lines).decode()

@@ -6,7 +6,7 @@ import json
 from contextlib import suppress
 from html import escape
 
-from superlearner.teaching.definition.lesson import RECORDINGS, Lesson, NoWorkedSolution
+from superlearner.teaching.definition.lesson import RECORDINGS, Lesson
 from superlearner.teaching.definition.walkthroughs import walkthroughs_of
 from superlearner.teaching.questions.context import NoQuestion
 from superlearner.teaching.ui.choices import folded
@@ -24,11 +24,7 @@ def show_walkthrough(lesson: Lesson, about: str) -> Shown:
         others = f"; there are: {', '.join(known)}" if known else ""
         raise NoQuestion(f"{lesson.name} has no walkthrough {about!r}{others}.")
     if known[about].of and not lesson.has_solutions:
-        recording = json.loads((lesson.folder / RECORDINGS).read_bytes())["walkthroughs"].get(about)
-        if recording is None:
-            raise NoWorkedSolution(
-                f"{lesson.name} was shared without its solutions, which include this walkthrough."
-            )
+        recording = json.loads((lesson.folder / RECORDINGS).read_bytes())["walkthroughs"][about]
         return Shown(recording["text"], recording["html"])
     title = known[about].title
     run = known[about].play(lesson)

@@ -1,0 +1,69 @@
+"""Cuts code out of a lesson's modules, and leaves the rest as its author wrote it. Pure."""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Collection, Mapping
+from itertools import accumulate
+
+from superlearner._util.garbage import parse
+
+
+def with_replacements(source: str, replacements: Mapping[ast.expr, str]) -> str:
+    """Return a module with other code in place of some expressions, none of which may contain another."""
+    content = source.encode()  # columns count bytes
+    starts = [0, 0, *accumulate(map(len, content.splitlines(keepends=True)))]
+    for node in sorted(replacements, key=lambda node: (node.lineno, node.col_offset), reverse=True):
+        start = starts[node.lineno] + node.col_offset
+        end = starts[node.end_lineno or 0] + (node.end_col_offset or 0)
+        content = content[:start] + replacements[node].encode() + content[end:]
+    return content.decode()
+
+
+def without_unused(
+    sources: dict[str, str], *, before: Mapping[str, str], keep: Collection[str] = ()
+) -> dict[str, str]:
+    """Return modules without the definitions that were used `before` an edit and no longer are, except `keep`."""
+    used = _mentions(before).difference(keep)
+    while True:
+        unused = used - _mentions(sources)
+        reduced = {name: _without_definitions(source, unused) for name, source in sources.items()}
+        if reduced == sources:
+            return sources
+        sources = reduced
+
+
+def _mentions(modules: Mapping[str, str]) -> set[str]:
+    """Return the names that are read, or imported in a way that `_without_definitions` would not remove."""
+    names = set()
+    for statement in (one for source in modules.values() for one in parse(source).body):
+        if isinstance(statement, ast.ImportFrom):
+            names |= {alias.name for alias in statement.names if alias.asname}
+            continue
+        for node in ast.walk(statement):
+            match node:
+                case ast.Name(name, ast.Load()) | ast.Attribute(attr=name) | ast.alias(name):
+                    names.add(name)
+    return names
+
+
+def _without_definitions(source: str, names: Collection[str]) -> str:
+    """Return a module without its imports, constants and functions of these names, and the comments above them."""
+    lines = source.encode().splitlines(keepends=True)
+    for statement in reversed(parse(source).body):
+        start = statement.lineno - 1
+        match statement:
+            case (
+                ast.Assign([ast.Name(name)])
+                | ast.AnnAssign(ast.Name(name))
+                | ast.FunctionDef(name, decorator_list=[])
+            ) if name in names:
+                while start and lines[start - 1].startswith(b"#"):
+                    start -= 1
+                del lines[start : statement.end_lineno]
+            case ast.ImportFrom(names=aliases):
+                statement.names = [one for one in aliases if (one.asname or one.name) not in names]
+                if statement.names != aliases:
+                    rest = f"{ast.unparse(statement)}\n" if statement.names else ""
+                    lines[start : statement.end_lineno] = [rest.encode()]
+    return b"".join(lines).decode()

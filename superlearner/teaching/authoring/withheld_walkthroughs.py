@@ -1,0 +1,52 @@
+"""Removes walkthroughs from a lesson's modules: the captions in their scripts explain a solution. Pure."""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Collection, Iterator, Mapping
+
+from superlearner._util.garbage import parse
+from superlearner.teaching.authoring.source_edits import with_replacements, without_unused
+
+
+def without_walkthroughs(
+    modules: Mapping[str, str], ids: Collection[str], *, keep: Collection[str]
+) -> dict[str, str]:
+    r"""Return the sources of `modules` without these walkthroughs and the definitions that only they used.
+
+    A walkthrough is taken out of each tuple that lists it. The definitions named in `keep` stay.
+
+    >>> source = "def tell(run): ...\nA = Walkthrough('a', script=tell)\nWALKTHROUGHS = (A, B)\n"
+    >>> without_walkthroughs({"check.py": source}, {"a"}, keep=())
+    {'check.py': 'WALKTHROUGHS = (B,)\n'}
+    """
+    trees = {name: parse(source, name) for name, source in modules.items()}
+    constants = set()
+    for statement in (one for tree in trees.values() for one in tree.body):
+        match statement:
+            case ast.Assign([ast.Name(name)], value) if _id_of(value) in ids:
+                constants.add(name)
+
+    def is_withheld(node: ast.expr) -> bool:
+        return _id_of(node) in ids or (isinstance(node, ast.Name) and node.id in constants)
+
+    def shortened(node: ast.AST) -> Iterator[tuple[ast.expr, str]]:
+        if isinstance(node, ast.Tuple) and any(map(is_withheld, node.elts)):
+            node.elts = [one for one in node.elts if not is_withheld(one)]
+            yield node, ast.unparse(node)
+        elif not isinstance(node, ast.FunctionDef | ast.ClassDef):
+            for child in ast.iter_child_nodes(node):
+                yield from shortened(child)
+
+    sources = {name: with_replacements(modules[name], dict(shortened(tree))) for name, tree in trees.items()}
+    return without_unused(sources, before=modules, keep=keep)
+
+
+def _id_of(node: ast.expr) -> str:
+    """Return the id in a call of `Walkthrough`; nothing for other code."""
+    match node:
+        case ast.Call(ast.Name("Walkthrough") | ast.Attribute(attr="Walkthrough"), arguments, keywords):
+            match [*arguments[:1], *(one.value for one in keywords if one.arg == "id")]:
+                case [ast.Constant(str(id))]:
+                    return id
+    return ""
