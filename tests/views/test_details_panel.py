@@ -101,6 +101,11 @@ def test_the_page_follows_the_simulated_clock(cluster, dashboard):
     assert view["now"] == pytest.approx(live.samples["alpha"][-1]["at"], abs=1)
 
 
+def test_simulated_resources_are_not_shown(dashboard):
+    assert [label for label, _ in details(dashboard, "@alpha")["facts"]] == ["Lease", "Labels"]
+    assert "MiB" not in str(details(dashboard, "counter")["summary"])
+
+
 def test_samples_reveal_problems(cluster, dashboard):
     def problems(**sample):
         sample |= {"in_flight": 1}

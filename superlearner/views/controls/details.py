@@ -34,7 +34,7 @@ def process_at(snapshot: ClusterSnapshot, key: str) -> ProcessInfo | None:
     return next((info for info in tree.walk() if place_of(info.path or ()) == path), None) if tree else None
 
 
-def node_details(snapshot: ClusterSnapshot, name: str) -> dict[str, Any]:
+def node_details(snapshot: ClusterSnapshot, name: str, *, real: bool) -> dict[str, Any]:
     """Return the facts about a node, and the sandboxes of other nodes whose latest checkpoint it holds."""
     node = next((node for node in snapshot.nodes() if node.name == name), None)
     if node is None:
@@ -49,7 +49,7 @@ def node_details(snapshot: ClusterSnapshot, name: str) -> dict[str, Any]:
         "OS process": str(node.pid or fmt.UNKNOWN),
     }
     is_down = node.status == "down"
-    if is_down or not snapshot.real:
+    if is_down or not real:
         facts = {label: facts[label] for label in ("Lease", "Labels")}
     return {
         "summary": [] if is_down else [f"joined {fmt.age(node.joined_at, snapshot.at)}"],
@@ -102,7 +102,10 @@ class SandboxDetails:
         story = self._read_story()
         # Whoever may call an actor's methods may also see its attributes.
         refusal = self._access.refusal("call_actor")
-        details: dict[str, Any] = {"summary": _summary(info, snapshot), "refusal": refusal}
+        details: dict[str, Any] = {
+            "summary": _summary(info, snapshot, real=self._cluster.real),
+            "refusal": refusal,
+        }
 
         found = self._inspect(snapshot, info, expand if tab == "State" else ())
         inspection = None
@@ -186,9 +189,9 @@ def _listed_value(snapshot: ClusterSnapshot, sandbox: str, pid: str) -> str:
     return next((row.value for row in snapshot.tree_rows.get(sandbox, {}).values() if row.pid == pid), "")
 
 
-def _summary(info: SandboxInfo, snapshot: ClusterSnapshot) -> list[str]:
+def _summary(info: SandboxInfo, snapshot: ClusterSnapshot, *, real: bool) -> list[str]:
     created = f"created {fmt.age(info.created_at, snapshot.at)}"
-    return [created, fmt.size(info.memory)] if info.memory and snapshot.real else [created]
+    return [created, fmt.size(info.memory)] if info.memory and real else [created]
 
 
 def _checkpoints(listing: CheckpointListing, info: SandboxInfo) -> dict[str, Any]:

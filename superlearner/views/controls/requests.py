@@ -59,7 +59,7 @@ class PanelRequests:
     def _answer(self, cluster: Any, request: Mapping[str, Any]) -> dict[str, Any]:
         match request:
             case {"ask": "details", "key": str(key)} if key.startswith("@"):
-                return node_details(cluster.live_snapshot.snapshot, key[1:])
+                return node_details(cluster.live_snapshot.snapshot, key[1:], real=cluster.real)
             case {"ask": "details", "key": str(key), "tab": str(tab), "expand": list(expand)}:
                 details = self._details
                 if details is None or not details.is_open_for(cluster, key):
