@@ -34,7 +34,7 @@ applications = { values = ["superlearner.cli.demo_app:Counter"] }
 
 # A message may well crash the process that it is for, or come to one that is suspended: 503 and 504 say that.
 [[operations]]
-include-operation-id = "send_message"
+include-operation-id = ["send_message", "call_actor"]
 checks.not_a_server_error.expected-statuses = ["2xx", "3xx", "4xx", "503", "504"]
 """
 #: These would destroy the nodes or the sandbox that other requests need, so they get only invalid requests;
