@@ -225,6 +225,42 @@ def test_a_second_tab_is_warned_and_a_download_has_the_unsaved_edits_of_both(sit
         assert b"# in the first tab" in files[f"{SIXTH.name}_unsaved.ipynb"]
 
 
+OVERLAPPING_SAVES = """async () => {
+    const sleep = milliseconds => new Promise(resolve => setTimeout(resolve, milliseconds));
+    const { context } = jupyterapp.shell.currentWidget;
+    const { contents } = jupyterapp.serviceManager;
+    const save = contents.save.bind(contents);
+    const written = Promise.withResolvers();
+    contents.save = async (...parameters) => {
+        await sleep(600);  // JupyterLab ignores differences of up to 500 ms
+        const saved = await save(...parameters);
+        written.resolve();
+        await sleep(2000);
+        return saved;
+    };
+    context.save();
+    await written.promise;
+    context.save().then(() => { window.savedTwice = true; });
+}"""
+
+
+def expose_app(route):
+    config = route.fetch().json()
+    config["jupyter-config-data"]["exposeAppInBrowser"] = True
+    route.fulfill(json=config)
+
+
+@pytest.mark.full
+def test_a_slow_save_is_not_taken_for_a_conflict(site):
+    with visiting(site) as open_tab:
+        open_tab("index.html").context.route("**/jupyter-lite.json", expose_app)
+        page = open_tab(notebook_url(SIXTH))
+        page.wait_for_selector(".jp-CodeCell")
+        page.evaluate(OVERLAPPING_SAVES)
+        page.wait_for_function("window.savedTwice || document.querySelector('.jp-Dialog')")
+        assert page.locator(".jp-Dialog").all_inner_texts() == []
+
+
 @pytest.mark.full
 def test_a_full_storage_is_explained_and_saving_resumes(site):
     with visiting(site, python=True) as open_tab:
