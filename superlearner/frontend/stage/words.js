@@ -93,6 +93,6 @@ export function callersText({ waiting, since, waited, rate = 0, noun = "call" },
   if (waiting) return `${waiting} ${noun}s wait${wait && ", the first"}${wait}`;
   const shown = rounded(rate);
   return shown
-    ? joined([`${shown} ${noun}${shown === 1 ? "" : "s"} a second`, waiting === 0 && "nobody waits"])
+    ? joined([`${shown} ${noun}${shown === 1 ? "" : "s"} a second`, waiting === 0 && "nobody waits"], ", ")
     : "";
 }

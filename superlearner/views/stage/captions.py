@@ -162,7 +162,7 @@ def callers(state: Row, id: str, now: float) -> str:
     >>> callers({"callers": {"shop": {"waiting": 9, "since": 1.0, "noun": "customer"}}}, "shop", now=3.2)
     '9 customers wait, the first for 2.2 s'
     >>> callers({"callers": {"shop": {"waiting": 0, "rate": 4.0}}}, "shop", now=3.2)
-    '4 calls a second · nobody waits'
+    '4 calls a second, nobody waits'
     """
     known = state.get("callers", {}).get(id) if shows(state, "callers") else None
     if not known:
@@ -178,7 +178,7 @@ def callers(state: Row, id: str, now: float) -> str:
     rate = round(known.get("rate") or 0, 1)
     if not rate:
         return ""
-    return f"{rate:g} {noun}{'' if rate == 1 else 's'} a second{' · nobody waits' if waiting == 0 else ''}"
+    return f"{rate:g} {noun}{'' if rate == 1 else 's'} a second{', nobody waits' if waiting == 0 else ''}"
 
 
 def link(faulty: Row) -> str:
