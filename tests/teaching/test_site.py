@@ -261,6 +261,7 @@ def open_lesson(page: Any, served: str, lesson: Lesson) -> None:
     page.goto(served)
     page.get_by_role("link", name=f"Notebook: {lesson.title}").click()
     page.wait_for_selector(".jp-NotebookPanel .jp-CodeCell")
+    page.locator(".jp-NotebookPanel .jp-Cell").first.focus()  # until then, the Run menu may be disabled
 
 
 @pytest.fixture(scope="module")
