@@ -16,6 +16,8 @@ TUPLE = "tuple"
 #: Maximum depth of a value, and maximum number of places listed that became text.
 _DEEPEST = 64
 _MOST = 20
+#: JSON has no references, so a shared container is written out each time, up to about this many items in all.
+_MOST_REPEATED = 1_000_000
 
 #: The description of parameters that contain user values.
 SPELLING = (
@@ -56,37 +58,68 @@ def to_json_value(value: Any, *, attributes: bool = False) -> JsonValue:
     >>> to_json_value({"pair": (1, 2), "set": {3}})
     JsonValue(value={'pair': {'tuple': [1, 2]}, 'set': '{3}'}, in_words=['$.set'])
     """
-    words: list[str] = []
-    return JsonValue(_convert(value, "$", _DEEPEST, words, set() if attributes else None), words[:_MOST])
+    conversion = _Conversion(attributes=attributes)
+    return JsonValue(conversion.convert(value, "$", _DEEPEST), conversion.words[:_MOST])
 
 
-def _convert(value: Any, place: str, depth: int, words: list[str], opened: set[int] | None) -> Any:
-    """Convert one value. `opened` has the ids of the objects shown so far, to end cycles; None: show none."""
-    kind = type(value)
-    if depth == 0:
-        return _describe(value, place, words)
-    if value is None or kind is bool or kind is int or (kind is float and math.isfinite(value)):
-        return value
-    if kind is str and value.isascii():
-        return value
-    if kind is str:
+class _Conversion:
+    """One pass over a value, which may have cycles and shared parts."""
+
+    def __init__(self, *, attributes: bool) -> None:
+        self.words: list[str] = []
+        self._attributes = attributes
+        #: The containers and objects opened so far, by id. Holding them keeps their ids unique.
+        self._opened: dict[int, Any] = {}
+        self._ancestors: set[int] = set()
+        self._repeated = 0
+
+    def convert(self, value: Any, place: str, depth: int) -> Any:
+        kind = type(value)
+        if depth == 0:
+            return _describe(value, place, self.words)
+        if value is None or kind is bool or kind is int or (kind is float and math.isfinite(value)):
+            return value
+        if kind is str and value.isascii():
+            return value
+        if kind is str:
+            try:
+                value.encode()
+            except UnicodeEncodeError:  # half a surrogate pair
+                return _describe(value, place, self.words)
+            return value
+        if kind in (list, tuple, dict):
+            return self._container(value, place, depth)
+        if self._attributes and id(value) not in self._opened and (found := _copied_attributes(value)):
+            self._opened[id(value)] = value
+            self.words.append(place[:200])
+            return self.convert(found, place, depth)
+        return _describe(value, place, self.words)
+
+    def _container(self, value: Any, place: str, depth: int) -> Any:
+        kind = type(value)
+        if value and id(value) in self._opened:
+            if id(value) in self._ancestors or self._repeated > _MOST_REPEATED:
+                self.words.append(place[:200])
+                return f"<the same {kind.__name__} again>"
+            self._repeated += len(value)
+        self._opened[id(value)] = value
+        if kind is dict and (any(type(key) is not str for key in value) or _reads_as_tuple(value)):
+            return _describe(value, place, self.words)
+        self._ancestors.add(id(value))
         try:
-            value.encode()
-        except UnicodeEncodeError:  # half a surrogate pair
-            return _describe(value, place, words)
-        return value
-    if kind is list or kind is tuple:
-        items = [_convert(item, f"{place}[{n}]", depth - 1, words, opened) for n, item in enumerate(value)]
-        return items if kind is list else {TUPLE: items}
-    if kind is dict and all(type(key) is str for key in value) and not _reads_as_tuple(value):
-        return {
-            key: _convert(item, f"{place}.{key}", depth - 1, words, opened) for key, item in value.items()
-        }
-    if opened is not None and id(value) not in opened and (found := object_attributes(value)):
-        opened.add(id(value))
-        words.append(place[:200])
-        return _convert(found, place, depth, words, opened)
-    return _describe(value, place, words)
+            if kind is dict:
+                return {key: self.convert(item, f"{place}.{key}", depth - 1) for key, item in value.items()}
+            items = [self.convert(item, f"{place}[{n}]", depth - 1) for n, item in enumerate(value)]
+            return items if kind is list else {TUPLE: items}
+        finally:
+            self._ancestors.remove(id(value))
+
+
+def _copied_attributes(value: Any) -> dict[str, Any] | None:
+    """Return an unpickled object's attributes; None if it may be one of this process's own, as a logger is."""
+    kind: Any = type(value)
+    is_copy = kind.__reduce__ is object.__reduce__ and kind.__reduce_ex__ is object.__reduce_ex__
+    return object_attributes(value) if is_copy else None
 
 
 def _reads_as_tuple(value: dict[str, Any]) -> bool:

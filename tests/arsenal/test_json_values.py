@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import logging
 from enum import IntEnum
 from typing import NamedTuple
 
@@ -71,3 +72,27 @@ def test_non_json_value_is_described_with_its_location(value, told, places):
 @pytest.mark.parametrize("value", [Colour.RED, Shy(), cycle, [[[]]] * 3, lambda: 0])
 def test_conversion_never_raises(value):
     json.dumps(to_json_value(value).value)
+
+
+def test_cycles_end_and_shared_containers_are_repeated_within_a_limit(monkeypatch):
+    root = {}
+    root["children"] = [{"parent": root} for _ in range(3)]
+    assert to_json_value(root).value == {"children": [{"parent": "<the same dict again>"}] * 3}
+
+    monkeypatch.setattr("superlearner.arsenal.json_values._MOST_REPEATED", 100)
+    shared = [1]
+    assert to_json_value([shared, shared]).value == [[1], [1]]
+    for _ in range(60):
+        shared = [shared, shared]
+    assert len(json.dumps(to_json_value(shared).value)) < 10_000
+
+
+def test_objects_of_the_server_are_not_opened():
+    class Actor:
+        def __init__(self):
+            self.log = logging.getLogger("shop")
+            self.module = logging
+            self.kind = logging.Logger
+
+    shown = to_json_value(Actor(), attributes=True).value
+    assert [type(value) for value in shown.values()] == [str] * 3
