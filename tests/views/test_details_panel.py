@@ -60,6 +60,15 @@ def test_each_process_has_its_own_state(dashboard):
     assert "no sandbox 'nowhere'" in details(dashboard, "nowhere")["error"]
 
 
+def test_a_sandbox_shows_the_same_server_after_it_restarts(cluster, dashboard):
+    before = details(dashboard, "hall")["process"]
+    cluster.sandbox("hall").kill(before["name"])
+    cluster.sleep(1)
+    after = details(dashboard, "hall")["process"]
+    assert after["name"] == before["name"]
+    assert after["pid"] != before["pid"]
+
+
 def test_the_story_and_the_replicas_follow_a_migration(cluster, dashboard):
     assert details(dashboard, "counter", "Story")["why"].startswith("It was created on alpha")
     cluster.migrate_sandbox("counter", "gamma")

@@ -74,6 +74,9 @@ class SandboxDetails:
     def __init__(self, cluster: Any, key: str, access: Access) -> None:
         self._cluster = cluster
         self._key = key
+        #: The key of the inspected process. For a sandbox, it stays the server that was found first, so that a
+        #: restart does not turn Send to another one.
+        self._inspected = key
         self._id = key.partition("/")[0]
         self._sandbox = cluster.sandbox(self._id)
         self._access = access
@@ -127,15 +130,17 @@ class SandboxDetails:
         """Return what the process is doing, or why that is unknown."""
         if info.status != "running":
             return f"{info.id} is {info.status}, so its state cannot be read."
-        process = process_at(snapshot, self._key)
+        process = process_at(snapshot, self._inspected)
         pid = process.pid if process else None
-        if self._key != self._id and pid is None:
+        if pid is None and (process is not None or self._key != self._id):
             return "This process is not running."
         try:
             with self._reading("get_process_state"):
                 inspection: Inspection = self._sandbox.inspect(pid, tuple(expand))
         except SuperlearnerError as error:
             return error.what()
+        if process is None and inspection.kind == "server":
+            self._inspected = _key_of(snapshot, self._id, inspection.pid)
         return inspection
 
     def _tab(self, tab: str, info: SandboxInfo, story: Sequence[Event]) -> dict[str, Any]:
@@ -182,6 +187,15 @@ class SandboxDetails:
             return nullcontext()
         self._recorded.add(operation)
         return self._access.calling(operation, target=self._key)
+
+
+def _key_of(snapshot: ClusterSnapshot, sandbox: str, pid: str) -> str:
+    """Return the stage's key for a process, or its sandbox's if the snapshot does not list it yet."""
+    tree = snapshot.tree(sandbox)
+    for info in tree.walk() if tree else ():
+        if str(info.pid) == pid:
+            return f"{sandbox}/{place_of(info.path or ())}"
+    return sandbox
 
 
 def _listed_value(snapshot: ClusterSnapshot, sandbox: str, pid: str) -> str:

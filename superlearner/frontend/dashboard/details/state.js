@@ -17,7 +17,9 @@ function activity({ running, queued }) {
   const calls = running.map(({ name, seconds }) =>
     seconds === null ? name : `${name}, for ${lasting(seconds)}`,
   );
-  return `Now: ${calls.join("; ") || "idle"} · ${queued.toLocaleString("en")} ${plural(queued, "message")} queued`;
+  // A handler that blocks the event loop has no duration, and keeps new messages from reaching the mailbox.
+  const unread = running.some(({ seconds }) => seconds === null) ? ", and any sent since it began" : "";
+  return `Now: ${calls.join("; ") || "idle"} · ${queued.toLocaleString("en")} ${plural(queued, "message")} queued${unread}`;
 }
 
 /** @type {(row: StateRow, hasChanged: boolean) => import("../../stage/patch.js").Part} */
