@@ -249,6 +249,8 @@ class Kernel:
                 killer_name = label(killer)
             if killer_name:
                 who["by"] = killer_name
+            if process.ended_by_link:
+                who["linked"] = True
         process.exit_event = self.record(
             "process_exited",
             process,

@@ -134,6 +134,8 @@ class Process:
         self.ended_by: Pid | None = None
         #: The name of that process, if it had already exited.
         self.ended_by_name: str | None = None
+        #: Whether that signal came through a link.
+        self.ended_by_link = False
         #: The message and the previous state, if a handler failed.
         self.failure: dict[str, str] = {}
         #: The event that caused its exit, if known.
@@ -319,6 +321,7 @@ class Process:
             self.deliver((INFO, ExitSignal(source, reason)))
         elif word != "normal" or source == self.pid:
             self.ended_by = source
+            self.ended_by_link = by_link
             if cause is not None:
                 self.exit_cause = str(cause.seq)
                 self.ended_by_name = cause.name

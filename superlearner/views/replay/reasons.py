@@ -14,15 +14,17 @@ def reason_of(event: Event, restart: Event | None = None) -> str:
 
     `restart` is its supervisor's decision, if the event is an exit.
 
-    >>> reason_of(Event("process_exited", name="hall", reason="killed", detail={"by": "ann"}))
+    >>> reason_of(Event("process_exited", name="hall", reason="killed", detail={"by": "ann", "linked": True}))
     'linked to ann'
+    >>> reason_of(Event("process_exited", name="hall", reason="killed", detail={"by": "root"}))
+    'by root'
     >>> reason_of(Event("start_failed", name="cards", reason="ConnectionError: the bank is closed"))
     'ConnectionError'
     """
     reason = str(event.reason or "")
     match event.kind, event.detail:
         case "process_exited", {"by": other}:
-            return f"by {other}" if reason == "shutdown" else f"linked to {other}"
+            return f"linked to {other}" if event.detail.get("linked") else f"by {other}"
         case "process_exited", {"traceback": _}:
             return _error_name(reason)
         case "process_exited", _ if restart and reason == "normal":

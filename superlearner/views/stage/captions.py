@@ -130,6 +130,8 @@ def reach(state: Row) -> str:
     reachable, known = state.get("reach", (0, 0))
     if not known or state.get("ended") or not (shows(state, "registry") or shows(state, "leases")):
         return ""
+    if state.get("sides"):  # they have the counts, and the scheduler may not have noticed the partition yet
+        return "reaches only its own side"
     return f"reaches {reachable} of {known} nodes{'' if has_quorum(reachable, known) else ': no majority'}"
 
 
