@@ -17,6 +17,7 @@ from typing import Any
 
 from control_figures import Machine
 
+from superlearner._util.garbage import gc_paused
 from superlearner.arsenal.json_output import to_json
 from superlearner.arsenal.operations.sandboxes import ListedSandbox, SandboxList
 from superlearner.arsenal.results.listing import node_summary
@@ -45,11 +46,12 @@ class Count:
         before = sys.gettrace()
         # Python 3.12 reports instructions only if some frame has asked for them before `settrace`.
         sys._getframe().f_trace_opcodes = True
-        sys.settrace(self._enter)
-        try:
-            yield
-        finally:
-            sys.settrace(before)
+        with gc_paused():  # a collection would add the instructions of its callbacks, such as Hypothesis's
+            sys.settrace(self._enter)
+            try:
+                yield
+            finally:
+                sys.settrace(before)
 
     def _enter(self, frame: Any, event: str, argument: Any) -> Callable[..., Any]:
         frame.f_trace = self._step  # otherwise Python 3.14 does not count a function's first call
