@@ -10,6 +10,7 @@ import shutil
 import socket
 import struct
 import subprocess
+import sys
 import threading
 import time
 
@@ -33,6 +34,25 @@ def find_weed():
 @contextlib.contextmanager
 def s3_server(program, folder):
     """Run SeaweedFS with one bucket; yield its endpoint."""
+    names = [f"{part}.port{kind}" for part in ("master", "volume", "filer", "s3") for kind in ("", ".grpc")]
+    with contextlib.ExitStack() as reserved:
+        ports = {}
+        for name in names:
+            # SeaweedFS takes seconds to listen. Linux lets it share a port that is only bound, and meanwhile does
+            # not choose that port for anyone else.
+            placeholder = reserved.enter_context(socket.socket())
+            placeholder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            placeholder.bind(("127.0.0.1", 0))
+            ports[name] = placeholder.getsockname()[1]
+        if sys.platform != "linux":
+            reserved.close()
+        with _seaweedfs(program, folder, ports) as endpoint:
+            reserved.close()
+            yield endpoint
+
+
+@contextlib.contextmanager
+def _seaweedfs(program, folder, ports):
     keys = [{"accessKey": KEY, "secretKey": SECRET}]
     identity = {
         "name": "test",
@@ -40,12 +60,6 @@ def s3_server(program, folder):
         "actions": ["Read", "Write", "List"],
     }  # it creates no buckets
     (folder / "s3.json").write_text(json.dumps({"identities": [identity]}))
-    names = [f"{part}.port{kind}" for part in ("master", "volume", "filer", "s3") for kind in ("", ".grpc")]
-    with contextlib.ExitStack() as held:
-        ports = {
-            name: held.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
-            for name in names
-        }
     flags = {
         **ports,
         "ip": "127.0.0.1",
