@@ -213,17 +213,20 @@ def real_learner():
 def test_a_restore_from_the_shared_directory_is_not_called_safe(real_learner, monkeypatch):
     learner = real_learner
     cluster = learner.cluster
-    monkeypatch.setitem(box_office.CHECKPOINTS, "every 2 s", sl.Checkpoint(every=0.2))
+    monkeypatch.setitem(box_office.CHECKPOINTS, "every 2 s", sl.Checkpoint(every=3600))
     learner.press("every 2 s")
     learner.watch_until(lambda: learner.office.show.last_seat)
     (shop,) = cluster.sandboxes()
+    # The test takes the checkpoints itself: a periodic one that waits for a cut link would hold back the next.
+    cluster.sandbox(shop.id).checkpoint()
     # However the partition is timed, the next sales are saved in the directory and on no other node.
     for other in {node.name for node in cluster.nodes()} - {shop.node}:
         cluster.chaos.cut(shop.node, other)
     replicated = len(learner.office.show.customers)
     learner.watch_until(lambda: learner.office.show.last_seat > replicated)
     learner.press("Pause")
-    cluster.sleep(scaled(0.5))
+    learner.watch_until(lambda: learner.office.show.last_seat == len(learner.office.show.customers))
+    cluster.sandbox(shop.id).checkpoint()
     learner.press("Cut off its node")
     text = learner.result()
     assert learner.office.show.restart.detail["restored_from"] == "state directory"
