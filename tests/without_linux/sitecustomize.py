@@ -6,11 +6,13 @@ reason, process groups stay in the place of job objects.
 
 import builtins
 import ctypes
+import fcntl
 import os
 import pathlib
 import signal
 import socket
 import sys
+import types
 
 MISSING_MODULES = {"fcntl", "grp", "pty", "pwd", "resource", "termios"}
 WINDOWS_SIGNALS = {"SIGABRT", "SIGFPE", "SIGILL", "SIGINT", "SIGSEGV", "SIGTERM"}
@@ -45,7 +47,14 @@ def load_library(name, **options):
     raise TypeError(f"cannot load {name}")
 
 
+def locking(descriptor, mode, length):
+    fcntl.lockf(descriptor, mode, length, 0, os.SEEK_CUR)
+
+
 REDUCED = {
+    "msvcrt": types.SimpleNamespace(
+        locking=locking, LK_NBLCK=fcntl.LOCK_EX | fcntl.LOCK_NB, LK_UNLCK=fcntl.LOCK_UN
+    ),
     "os": without(os, POSIX_CALLS.split()),
     "signal": without(
         signal,

@@ -36,7 +36,7 @@ def showing_liveness(path: Path) -> Iterator[None]:
 
 def is_alive(path: Path) -> bool | None:
     """Return whether a process holds the lock at `path`; None if the file is missing or cannot be tested."""
-    with contextlib.suppress(OSError), path.open("rb", buffering=0) as file:
+    with contextlib.suppress(OSError), path.open("r+b", buffering=0) as file:
         try:
             _lock(file.fileno(), shared=True)
         except (BlockingIOError, PermissionError):
