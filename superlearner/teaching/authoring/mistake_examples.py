@@ -8,7 +8,8 @@ from dataclasses import fields
 from typing import Any
 
 from superlearner._util.garbage import parse
-from superlearner.teaching.authoring.source_edits import with_replacements, without_unused
+from superlearner._util.source_replacements import with_replacements
+from superlearner.teaching.authoring.source_edits import without_unused
 from superlearner.teaching.definition.check import Exercise, Mistake
 from superlearner.teaching.definition.lesson import Lesson
 

@@ -6,7 +6,8 @@ import ast
 from collections.abc import Collection, Iterator, Mapping
 
 from superlearner._util.garbage import parse
-from superlearner.teaching.authoring.source_edits import with_replacements, without_unused
+from superlearner._util.source_replacements import with_replacements
+from superlearner.teaching.authoring.source_edits import without_unused
 
 
 def without_walkthroughs(

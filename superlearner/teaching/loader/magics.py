@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import ast
-from itertools import accumulate
 from textwrap import indent
 
 from superlearner._util.garbage import parse
+from superlearner._util.source_replacements import with_replacements
 
 #: The cell magics whose body is ordinary Python.
 _WRAPPERS = ("time", "timeit", "capture", "prun")
@@ -44,13 +44,7 @@ def _without_shell(code: str) -> str:
                 case ast.Call(ast.Attribute(ast.Call(ast.Name("get_ipython")))) as call:
                     nothing = "pass" if isinstance(node, ast.Expr) else "[]"
                     replacements[call] = _wrapped_code(call) or nothing
-    data = code.encode()  # columns count bytes
-    starts = [0, 0, *accumulate(map(len, data.splitlines(keepends=True)))]
-    for one in sorted(replacements, key=lambda one: (one.lineno, one.col_offset), reverse=True):
-        start = starts[one.lineno] + one.col_offset
-        end = starts[one.end_lineno or 0] + (one.end_col_offset or 0)
-        data = data[:start] + replacements[one].encode() + data[end:]
-    return data.decode()
+    return with_replacements(code, replacements)
 
 
 def _wrapped_code(call: ast.Call) -> str:
