@@ -8,12 +8,12 @@ from typing import Any
 from superlearner.cluster.client.validation import serialized_application
 from superlearner.errors import MessageTooLarge, NotSerializable
 from superlearner.otp.lowlevel import find_definition
-from superlearner.sandbox.pickling import installed_code
+from superlearner.sandbox.pickling import imported_code
 
 
 def reload_request(application: Any, names: Iterable[tuple[str, str]]) -> bytes:
     """Serialise the request. A definition that cannot be sent is left out; the sandbox warns if its state needs it."""
-    checksums = installed_code.checksums(application)
+    checksums = imported_code.checksums(application)
     definitions = {name: found for name in sorted(names) if callable(found := find_definition(name))}
     try:
         return serialized_application(((application, definitions, checksums), {}))

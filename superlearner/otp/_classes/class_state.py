@@ -23,7 +23,7 @@ from superlearner.otp._classes.fingerprints import (
     cells,
     fingerprint,
     functions_in,
-    is_installed,
+    is_library_code,
     is_salted,
     is_single_dispatch,
     module_of,
@@ -120,7 +120,7 @@ def is_code(value: Any) -> bool:
 
 def _refer(obj: Any) -> Any:
     """Return what stands for a class or function in the fingerprint of a value."""
-    if is_installed(obj):
+    if is_library_code(obj):
         return f"{module_of(obj)}.{obj.__qualname__}"
     if isinstance(obj, type):
         return str(identify(obj).id)
@@ -133,7 +133,7 @@ def content_hash(value: Any) -> bytes:
     return fingerprint(value, _refer, portable=True)
 
 
-def find_variables(cls: type, by_name: Callable[[Any], bool] = is_installed) -> dict[str, Variable]:
+def find_variables(cls: type, by_name: Callable[[Any], bool] = is_library_code) -> dict[str, Variable]:
     """Return the variables of a class by path; other classes, and code that is pickled `by_name`, are not entered."""
     return _Search(cls, by_name).run()
 
@@ -246,7 +246,7 @@ def is_in_program(record: ClassRecord) -> bool:
 
 
 def versioned_variables(
-    cls: type, by_name: Callable[[Any], bool] = is_installed, only: Container[str] | None = None
+    cls: type, by_name: Callable[[Any], bool] = is_library_code, only: Container[str] | None = None
 ) -> dict[str, Variable]:
     """Return the attributes of a class and its other variables, or `only` some; give each a version if it has none."""
     program = is_in_program(identity.records[cls])

@@ -51,10 +51,13 @@ def lookup(module: str, qualname: str) -> Any:
     return found
 
 
-def is_installed(obj: Any) -> bool:
-    """Return whether a module, class or function belongs to Python, to an installed package or to this one.
+def is_library_code(obj: Any) -> bool:
+    """Return whether a module, class or function belongs to Python, to a package in ``site-packages`` or to this one.
 
     This extends `is_user_file` to objects. A closure never counts, because it cannot be found by its name.
+
+    It says who wrote the code; `is_by_name` says whether the receiver of a pickle imports it. An editable package, or
+    one on ``PYTHONPATH``, is pickled by name but is not library code.
     """
     if isinstance(obj, FunctionType) and lookup(obj.__module__, obj.__qualname__) is not obj:
         return False  # a closure, such as a decorator's wrapper
@@ -145,7 +148,7 @@ def definition(cls: type, bases: list[str], *, with_data: bool, as_released: boo
     def refer(obj: Any) -> Any:
         if id(obj) in seen:
             return seen[id(obj)]
-        if is_installed(obj):
+        if is_library_code(obj):
             return _name(obj)
         seen[id(obj)] = len(seen)
         if isinstance(obj, type):
@@ -163,7 +166,7 @@ def definition(cls: type, bases: list[str], *, with_data: bool, as_released: boo
 def _class_body(cls: type) -> tuple[Any, ...]:
     methods = []
     for name, value in attributes(cls).items():
-        functions = [function for function in functions_in(value) if not is_installed(function)]
+        functions = [function for function in functions_in(value) if not is_library_code(function)]
         if functions:
             methods.append((name, type(value), functions))
     slots = list(vars(cls).get("__slots__", ()))

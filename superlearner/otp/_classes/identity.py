@@ -32,7 +32,7 @@ from superlearner.otp._classes.fingerprints import (
     attributes,
     definition,
     functions_in,
-    is_installed,
+    is_library_code,
     lookup,
     module_of,
 )
@@ -184,7 +184,7 @@ def _record(cls: type) -> None:
 
 def _definition(cls: type, *, named: bool, as_released: bool = False) -> str:
     def describe(base: type) -> str:
-        if is_installed(base):
+        if is_library_code(base):
             return base.__name__
         record = identify(base)
         return str(record.released_id if as_released and record.released_id else record.id)
@@ -246,9 +246,11 @@ def unrecorded_namesakes(like: type, also: type | None = None) -> list[type]:
 
 
 def defined(module: str, qualname: str) -> type | None:
-    """Return the class that a name refers to in this process, unless it is that of an installed package."""
+    """Return the class that a name refers to in this process, unless it is library code."""
     cls = None if registry().simulated else lookup(module, qualname)
-    return cls if isinstance(cls, type) and cls.__qualname__ == qualname and not is_installed(cls) else None
+    return (
+        cls if isinstance(cls, type) and cls.__qualname__ == qualname and not is_library_code(cls) else None
+    )
 
 
 def add_foreign(cls: type) -> None:

@@ -14,7 +14,7 @@ from superlearner.otp._classes.class_state import content_hash
 from superlearner.otp._classes.fingerprints import (
     CACHED,
     functions_in,
-    is_installed,
+    is_library_code,
     lookup,
     module_of,
     special_method,
@@ -149,9 +149,7 @@ class NewCode(Successors):
             if self._is_new(_layers(function)[-1]):
                 return function
             found = self._named(name)
-            if found is None and _in_installed_module(
-                function
-            ):  # pickle copies the function of a class method
+            if found is None and _in_library_module(function):  # pickle copies the function of a class method
                 return function
         elif _is_standard(function) or has_own_globals(_layers(function)[-1]):
             return function
@@ -206,20 +204,20 @@ def _imported_class(cls: type) -> type | None:
         return cls
     found = lookup(*name_of(cls))
     if not isinstance(found, type):
-        return cls if in_sandbox or is_installed(cls) else None
+        return cls if in_sandbox or is_library_code(cls) else None
     # A library may generate classes under the name of another, such as their base.
-    is_generated = is_installed(cls) and (name_of(found) != name_of(cls) or found in cls.__mro__)
+    is_generated = is_library_code(cls) and (name_of(found) != name_of(cls) or found in cls.__mro__)
     return cls if is_generated else found
 
 
 def _is_standard(definition: Any) -> bool:
-    return module_of(definition).partition(".")[0] in sys.stdlib_module_names and _in_installed_module(
+    return module_of(definition).partition(".")[0] in sys.stdlib_module_names and _in_library_module(
         definition
     )
 
 
-def _in_installed_module(definition: Any) -> bool:
-    return is_installed(sys.modules.get(definition.__module__, definition))
+def _in_library_module(definition: Any) -> bool:
+    return is_library_code(sys.modules.get(definition.__module__, definition))
 
 
 def class_of(obj: Any) -> type:

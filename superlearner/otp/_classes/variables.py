@@ -21,7 +21,7 @@ from superlearner.otp._classes.class_state import (
     replace_attributes,
     versioned_variables,
 )
-from superlearner.otp._classes.fingerprints import is_installed, special_method
+from superlearner.otp._classes.fingerprints import is_library_code, special_method
 from superlearner.otp._classes.identity import ClassId, ClassRecord, identify, thread
 from superlearner.otp._classes.merging import merge
 from superlearner.otp._classes.reloads import Reload
@@ -80,7 +80,7 @@ def _is_plain(kind: type) -> bool:
     return (
         type(kind) is type
         and kind is not type
-        and not any(is_installed(base) or special & vars(base).keys() for base in kind.__mro__[:-1])
+        and not any(is_library_code(base) or special & vars(base).keys() for base in kind.__mro__[:-1])
     )
 
 

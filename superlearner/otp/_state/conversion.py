@@ -23,7 +23,7 @@ from typing import Any
 from superlearner._util.moved_modules import pickled_as_released
 from superlearner.otp._classes import identity
 from superlearner.otp._classes.class_state import content_hash
-from superlearner.otp._classes.fingerprints import is_installed, module_of
+from superlearner.otp._classes.fingerprints import is_library_code, module_of
 from superlearner.otp._classes.identity import Name
 from superlearner.otp._classes.models import is_pydantic
 from superlearner.otp._classes.reloads import current_reload
@@ -233,7 +233,9 @@ def _data_in(
             return False
         if key in affected:
             return True
-        return is_data_class(kind) and not is_outside(kind) and (pins.can_copy(obj) or not is_installed(kind))
+        return (
+            is_data_class(kind) and not is_outside(kind) and (pins.can_copy(obj) or not is_library_code(kind))
+        )
 
     data = reachable(filter(counts, [id(root)]), lambda key: filter(counts, survey.parts[key]))
     return survey.with_holders(data)
@@ -280,7 +282,9 @@ def _is_data(cls: type) -> bool:
     if cls is object or hasattr(cls, "__del__") or cls.__name__ == "memmap":
         return False
     return all(
-        base in _CONTAINERS or module_of(base).partition(".")[0] in _DATA_PACKAGES or not is_installed(base)
+        base in _CONTAINERS
+        or module_of(base).partition(".")[0] in _DATA_PACKAGES
+        or not is_library_code(base)
         for base in cls.__mro__
     )
 

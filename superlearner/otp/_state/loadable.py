@@ -22,7 +22,7 @@ from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary
 
 from superlearner._util.cpython_compat.event_loops import has_waiters, unbound_state
-from superlearner.otp._classes.fingerprints import is_installed, special_method
+from superlearner.otp._classes.fingerprints import is_library_code, special_method
 from superlearner.otp._state.enum_members import is_pickled_by_value, reduce_member
 
 Reducer = Callable[[Any], Any]
@@ -75,7 +75,7 @@ class CheckedReducers(dict[type, Reducer]):
                 return self.setdefault(cls, table[cls])
         if issubclass(cls, type):
             raise KeyError(cls)  # a class with a metaclass, which is pickled by name
-        if is_pickled_by_value(cls) and is_installed(cls):  # another version of its package may load it
+        if is_pickled_by_value(cls) and is_library_code(cls):  # another version of its package may load it
             return self.setdefault(cls, reduce_member)
         if cls.__name__ == "memmap" and cls.__module__.startswith("numpy"):
             return _reduce_memmap

@@ -19,7 +19,7 @@ from collections.abc import Callable, Container, Iterator
 from contextlib import suppress
 from typing import Any, NamedTuple
 
-from superlearner.otp._classes.fingerprints import is_installed, special_method
+from superlearner.otp._classes.fingerprints import is_library_code, special_method
 from superlearner.otp._classes.successors import class_of
 from superlearner.otp._state.closures import REDUCERS, Globals
 from superlearner.otp._state.durable_dict import DurableDict
@@ -57,7 +57,7 @@ class Pins:
             return False
         if issubclass(kind, _MAPPINGS + _COLLECTIONS) or not self.can_copy(obj):
             return True
-        return not is_installed(kind) or (self._is_plain(kind) and not has_hooks(kind))
+        return not is_library_code(kind) or (self._is_plain(kind) and not has_hooks(kind))
 
     def find_hidden_callbacks(self) -> None:
         """Survey the callbacks that a C extension hides from the garbage collector, as an SQLite connection does."""
@@ -145,9 +145,9 @@ def _can_copy(obj: Any) -> bool:
     if not has_hooks(kind):
         if hasattr(kind, "__del__"):
             return False  # the original would release what it shares with the copy
-        if hasattr(kind, "__deepcopy__") and not is_installed(kind):
+        if hasattr(kind, "__deepcopy__") and not is_library_code(kind):
             return False  # it may have to stay unique
-        if is_installed(kind) and _synchronises(obj):
+        if is_library_code(kind) and _synchronises(obj):
             return False
     try:
         return not isinstance(obj.__reduce_ex__(5), str)

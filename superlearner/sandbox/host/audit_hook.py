@@ -1,7 +1,7 @@
 """An audit hook that protects other sandboxes from accidents; handlers cannot remove it.
 
 Python calls audit hooks before sending a signal or starting a process or thread, in the host and in its forks. If the
-hook refuses, it raises in the calling code, so only one process crashes. It also reports imports to `installed_code`.
+hook refuses, it raises in the calling code, so only one process crashes. It also reports imports to `imported_code`.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from collections.abc import Callable
 from typing import Any
 
 from superlearner._util.cpython_compat.stdlib import check_thread_starts
-from superlearner.sandbox.pickling.installed_code import note_executed
+from superlearner.sandbox.pickling.imported_code import note_executed
 from superlearner.sandbox.spawn.usage import is_below, usage
 
 _STARTS = (

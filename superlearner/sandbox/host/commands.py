@@ -24,7 +24,7 @@ from superlearner.sandbox.host.background_work import passive
 from superlearner.sandbox.host.held_actors import held_actors
 from superlearner.sandbox.host.response_encoder import ResponseEncoder, Write
 from superlearner.sandbox.host.state_losses import background_work, check_background
-from superlearner.sandbox.pickling import installed_code
+from superlearner.sandbox.pickling import imported_code
 from superlearner.sandbox.pickling.payload import loads
 
 #: The commands that clients may send; call, cast and send have frames of their own.
@@ -94,10 +94,10 @@ class CommandRunner:
             with unpickling(reload):
                 (application, *from_client), keywords = loads(payload, "the request")
                 application = as_application(application)
-            # A rollback has only the application, and is not expected to change installed code.
+            # A rollback has only the application, and is not expected to change imported code.
             if from_client:
                 reload.definitions, checksums = from_client
-                reload.warnings += installed_code.check_reload(
+                reload.warnings += imported_code.check_reload(
                     self._rt.kernel.sandbox, application, checksums, running
                 )
             try:

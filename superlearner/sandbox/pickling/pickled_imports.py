@@ -16,16 +16,16 @@ from superlearner._util.cpython_compat.stdlib import IMPORT_MACHINERY
 
 
 class PickledImports:
-    """A finder that refuses the imports of pickle itself, except for those of installed modules.
+    """A finder that refuses the imports of pickle itself, except for those of modules in this environment.
 
     `picklers` are the functions that call pickle.
     """
 
     def __init__(
-        self, picklers: Sequence[Callable[..., object]], is_installed: Callable[[str], bool]
+        self, picklers: Sequence[Callable[..., object]], is_in_environment: Callable[[str], bool]
     ) -> None:
         self._picklers: set[CodeType] = {pickler.__code__ for pickler in picklers}
-        self._is_installed = is_installed
+        self._is_in_environment = is_in_environment
 
     def find_spec(
         self, name: str, path: Sequence[str] | None = None, target: ModuleType | None = None
@@ -37,6 +37,8 @@ class PickledImports:
             frame = frame.f_back
         if frame.f_code in self._picklers:
             found = importlib.machinery.PathFinder.find_spec(name, path, target)
-            if found is not None and found.origin is not None and not self._is_installed(found.origin):
-                raise ModuleNotFoundError(f"{name} is not installed, so pickle may not import it", name=name)
+            if found is not None and found.origin is not None and not self._is_in_environment(found.origin):
+                raise ModuleNotFoundError(
+                    f"{name} is not in this environment, so pickle may not import it", name=name
+                )
         return None

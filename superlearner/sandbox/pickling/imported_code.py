@@ -1,4 +1,4 @@
-"""Detects installed code that has changed since a sandbox imported it.
+"""Detects code that has changed since a sandbox imported it: from ``site-packages``, or from anywhere else.
 
 Such code is pickled by name, so a reload does not bring it. Importing a module again would leave two versions of it in
 one process; only a restart replaces it.
