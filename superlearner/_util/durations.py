@@ -1,5 +1,8 @@
 """Reads durations: seconds, a ``timedelta`` of Python, pandas or NumPy, or a string such as ``"5s"``.
 
+Every public option that takes a duration converts it here, so only plain numbers are stored or sent. NaN is always
+refused: one in an event loop's heap would stall all its timers.
+
 Strings have Dask's units, but are parsed here, since importing Dask costs a sandbox several megabytes.
 """
 
@@ -10,9 +13,16 @@ import re
 import sys
 from datetime import timedelta
 from numbers import Real
-from typing import Any
+from typing import TYPE_CHECKING, Any, SupportsFloat, TypeAlias
 
 from superlearner.errors import InvalidSpec
+
+Duration: TypeAlias = SupportsFloat | str | timedelta
+if TYPE_CHECKING:
+    #: A field that is given as a `Duration`, and read as a number; see `convert_fields`.
+    Seconds: TypeAlias = float | Any
+else:
+    Seconds = float
 
 _UNITS = (
     ("ns", "nanosecond", 1e-9),
@@ -35,12 +45,12 @@ class _Ambiguous(ValueError):
     """A duration has no definite length; the message says what to write instead."""
 
 
-def in_seconds(value: Any, option: str, otherwise: str) -> float:
+def in_seconds(value: Any, option: str, otherwise: str = "nothing was done") -> float:
     """Return a duration in seconds; if it is invalid, raise `InvalidSpec` with the consequence `otherwise`.
 
-    >>> in_seconds("200 ms", "timeout", "nothing was done"), in_seconds(5, "timeout", "nothing was done")
+    >>> in_seconds("200 ms", "timeout"), in_seconds(5, "timeout")
     (0.2, 5.0)
-    >>> in_seconds("soon", "timeout", "nothing was done")
+    >>> in_seconds("soon", "timeout")
     Traceback (most recent call last):
         ...
     superlearner.errors.InvalidSpec: timeout='soon' is not a valid duration; nothing was done. Use seconds, ...
@@ -58,7 +68,62 @@ def in_seconds(value: Any, option: str, otherwise: str) -> float:
     raise InvalidSpec(f"{option}={value!r} is not a valid duration; {otherwise}. {advice}")
 
 
+def wait_seconds(value: Any, option: str = "timeout") -> float:
+    """Return a time to wait in seconds, which may be 0 or infinite, but not negative.
+
+    >>> wait_seconds(-1)
+    Traceback (most recent call last):
+        ...
+    superlearner.errors.InvalidSpec: timeout=-1 must be a number of seconds, 0 or more; nothing was done.
+    """
+    seconds = in_seconds(value, option)
+    if seconds < 0:
+        raise InvalidSpec(f"{option}={value!r} must be a number of seconds, 0 or more; nothing was done.")
+    return seconds
+
+
+def optional_timeout(value: Any, option: str = "timeout") -> float | None:
+    """Like `wait_seconds`, but None stays None, and an integer stays one, so that errors quote it as given."""
+    if value is None:
+        return None
+    seconds = wait_seconds(value, option)
+    return value if type(value) is int else seconds
+
+
+def as_seconds(value: Any) -> Any:
+    """Return a duration as a plain number, and any other value unchanged, for callers that report their own errors.
+
+    >>> [as_seconds(value) for value in ("2 minutes", 5, "brutal_kill", None)]
+    [120.0, 5, 'brutal_kill', None]
+    """
+    if type(value) is int:
+        return value
+    try:
+        return _read(value)
+    except (ValueError, OverflowError):
+        return value
+
+
+def is_wait(seconds: Any) -> bool:
+    """Return whether the result of `as_seconds` is a time to wait: 0 or more, including infinity."""
+    return type(seconds) in (int, float) and seconds >= 0
+
+
+def convert_fields(spec: object, *options: str, positive: bool = False) -> None:
+    """Replace durations in the fields of a frozen dataclass with seconds; `positive` also excludes infinity."""
+    for option in options:
+        value = getattr(spec, option)
+        seconds = in_seconds(value, option)
+        if positive and not 0 < seconds < math.inf:
+            raise InvalidSpec(f"{option}={value!r} must be a positive number of seconds.")
+        # An integer stays one, because the versions of an application are told apart by their pickles.
+        if type(value) is not int:
+            object.__setattr__(spec, option, seconds)
+
+
 def _read(value: Any) -> float:
+    if type(value) in (float, int):
+        return float(value)
     if isinstance(value, str):
         return _parse(value)
     if isinstance(value, timedelta):

@@ -21,8 +21,9 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Literal, NoReturn, get_args, get_type_hints
 
-from pydantic import BaseModel, ConfigDict, Field, PydanticUserError
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, PydanticUserError, ValidationInfo
 
+from superlearner._util.durations import Duration, as_seconds, is_wait
 from superlearner.arsenal.access import LEVELS, Access
 from superlearner.arsenal.error_responses import STATUSES, status_of
 from superlearner.arsenal.errors import InvalidOperation
@@ -42,6 +43,14 @@ RESERVED = frozenset({"confirm", "self", "help", "list", "json", "url", "token_f
 _NAME = re.compile(r"[a-z][a-z0-9_]*")
 #: Maximum timeout in seconds.
 MAX_TIMEOUT = 600.0
+
+
+def _read_duration(value: Any, info: ValidationInfo) -> Any:
+    return as_seconds(value) if info.mode == "python" else value
+
+
+#: Marks a parameter in seconds, which takes any duration from Python. In JSON it is a number, as its schema says.
+DURATION = BeforeValidator(_read_duration)
 
 
 class Params(BaseModel):
@@ -122,7 +131,7 @@ def operation(
     path: str,
     *,
     access: Access,
-    timeout: float,
+    timeout: Duration,
     idempotent: bool | None = None,
     dangerous: bool = False,
     errors: Mapping[type[SuperlearnerError], int | None] | Iterable[type[SuperlearnerError]] = (),
@@ -171,11 +180,8 @@ def operation(
             refuse(f"method={method!r} must be one of {', '.join(METHODS)}")
         if access not in LEVELS:
             refuse(f"access={access!r} must be one of {', '.join(LEVELS)}")
-        if (
-            isinstance(timeout, bool)
-            or not isinstance(timeout, int | float)
-            or not 0 < timeout <= MAX_TIMEOUT
-        ):
+        seconds = as_seconds(timeout)
+        if not is_wait(seconds) or not 0 < seconds <= MAX_TIMEOUT:
             refuse(f"timeout={timeout!r} must be above 0 and at most {MAX_TIMEOUT:g} seconds")
         again = method in _IDEMPOTENT_METHODS if idempotent is None else idempotent
         if method in _IDEMPOTENT_METHODS and not again:
@@ -205,7 +211,7 @@ def operation(
             access=access,
             idempotent=again,
             dangerous=dangerous,
-            timeout=float(timeout),
+            timeout=float(seconds),
             errors=_errors(errors, refuse),
             creates=made,
             group=_group(execute),

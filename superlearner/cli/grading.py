@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import click
 
 from superlearner._util.paths import local_path
+from superlearner.cli.durations import DurationRange
 from superlearner.cli.output import json_option, print_json, write_file
 from superlearner.cli.signals import stops_cleanly
 
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
     from superlearner.teaching.submissions.grader import Grader
 
 _OUTPUT = click.Path(dir_okay=False, writable=True, path_type=Path)
-_SECONDS = click.IntRange(1, 86400)
+_SECONDS = DurationRange(1, 86400)
 _TIMEOUT = 300
 
 _points_option = click.option(
@@ -84,7 +85,7 @@ def grade(
     gradescope: Path | None,
     seed: int,
     thorough: bool,
-    timeout: int | None,
+    timeout: float | None,
     as_json: bool,
 ) -> None:
     """Check the exercises in a Python file or a notebook, or mark a class.

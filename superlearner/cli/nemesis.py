@@ -14,6 +14,7 @@ import click
 from click.core import ParameterSource
 
 from superlearner._util.paths import state_dir
+from superlearner.cli.durations import DurationRange
 from superlearner.cli.output import json_option, print_json
 from superlearner.cli.simulate import read_numbers
 from superlearner.core.checking.verdicts import NOTHING_LOST, ONCE, ONE_OWNER, median_and_worst, together
@@ -123,7 +124,7 @@ class _ListingFaults(click.Command):
 @click.option("--first", default=0, show_default=True, help="The first seed.")
 @click.option(
     "--seconds",
-    type=click.FloatRange(1.0, 3600.0),
+    type=DurationRange(1.0, 3600.0),
     help="How long to inject faults for each seed.  [default: 5, or 30 if simulated]",
 )
 @click.option(

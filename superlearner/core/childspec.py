@@ -9,14 +9,15 @@ superlearner.errors.InvalidSpec: restart='permanant' is not valid: did you mean 
 from __future__ import annotations
 
 import functools
+import math
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import field, fields
 from difflib import get_close_matches
 from typing import Any, Literal, TypeAlias, TypeVar, get_args
 
+from superlearner._util.durations import Seconds, as_seconds, convert_fields, is_wait
 from superlearner._util.immutable import immutable
 from superlearner.core.supervision.restart import Restart
-from superlearner.core.timeouts import is_seconds
 from superlearner.errors import InvalidSpec
 
 ChildType = Literal["worker", "supervisor"]
@@ -24,7 +25,8 @@ Strategy = Literal["one_for_one", "one_for_all", "rest_for_one"]
 AutoShutdown = Literal["never", "any_significant", "all_significant"]
 SupervisorKind = Literal["static", "dynamic", "partition"]
 #: ``"brutal_kill"``, ``"infinity"``, or the seconds that a child gets to stop gracefully.
-Shutdown: TypeAlias = str | float
+Shutdown: TypeAlias = str | Seconds
+_SHUTDOWN_WORDS = ("brutal_kill", "infinity")
 
 
 def nearest(word: Any, known: Iterable[str]) -> str:
@@ -70,6 +72,16 @@ def choice(value: Any, option: str, allowed: tuple[str, ...]) -> None:
         raise InvalidSpec(f"{option}={value!r} is not valid: {nearest(value, allowed)}Use one of {listed}.")
 
 
+def _shutdown_seconds(shutdown: Any) -> float:
+    seconds: float = as_seconds(shutdown)
+    if not is_wait(seconds) or seconds == math.inf:
+        hint = nearest(shutdown, _SHUTDOWN_WORDS) if isinstance(shutdown, str) else ""
+        raise InvalidSpec(
+            f"shutdown={shutdown!r} is not valid: {hint}Use 'brutal_kill', 'infinity' or seconds, 0 or more."
+        )
+    return seconds
+
+
 def _validate_child(spec: ChildSpec | SupervisorSpec) -> None:
     try:
         hash(spec.id)
@@ -80,15 +92,8 @@ def _validate_child(spec: ChildSpec | SupervisorSpec) -> None:
     if spec.name is not None:
         validate_name(spec.name)
     choice(spec.restart, "restart", get_args(Restart))
-    if (
-        spec.shutdown not in ("brutal_kill", "infinity")
-        and not is_seconds(spec.shutdown)
-        and (isinstance(spec.shutdown, bool) or spec.shutdown != 0)
-    ):
-        hint = nearest(spec.shutdown, ("brutal_kill", "infinity")) if isinstance(spec.shutdown, str) else ""
-        raise InvalidSpec(
-            f"shutdown={spec.shutdown!r} is not valid: {hint}Use 'brutal_kill', 'infinity' or seconds, 0 or more."
-        )
+    if not (isinstance(spec.shutdown, str) and spec.shutdown in _SHUTDOWN_WORDS):
+        object.__setattr__(spec, "shutdown", _shutdown_seconds(spec.shutdown))
     if not isinstance(spec.significant, bool):
         raise InvalidSpec(f"significant={spec.significant!r} must be True or False.")
     if spec.significant and spec.restart == "permanent":
@@ -168,7 +173,7 @@ class SupervisorSpec:
     name: str | None = None
     strategy: Strategy = "one_for_one"
     max_restarts: int = 3
-    max_seconds: float = 5.0
+    max_seconds: Seconds = 5.0
     auto_shutdown: AutoShutdown = "never"
     restart: Restart = "permanent"
     shutdown: Shutdown = "infinity"
@@ -190,8 +195,7 @@ class SupervisorSpec:
         choice(self.auto_shutdown, "auto_shutdown", get_args(AutoShutdown))
         choice(self.kind, "kind", get_args(SupervisorKind))
         validate_count(self.max_restarts, "max_restarts", least=0)
-        if not is_seconds(self.max_seconds):
-            raise InvalidSpec(f"max_seconds={self.max_seconds!r} must be a positive number of seconds.")
+        convert_fields(self, "max_seconds", positive=True)
         self._validate_kind()
         seen: set[Hashable] = set()
         for child in self.children:

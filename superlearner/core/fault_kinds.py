@@ -11,6 +11,7 @@ from inspect import Parameter, Signature
 from math import inf
 from typing import Any
 
+from superlearner._util.durations import Seconds, as_seconds, convert_fields
 from superlearner._util.immutable import immutable
 from superlearner.core.link_faults import LINK_FAULTS
 from superlearner.errors import InvalidSpec
@@ -116,6 +117,8 @@ RANGES = {
     "cut_for": (0.001, inf, "a positive number of seconds"),
     "open_for": (0.001, inf, "a positive number of seconds"),
 }
+#: The arguments that are durations.
+DURATIONS = ("seconds", "jitter", "cut_for", "open_for")
 _TYPES = {
     "seed": (int, "an integer"),
     "sandboxes": (bool, "True or False"),
@@ -161,6 +164,15 @@ def bind(fault: str, arguments: Any) -> dict[str, Any]:
         raise InvalidSpec(f"{fault} in the schedule: {error}; no fault was injected.") from None
 
 
+def with_seconds(arguments: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a fault's arguments with each valid duration in seconds.
+
+    >>> with_seconds({"node": "5", "seconds": "500ms"})
+    {'node': '5', 'seconds': 0.5}
+    """
+    return {name: as_seconds(value) if name in DURATIONS else value for name, value in arguments.items()}
+
+
 def check_arguments(fault: str, arguments: Mapping[str, Any]) -> None:
     """Raise `InvalidSpec` if a number or an option of a fault is not valid."""
     endless = fault in FAULTS and "seconds?" in FAULTS[fault].arguments
@@ -187,9 +199,12 @@ class Step:
     """
 
     #: Seconds since the start.
-    at: float
+    at: Seconds
     verb: str
     args: Any = ()
+
+    def __post_init__(self) -> None:
+        convert_fields(self, "at")
 
     def __str__(self) -> str:
         return f"{self.at:7.3f} {self.verb}({', '.join(map(repr, self.args))})"

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import field, replace
 from typing import Any, Literal, get_args
 
+from superlearner._util.durations import Seconds, convert_fields
 from superlearner._util.immutable import immutable
 from superlearner.core.childspec import Strategy, SupervisorSpec, choice, refusing_unknown, validate_count
 from superlearner.core.supervision.restart import Restart
-from superlearner.core.timeouts import is_seconds
 from superlearner.errors import InvalidSpec
 
 _ID = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_-]{0,62}")
@@ -78,8 +79,16 @@ def parse_bytes(text: int | str, option: str = "memory") -> int:
     return int(float(match.group(1)) * unit)
 
 
-def _seconds(value: Any, option: str, *, none_means: str) -> None:
-    if value is not None and not is_seconds(value):
+def _is_positive(value: Any) -> bool:
+    return isinstance(value, int | float) and not isinstance(value, bool) and 0 < value < math.inf
+
+
+def _convert_optional(spec: object, option: str, *, none_means: str) -> None:
+    value = getattr(spec, option)
+    if value is None:
+        return
+    convert_fields(spec, option)
+    if not _is_positive(getattr(spec, option)):
         raise InvalidSpec(
             f"{option}={value!r} must be a positive number of seconds, or None for {none_means}."
         )
@@ -136,8 +145,8 @@ class Resources:
 
     memory: int | str | None = None
     cpu: float = 0.1
-    cpu_time: float | None = None
-    wall_clock: float | None = None
+    cpu_time: Seconds | None = None
+    wall_clock: Seconds | None = None
     open_files: int = 256
     processes: int | None = 512
     disk: int | str | None = None
@@ -147,10 +156,10 @@ class Resources:
             object.__setattr__(self, "memory", parse_bytes(self.memory))
         if self.disk is not None:
             object.__setattr__(self, "disk", parse_bytes(self.disk, "disk"))
-        if self.cpu != 0 and not is_seconds(self.cpu):  # finite and positive
+        if self.cpu != 0 and not _is_positive(self.cpu):
             raise InvalidSpec(f"cpu={self.cpu!r} must be a fraction of one core, such as 0.5.")
-        _seconds(self.cpu_time, "cpu_time", none_means="no limit")
-        _seconds(self.wall_clock, "wall_clock", none_means="no limit")
+        _convert_optional(self, "cpu_time", none_means="no limit")
+        _convert_optional(self, "wall_clock", none_means="no limit")
         validate_count(self.open_files, "open_files", least=32)
         validate_count(self.processes, "processes", least=0, none_means="no limit")
 
@@ -231,7 +240,7 @@ class Checkpoint:
     >>> cluster.create_sandbox("bank", Bank, checkpoint=durable)  # doctest: +SKIP
     """
 
-    every: float | None = 1.0
+    every: Seconds | None = 1.0
     messages: int | None = None
     copies: int = 2
     keep: int = 3
@@ -248,7 +257,7 @@ class Checkpoint:
         return None if isinstance(self.durability, _Default) else self.durability
 
     def __post_init__(self) -> None:
-        _seconds(self.every, "every", none_means="no time-based checkpoints")
+        _convert_optional(self, "every", none_means="no time-based checkpoints")
         if self.durability not in get_args(Durability):
             raise InvalidSpec(
                 f'durability={self.durability!r} must be "interval" (replies are sent immediately; changes since '
@@ -297,7 +306,7 @@ def _validate_env(env: Any) -> dict[str, str]:
 
 def _validate_amounts(amounts: Any) -> dict[str, float]:
     if not isinstance(amounts, Mapping) or not all(
-        isinstance(name, str) and is_seconds(amount) for name, amount in amounts.items()
+        isinstance(name, str) and _is_positive(amount) for name, amount in amounts.items()
     ):
         raise InvalidSpec(
             f'Worker resources must map names to positive numbers, such as {{"GPU": 1}}, not {amounts!r}.'
@@ -342,15 +351,15 @@ class SandboxSpec:
     checkpoint: Checkpoint = field(default_factory=Checkpoint)
     restart: Restart = "permanent"
     max_restarts: int = 3
-    max_seconds: float = 5.0
-    start_timeout: float = 30.0
-    shutdown: float = 5.0
+    max_seconds: Seconds = 5.0
+    start_timeout: Seconds = 30.0
+    shutdown: Seconds = 5.0
     labels: Mapping[str, str] = field(default_factory=dict)
     node_selector: Mapping[str, str] = field(default_factory=dict)
     anti_affinity: Mapping[str, str] = field(default_factory=dict)
     group: str | None = None
     on_unresponsive: OnUnresponsive = "report"
-    unresponsive_after: float = 5.0
+    unresponsive_after: Seconds = 5.0
     # Specs that earlier releases have stored lack these, so they need plain defaults.
     workers: Sequence[str] | None = None
     worker_resources: Mapping[str, float] | None = None
@@ -370,12 +379,10 @@ class SandboxSpec:
         choice(self.restart, "restart", get_args(Restart))
         choice(self.on_unresponsive, "on_unresponsive", get_args(OnUnresponsive))
         validate_count(self.max_restarts, "max_restarts", least=0)
-        for option in ("max_seconds", "start_timeout", "shutdown"):
-            value = getattr(self, option)
-            if not is_seconds(value):
-                raise InvalidSpec(f"{option}={value!r} must be a positive number of seconds.")
+        convert_fields(self, "max_seconds", "start_timeout", "shutdown", positive=True)
         silence = self.unresponsive_after
-        if not is_seconds(silence) or silence < SHORTEST_SILENCE:
+        convert_fields(self, "unresponsive_after")
+        if not SHORTEST_SILENCE <= self.unresponsive_after < math.inf:
             raise InvalidSpec(
                 f"unresponsive_after={silence!r} must be a number of seconds, {SHORTEST_SILENCE} or more."
             )
@@ -413,10 +420,11 @@ class GroupSpec:
     id: str
     strategy: Strategy = "one_for_one"
     max_restarts: int = 3
-    max_seconds: float = 60.0
+    max_seconds: Seconds = 60.0
 
     def __post_init__(self) -> None:
         validate_id(self.id, "group id")
+        convert_fields(self, "max_seconds")
         # A supervisor's spec validates the options.
         SupervisorSpec(
             strategy=self.strategy, max_restarts=self.max_restarts, max_seconds=self.max_seconds, id=self.id

@@ -16,6 +16,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Final
 
+from superlearner._util.durations import Duration
 from superlearner._util.immutable import immutable
 from superlearner.otp._pid import Pid, Ref
 
@@ -58,7 +59,7 @@ class Reply:
     #: Call `handle_continue` with this value before any other message.
     continue_: Any = ABSENT
     #: Seconds without a message after which `handle_info` gets a `Timeout`.
-    timeout: float | None = None
+    timeout: Duration | None = None
 
 
 @dataclass(slots=True)
@@ -72,7 +73,7 @@ class NoReply:
     #: Call `handle_continue` with this value before any other message.
     continue_: Any = ABSENT
     #: Seconds without a message after which `handle_info` gets a `Timeout`.
-    timeout: float | None = None
+    timeout: Duration | None = None
 
 
 @dataclass(slots=True)

@@ -9,10 +9,10 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, 
 from contextlib import contextmanager, suppress
 from typing import Any, Self
 
+from superlearner._util.durations import Duration, in_seconds, optional_timeout, wait_seconds
 from superlearner.core.childspec import Strategy
 from superlearner.core.history import Event, EventLog
 from superlearner.core.info import ProcessInfo
-from superlearner.core.timeouts import seconds
 from superlearner.errors import AlreadyStarted, CallTimeout, NoProcess, StartFailed
 from superlearner.otp._processes.gateway import Gateway
 from superlearner.otp._processes.info import process_info
@@ -30,7 +30,7 @@ _TIMEOUT_GRACE = 0.1
 
 def _limit(timeout: float | None, grace: float) -> float | None:
     # Thread timeouts are limited to a few centuries; above that, wait forever.
-    if timeout is None or seconds(timeout) > threading.TIMEOUT_MAX - grace:
+    if timeout is None or timeout > threading.TIMEOUT_MAX - grace:
         return None
     return timeout + grace
 
@@ -95,7 +95,7 @@ class Runtime:
         first_serial: int = 1,
         restore: Any = None,
         on_event: Callable[[Event], None] | None = None,
-        start_timeout: float | None = None,
+        start_timeout: Duration | None = None,
         copy_messages: bool = False,
         gateway: Gateway | None = None,
         _tracer: Callable[[Kernel], Any] | None = None,
@@ -114,7 +114,7 @@ class Runtime:
             "tracer": _tracer,
         }
         self._restore = restore
-        self._start_timeout = start_timeout
+        self._start_timeout = optional_timeout(start_timeout, "start_timeout")
         self._engine: AsyncRuntime | None = None
         self._thread: LoopThread | None = None
 
@@ -129,19 +129,22 @@ class Runtime:
             self._options["first_serial"] = self._engine.kernel.next_serial  # pids are never reused
         return self._start_here() if self.asynchronous else self._start_thread()
 
-    def stop(self, reason: Any = "shutdown", timeout: float | None = None) -> Any:
+    def stop(self, reason: Any = "shutdown", timeout: Duration | None = None) -> Any:
         """Stop all processes in reverse start order; kill the rest after `timeout` seconds. Idempotent."""
+        timeout = optional_timeout(timeout)
         if self.asynchronous:
             return self._stop_here(reason, timeout)
         self._stop_thread(reason, timeout)
         return None
 
-    def wait(self, timeout: float | None = None) -> Any:
+    def wait(self, timeout: Duration | None = None) -> Any:
         """Wait for the root supervisor to exit and return its reason; raises `TimeoutError` after `timeout` seconds."""
+        if timeout is not None:
+            timeout = in_seconds(timeout, "timeout")
         if self.asynchronous:
             return asyncio.wait_for(self._started.wait(), timeout)
         if self._thread is not None and not self._thread.wait(timeout):
-            raise TimeoutError(f"The runtime is still running after {timeout} s.")
+            raise TimeoutError(f"The runtime is still running after {timeout:g} s.")
         return self._started.reason
 
     @property
@@ -306,7 +309,7 @@ class Runtime:
 
     # -- Messages -----------------------------------------------------------------------------------
 
-    def call(self, target: Any, request: Any, timeout: float | None = 5.0) -> Any:
+    def call(self, target: Any, request: Any, timeout: Duration | None = 5.0) -> Any:
         """Call a server and return its reply.
 
         Parameters
@@ -333,6 +336,7 @@ class Runtime:
         ...     rt.call("Doubler", 21)
         42
         """
+        timeout = optional_timeout(timeout)
         return self._do(lambda engine: engine.call(target, request, timeout), "call", target, timeout)
 
     def cast(self, target: Any, message: Any) -> Any:
@@ -401,22 +405,24 @@ class Runtime:
         """
         return self._call_now(lambda engine: engine.kill(target, reason), "kill")
 
-    def terminate(self, target: Any, reason: Any = "kill", timeout: float | None = 5.0) -> Any:
+    def terminate(self, target: Any, reason: Any = "kill", timeout: Duration | None = 5.0) -> Any:
         """Send an exit signal, as `kill` does; wait until the process has exited and return its exit reason.
 
         Raises `NoProcess`, or `NotEnded` if it is still running after `timeout` seconds, for example because it traps
         exits.
         """
+        timeout = optional_timeout(timeout)
         return self._do(
             lambda engine: engine.terminate(target, reason, timeout), "terminate", target, timeout
         )
 
-    def crash(self, target: Any, reason: Any = "crash", timeout: float | None = 5.0) -> Any:
+    def crash(self, target: Any, reason: Any = "crash", timeout: Duration | None = 5.0) -> Any:
         """Crash a process as if its own code had raised ``Exit(reason)``; return its exit reason once it has exited.
 
         As after any crash, a server's `terminate` is called, even if it traps exits, and its supervisor acts. Raises
         `NoProcess` or `NotEnded`.
         """
+        timeout = optional_timeout(timeout)
         return self._do(lambda engine: engine.crash(target, reason, timeout), "crash", target, timeout)
 
     def whereis(self, name: Any) -> Any:
@@ -425,15 +431,17 @@ class Runtime:
 
     # -- Inspection ---------------------------------------------------------------------------------
 
-    def suspend(self, target: Any, timeout: float | None = 5.0) -> Any:
+    def suspend(self, target: Any, timeout: Duration | None = 5.0) -> Any:
         """Suspend a server until `resume`; its messages queue up in its mailbox."""
+        timeout = optional_timeout(timeout)
         return self._do(lambda engine: engine.suspend(target, timeout), "suspend", target, timeout)
 
-    def resume(self, target: Any, timeout: float | None = 5.0) -> Any:
+    def resume(self, target: Any, timeout: Duration | None = 5.0) -> Any:
         """Resume a suspended server."""
+        timeout = optional_timeout(timeout)
         return self._do(lambda engine: engine.resume(target, timeout), "resume", target, timeout)
 
-    def get_state(self, target: Any, timeout: float | None = 5.0) -> Any:
+    def get_state(self, target: Any, timeout: Duration | None = 5.0) -> Any:
         """Return a server's state, read between two messages; works while the server is suspended.
 
         Parameters
@@ -450,20 +458,23 @@ class Runtime:
         ...     rt.get_state("stock")
         {'tea': 3}
         """
+        timeout = optional_timeout(timeout)
         return self._do(lambda engine: engine.get_state(target, timeout), "get_state", target, timeout)
 
-    def replace_state(self, target: Any, value: Any, timeout: float | None = 5.0) -> Any:
+    def replace_state(self, target: Any, value: Any, timeout: Duration | None = 5.0) -> Any:
         """Replace a server's state between two messages; return the new state."""
+        timeout = optional_timeout(timeout)
         return self._do(
             lambda engine: engine.replace_state(target, value, timeout), "replace_state", target, timeout
         )
 
-    def trace(self, duration: float = 1.0, limit: int = 10_000) -> Any:
+    def trace(self, duration: Duration = 1.0, limit: int = 10_000) -> Any:
         """Record all messages for `duration` seconds, or up to `limit` events; return them as `TraceEvent` objects."""
+        duration = wait_seconds(duration, "duration")
         return self._do(lambda engine: take_trace(engine.kernel, duration, limit), "trace")
 
     def start_trace(
-        self, duration: float = 60.0, limit: int = 1000, only: Iterable[Any] | None = None
+        self, duration: Duration = 60.0, limit: int = 1000, only: Iterable[Any] | None = None
     ) -> Any:
         """Start recording messages; return the id of the trace, for `read_trace` and `stop_trace`.
 
@@ -481,7 +492,7 @@ class Runtime:
         """Stop a trace and delete it; return it with all its events. Raises `NoTrace`."""
         return self._call_now(lambda engine: engine.traces.stop(id), "stop_trace")
 
-    def reload(self, app: Any, timeout: float | None = 5.0, *, crossed: Sequence[Any] = ()) -> Any:
+    def reload(self, app: Any, timeout: Duration | None = 5.0, *, crossed: Sequence[Any] = ()) -> Any:
         """Atomically replace the code of the running application with `app`, or raise `ReloadFailed`.
 
         Servers at the same place in the tree keep their pid and mailbox, and their `code_change` is called. New
@@ -509,6 +520,7 @@ class Runtime:
         ...     rt.get_state("price")
         300
         """
+        timeout = optional_timeout(timeout)
         return self._do(lambda engine: engine.reload(app, timeout, crossed=crossed), "reload")
 
     def processes(self) -> Any:
@@ -619,7 +631,7 @@ class Runtime:
         supervisor: Any,
         strategy: Strategy | None = None,
         max_restarts: int | None = None,
-        max_seconds: float | None = None,
+        max_seconds: Duration | None = None,
     ) -> Any:
         """Change the strategy or restart intensity of a running supervisor; None leaves an option unchanged.
 

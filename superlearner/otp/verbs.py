@@ -11,6 +11,7 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any
 
+from superlearner._util.durations import Duration
 from superlearner.core.childspec import refuse_unknown
 from superlearner.core.durability.request_ids import validate_request_id
 from superlearner.core.info import ChildCounts, ChildInfo
@@ -26,7 +27,7 @@ from superlearner.otp.task import FunctionProcess
 
 
 def call(
-    target: Any, request: Any, timeout: float | None = 5.0, *, request_id: str | None = None
+    target: Any, request: Any, timeout: Duration | None = 5.0, *, request_id: str | None = None
 ) -> Coroutine[Any, Any, Any]:
     """Call a server and wait for its reply: ``await call("counter", "increment")``.
 
@@ -152,7 +153,7 @@ def reply(sender: Sender, value: Any) -> Done:
     return DONE
 
 
-def send_after(target: Any, message: Any, seconds: float) -> Timer:
+def send_after(target: Any, message: Any, seconds: Duration) -> Timer:
     """Send a message after a delay; return a timer for `cancel_timer`.
 
     The timer is not part of a checkpoint: set it again in `init` or `restore`.
@@ -189,7 +190,7 @@ def cancel_timer(timer: Timer) -> SecondsLeft | None:
     return this_process("cancel_timer").kernel.cancel_timer(timer)
 
 
-async def receive(match: Any = None, timeout: float | None = None) -> Any:
+async def receive(match: Any = None, timeout: Duration | None = None) -> Any:
     """Return the next message, or the next that matches; the others stay in the mailbox.
 
     Parameters

@@ -17,7 +17,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from superlearner._util.durations import in_seconds
+from superlearner._util.durations import as_seconds, in_seconds
 from superlearner.errors import InvalidSpec, did_you_mean
 from superlearner.setting import schema as schemas
 
@@ -27,7 +27,7 @@ _warned: dict[str | tuple[str, type[Warning], int], int] = {}
 #: Settings in seconds, which may be written as Dask's durations, such as ``5s`` or ``200 ms``.
 _DURATIONS = frozenset(
     {
-        *("start-timeout", "connect-timeout", "call-timeout", "move-timeout", "lease"),
+        *("start-timeout", "connect-timeout", "call-timeout", "move-timeout", "lease", "store-lease"),
         *("request-ids.age", "telemetry.interval"),
         *("alerts.interval", "alerts.resource-wait", "alerts.flapping-window"),
     }
@@ -122,7 +122,7 @@ def get(key: str) -> Any:
         value = _defaults()["superlearner"]
         for part in key.split("."):
             value = value[part]
-    return _seconds(key, value) if isinstance(value, str) and key in _DURATIONS else value
+    return _seconds(key, value) if key in _DURATIONS else value
 
 
 @contextmanager
@@ -159,12 +159,14 @@ def _nested(values: Mapping[str, Any]) -> dict[str, Any]:
     return settings
 
 
-def _seconds(key: str, text: str) -> float:
+def _seconds(key: str, value: Any) -> Any:
+    if not isinstance(value, str):
+        return as_seconds(value)  # the schema reports a value of the wrong type
     try:
-        return in_seconds(text, key, "nothing was done")
+        return in_seconds(value, key)
     except InvalidSpec:
         raise InvalidSpec(
-            f"The setting superlearner.{key} is {text!r}, which is not a valid duration. Use seconds, or a string "
+            f"The setting superlearner.{key} is {value!r}, which is not a valid duration. Use seconds, or a string "
             "such as '5s'."
         ) from None
 
@@ -187,7 +189,8 @@ def judged() -> tuple[dict[str, Any], list[str], list[str]]:
     settings = dict(dask_config.merge(_defaults()["superlearner"], own, _nested(_overrides.get({}))))
     unknown = list(schemas.unknown(settings, schema, "superlearner"))
     try:
-        wrong = list(schemas.wrong(_in_seconds(settings), schema, "superlearner"))
+        settings = _in_seconds(settings)
+        wrong = list(schemas.wrong(settings, schema, "superlearner"))
     except InvalidSpec as error:  # an invalid duration
         wrong = [str(error)]
     return settings, unknown, [*_no_sections, *wrong]
@@ -215,12 +218,12 @@ def _names(settings: Mapping[str, Any], prefix: str) -> Iterator[str]:
 
 
 def _in_seconds(settings: Mapping[str, Any], prefix: str = "") -> dict[str, Any]:
-    """Return settings with numbers for durations that were written as text."""
+    """Return settings with their durations in seconds."""
     converted = dict(settings)
     for name, value in settings.items():
-        path = f"{prefix}{name}"
+        path = f"{prefix}{name}".replace("_", "-")
         if isinstance(value, Mapping):
             converted[name] = _in_seconds(value, f"{path}.")
-        elif isinstance(value, str) and path in _DURATIONS:
+        elif path in _DURATIONS:
             converted[name] = _seconds(path, value)
     return converted

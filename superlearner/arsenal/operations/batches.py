@@ -11,7 +11,7 @@ from typing import Annotated, Any, TypeVar
 from superlearner.arsenal.audit import Hidden
 from superlearner.arsenal.error_responses import Failure, known_error, to_failure
 from superlearner.arsenal.json_output import as_json
-from superlearner.arsenal.operation import AwaitedCluster, Field, Params, Result, operation
+from superlearner.arsenal.operation import DURATION, AwaitedCluster, Field, Params, Result, operation
 from superlearner.arsenal.operations.sandboxes import NewSandbox, create
 from superlearner.arsenal.results.rows import SandboxRow
 
@@ -130,7 +130,9 @@ class Calls(Params):
     """Requests to processes."""
 
     calls: Annotated[list[OneCall], Field(min_length=1, max_length=MAX_ITEMS)]
-    timeout: float = Field(5.0, ge=0.01, le=60, description="Timeout of each call in seconds.")
+    timeout: Annotated[float, DURATION] = Field(
+        5.0, ge=0.01, le=60, description="Timeout of each call in seconds."
+    )
 
 
 class CallAnswer(Result):

@@ -10,9 +10,9 @@ from typing import Annotated, Any, Literal
 from pydantic import create_model
 
 from superlearner.arsenal.json_output import as_json
-from superlearner.arsenal.operation import AwaitedCluster, Field, Params, Result, operation
+from superlearner.arsenal.operation import DURATION, AwaitedCluster, Field, Params, Result, operation
 from superlearner.arsenal.operations.cluster import NoParams
-from superlearner.core.fault_kinds import FAULTS, RANGES
+from superlearner.core.fault_kinds import DURATIONS, FAULTS, RANGES
 from superlearner.core.link_faults import FaultRecord
 from superlearner.errors import (
     InvalidSpec,
@@ -68,7 +68,8 @@ def _one_of(**descriptions: str) -> Any:
         fields: dict[str, Any] = {"kind": (Literal[kind], ...)}
         for name, one in FAULTS[kind].signature.parameters.items():
             default = ... if one.default is one.empty else one.default
-            fields[name] = (_Seconds if default is None else _TYPES[name], default)
+            annotation: Any = _Seconds if default is None else _TYPES[name]
+            fields[name] = (Annotated[annotation, DURATION] if name in DURATIONS else annotation, default)
         models.append(
             create_model(kind.title().replace("_", ""), __base__=Params, __doc__=description, **fields)
         )
@@ -221,7 +222,7 @@ async def heal(cluster: AwaitedCluster, params: NoParams) -> Healed:
 class Step(Params):
     """One fault of a schedule."""
 
-    after: float = Field(ge=0, le=MAX_DURATION, description="Seconds from the start.")
+    after: Annotated[float, DURATION] = Field(ge=0, le=MAX_DURATION, description="Seconds from the start.")
     fault: Kill | Lasting = Field(
         discriminator="kind",
         description='"any" in place of a node or sandbox selects a running one, using the seed.',

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Annotated, Any, Literal
 
 from superlearner.arsenal.json_values import SPELLING, from_json_value
-from superlearner.arsenal.operation import AwaitedCluster, Field, Result, operation
+from superlearner.arsenal.operation import DURATION, AwaitedCluster, Field, Result, operation
 from superlearner.arsenal.operations.supervisors import SUPERVISOR_ERRORS, ChildRow
 from superlearner.arsenal.results.process_rows import SUPERVISOR, OneSupervisor
 from superlearner.core.info import ChildInfo
@@ -25,6 +25,8 @@ from superlearner.otp.application import ChildByPath
 _CHILD = SUPERVISOR + "/children/{child}"
 _ERRORS = (*SUPERVISOR_ERRORS, ChildNotFound)
 _STARTS = (*SUPERVISOR_ERRORS, InvalidSpec, StartFailed, AlreadyStarted, NameTaken)
+
+_Shutdown = Annotated[float, Field(ge=0, le=60)] | Literal["brutal_kill", "infinity"]
 
 
 class ChildList(Result):
@@ -102,7 +104,7 @@ class NewChild(OneSupervisor):
     restart: Restart | None = Field(
         None, description='The restart type; null: as in the spec, or "permanent".'
     )
-    shutdown: Annotated[float, Field(ge=0, le=60)] | Literal["brutal_kill", "infinity"] | None = Field(
+    shutdown: Annotated[_Shutdown | None, DURATION] = Field(
         None, description="Seconds allowed for a graceful shutdown; null: as in the spec, or OTP's default."
     )
     significant: bool | None = Field(None, description="Null: as in the spec, or false.")

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import time
-from typing import Literal
+from typing import Annotated, Literal
 
 from superlearner.arsenal.json_output import plain_text
-from superlearner.arsenal.operation import AwaitedCluster, Field, Result, operation
+from superlearner.arsenal.operation import DURATION, AwaitedCluster, Field, Result, operation
 from superlearner.arsenal.operations.supervisors import SUPERVISOR_ERRORS, ChildRow, children_of, info_of
 from superlearner.arsenal.results.process_rows import SUPERVISOR, OneSupervisor
 from superlearner.arsenal.results.restart_history import Failures, RestartRow, failures, restarts
@@ -52,7 +52,9 @@ async def list_restarts(cluster: AwaitedCluster, params: HistoryQuery) -> Histor
 class Window(OneSupervisor):
     """The period to examine."""
 
-    window: float = Field(60.0, ge=0.1, le=86_400, description="Length of the period in seconds, ending now.")
+    window: Annotated[float, DURATION] = Field(
+        60.0, ge=0.1, le=86_400, description="Length of the period in seconds, ending now."
+    )
 
 
 class FailureRate(Failures):
@@ -98,7 +100,9 @@ class Failing(OneSupervisor):
         None, max_length=300, description="The id of the child to crash; null: the supervisor itself."
     )
     reason: str = Field("crash", min_length=1, max_length=200, description="The exit reason.")
-    timeout: float = Field(5.0, ge=0.01, le=30, description="Seconds to wait for the process to exit.")
+    timeout: Annotated[float, DURATION] = Field(
+        5.0, ge=0.01, le=30, description="Seconds to wait for the process to exit."
+    )
 
 
 class Failed(Result):

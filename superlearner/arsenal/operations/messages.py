@@ -7,7 +7,7 @@ from typing import Annotated, Any, Literal
 from superlearner.arsenal.access import allows, caller_access
 from superlearner.arsenal.audit import Hidden
 from superlearner.arsenal.json_values import AS_JSON, SPELLING, from_json_value, to_json_value
-from superlearner.arsenal.operation import AwaitedCluster, Field, Result, operation
+from superlearner.arsenal.operation import DURATION, AwaitedCluster, Field, Result, operation
 from superlearner.arsenal.results.process_rows import PROCESS, PROCESS_ERRORS, OneProcess
 from superlearner.arsenal.results.rows import SANDBOX, OneSandbox
 from superlearner.errors import (
@@ -37,7 +37,9 @@ class Message(OneProcess):
         "call",
         description="call: for handle_call, returns the reply; cast: for handle_cast; send: for handle_info.",
     )
-    timeout: float = Field(5.0, ge=0.01, le=60, description="Timeout of a call in seconds.")
+    timeout: Annotated[float, DURATION] = Field(
+        5.0, ge=0.01, le=60, description="Timeout of a call in seconds."
+    )
     request_id: str | None = Field(
         None,
         min_length=1,
@@ -91,7 +93,7 @@ class MethodCall(OneSandbox):
     kwargs: Annotated[dict[str, Any], Hidden()] = Field(
         default_factory=dict, description="Its keyword arguments, with values like those of `args`."
     )
-    timeout: float = Field(5.0, ge=0.01, le=60, description="Timeout in seconds.")
+    timeout: Annotated[float, DURATION] = Field(5.0, ge=0.01, le=60, description="Timeout in seconds.")
     request_id: str | None = Field(
         None,
         min_length=1,

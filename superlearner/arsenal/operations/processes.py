@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import time
-from typing import Any, Literal
+from typing import Annotated, Any, Literal
 
 from superlearner.arsenal.json_output import plain_text
-from superlearner.arsenal.operation import AwaitedCluster, Field, Params, Result, operation
+from superlearner.arsenal.operation import DURATION, AwaitedCluster, Field, Params, Result, operation
 from superlearner.arsenal.operations.nodes import find
 from superlearner.arsenal.results.fanout import Surveyed, survey_processes
 from superlearner.arsenal.results.listing import Page, Total, page
@@ -155,7 +155,9 @@ class Termination(Params):
         max_length=200,
         description='The exit reason. "kill" cannot be trapped, and others see it as "killed".',
     )
-    timeout: float = Field(5.0, ge=0.01, le=30, description="Seconds to wait for the process to exit.")
+    timeout: Annotated[float, DURATION] = Field(
+        5.0, ge=0.01, le=30, description="Seconds to wait for the process to exit."
+    )
 
 
 class Terminated(Result):

@@ -8,7 +8,7 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import ConfigDict, model_validator
 
 from superlearner._util.immutable import immutable
-from superlearner.arsenal.operation import AwaitedCluster, Field, Params, Result, operation
+from superlearner.arsenal.operation import DURATION, AwaitedCluster, Field, Params, Result, operation
 from superlearner.arsenal.results.listing import (
     NODE_TIMEOUT,
     Next,
@@ -201,8 +201,12 @@ class ResourceParams(Params):
 
     memory: Bytes | None = Field(None, description='Bytes, or a string such as "64 MiB".')
     cpu: float = Field(0.1, ge=0, le=10_000, description="Fraction of one CPU core that placement reserves.")
-    cpu_time: float | None = Field(None, ge=0.1, description="Maximum CPU time in seconds.")
-    wall_clock: float | None = Field(None, ge=0.1, description="Maximum lifetime in seconds.")
+    cpu_time: Annotated[float | None, DURATION] = Field(
+        None, ge=0.1, description="Maximum CPU time in seconds."
+    )
+    wall_clock: Annotated[float | None, DURATION] = Field(
+        None, ge=0.1, description="Maximum lifetime in seconds."
+    )
     open_files: int = Field(256, ge=32, le=1_000_000)
     processes: int | None = Field(
         512,
@@ -223,7 +227,7 @@ class CheckpointParams(Params):
         }
     )
 
-    every: float | None = Field(
+    every: Annotated[float | None, DURATION] = Field(
         1.0, ge=0.05, le=86_400, description="Interval in seconds; null: no periodic checkpoints."
     )
     messages: int | None = Field(
@@ -283,11 +287,15 @@ class NewSandbox(Application):
     max_restarts: int = Field(
         3, ge=0, le=1000, description="Maximum restarts on one node within `max_seconds`."
     )
-    max_seconds: float = Field(
+    max_seconds: Annotated[float, DURATION] = Field(
         5.0, ge=0.1, le=86_400, description="The period for `max_restarts` in seconds."
     )
-    start_timeout: float = Field(30.0, ge=0.1, le=50.0, description="Start timeout in seconds.")
-    shutdown: float = Field(5.0, ge=0.01, le=30.0, description="Seconds allowed for a graceful shutdown.")
+    start_timeout: Annotated[float, DURATION] = Field(
+        30.0, ge=0.1, le=50.0, description="Start timeout in seconds."
+    )
+    shutdown: Annotated[float, DURATION] = Field(
+        5.0, ge=0.01, le=30.0, description="Seconds allowed for a graceful shutdown."
+    )
     labels: Labels = Field(
         default_factory=dict, description="Labels for the anti_affinity of other sandboxes to match."
     )
@@ -301,7 +309,7 @@ class NewSandbox(Application):
     on_unresponsive: Literal["report", "restart"] = Field(
         "report", description="What to do when the sandbox stops responding."
     )
-    unresponsive_after: float = Field(
+    unresponsive_after: Annotated[float, DURATION] = Field(
         5.0, ge=0.5, le=3600, description="Seconds without a response before this action."
     )
 

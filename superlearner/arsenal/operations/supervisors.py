@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Literal
+from typing import Annotated, Literal
 
-from superlearner.arsenal.operation import AwaitedCluster, Field, Result, operation
+from superlearner.arsenal.operation import DURATION, AwaitedCluster, Field, Result, operation
 from superlearner.arsenal.results.fanout import Surveyed, survey_processes
 from superlearner.arsenal.results.listing import Next, Page, Total, page
 from superlearner.arsenal.results.process_rows import (
@@ -152,7 +152,7 @@ class Options(OneSupervisor):
 
     strategy: Strategy | None = Field(None, description="Which siblings are restarted together with a child.")
     max_restarts: int | None = Field(None, ge=0, le=10_000)
-    max_seconds: float | None = Field(None, ge=0.1, le=31_536_000)
+    max_seconds: Annotated[float | None, DURATION] = Field(None, ge=0.1, le=31_536_000)
 
 
 class Changed(Result):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from superlearner.arsenal.operation import AwaitedCluster, Field, Result, operation
+from superlearner.arsenal.operation import DURATION, AwaitedCluster, Field, Result, operation
 from superlearner.arsenal.results.process_rows import PROCESS_ERRORS, Process
 from superlearner.arsenal.results.rows import SANDBOX, OneSandbox
 from superlearner.errors import InvalidSpec, NoTrace, TooManyTraces
@@ -17,7 +17,9 @@ _TRACE = SANDBOX + "/traces/{trace}"
 class NewTrace(OneSandbox):
     """The messages to record."""
 
-    duration: float = Field(60.0, ge=0.01, le=MAX_DURATION, description="Maximum duration in seconds.")
+    duration: Annotated[float, DURATION] = Field(
+        60.0, ge=0.01, le=MAX_DURATION, description="Maximum duration in seconds."
+    )
     limit: int = Field(1000, ge=1, le=MAX_EVENTS, description="Maximum number of events.")
     only: list[Annotated[str, Process]] = Field(
         default_factory=list,

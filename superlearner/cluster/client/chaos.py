@@ -8,13 +8,13 @@ from contextlib import nullcontext, suppress
 from typing import Any, Concatenate, Self, cast
 
 from superlearner._util.call_mode import Async, HasMode, ModalMethod, Mode, P, awaitable_if_async
-from superlearner._util.durations import in_seconds
+from superlearner._util.durations import Duration, in_seconds
 from superlearner._util.signal_numbers import SIGKILL
 from superlearner.cluster.client.chaos_schedule import ScheduleRunner
 from superlearner.cluster.client.sandbox_handle import SandboxHandle
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.client.validation import check_names, split_target
-from superlearner.core.fault_kinds import FAULTS, Step, bind, check_arguments, unavailable
+from superlearner.core.fault_kinds import FAULTS, Step, bind, check_arguments, unavailable, with_seconds
 from superlearner.core.link_faults import FaultRecord
 from superlearner.errors import InvalidSpec, NoConnection, SuperlearnerError, Unsupported
 
@@ -163,7 +163,7 @@ class Chaos(HasMode[Mode]):
     # -- Pausing -------------------------------------------------------------------------------------
 
     @_injection_if_async
-    def pause_node(self, node: str, seconds: float | None = None, *, sandboxes: bool = False) -> Fault:
+    def pause_node(self, node: str, seconds: Duration | None = None, *, sandboxes: bool = False) -> Fault:
         """Freeze a node's worker process with SIGSTOP, for `seconds` or until the fault is reverted.
 
         Its connections stay open; the node just stops responding. The OS processes of its sandboxes keep running but
@@ -173,7 +173,7 @@ class Chaos(HasMode[Mode]):
         return self._inject("pause_node", node=node, seconds=seconds, sandboxes=sandboxes)
 
     @_injection_if_async
-    def pause_sandbox(self, id: str, seconds: float | None = None) -> Fault:
+    def pause_sandbox(self, id: str, seconds: Duration | None = None) -> Fault:
         """Freeze the OS process of a sandbox, for `seconds` or until the fault is reverted."""
         return self._inject("pause_sandbox", sandbox=id, seconds=seconds)
 
@@ -226,7 +226,14 @@ class Chaos(HasMode[Mode]):
 
     @_injection_if_async
     def delay(
-        self, a: str, b: str, seconds: float, *, jitter: float = 0.0, one_way: bool = False, seed: int = 0
+        self,
+        a: str,
+        b: str,
+        seconds: Duration,
+        *,
+        jitter: Duration = 0.0,
+        one_way: bool = False,
+        seed: int = 0,
     ) -> Fault:
         """Delay each message between two endpoints by `seconds`, plus a random delay of up to `jitter`."""
         return self._inject("delay", a=a, b=b, seconds=seconds, jitter=jitter, one_way=one_way, seed=seed)
@@ -248,7 +255,7 @@ class Chaos(HasMode[Mode]):
 
     @_injection_if_async
     def flap(
-        self, a: str, b: str, *, cut_for: float = 1.0, open_for: float = 1.0, one_way: bool = False
+        self, a: str, b: str, *, cut_for: Duration = 1.0, open_for: Duration = 1.0, one_way: bool = False
     ) -> Fault:
         """Cut the link between two endpoints for `cut_for` seconds, restore it for `open_for`, and repeat."""
         return self._inject("flap", a=a, b=b, cut_for=cut_for, open_for=open_for, one_way=one_way)
@@ -273,7 +280,9 @@ class Chaos(HasMode[Mode]):
         return nullcontext()
 
     @awaitable_if_async
-    def run(self, schedule: Sequence[tuple[float, str, Any]], seed: int = 0) -> list[tuple[float, str, Any]]:
+    def run(
+        self, schedule: Sequence[tuple[Duration, str, Any]], seed: int = 0
+    ) -> list[tuple[float, str, Any]]:
         """Inject faults on a schedule, then heal them; return when the run is complete.
 
         Parameters
@@ -312,7 +321,7 @@ class Chaos(HasMode[Mode]):
             raise error_class(
                 f"{unavailable(fault, cluster)}; no fault was injected. Valid faults: {', '.join(valid)}."
             )
-        arguments = bind(fault, arguments)
+        arguments = with_seconds(bind(fault, arguments))
         check_arguments(fault, arguments)
         return Step(seconds, fault, arguments)
 
@@ -338,7 +347,7 @@ class Chaos(HasMode[Mode]):
 
     def _inject(self, kind: str, **detail: Any) -> Fault:
         check_names(detail)
-        work = self._injected(kind, detail)
+        work = self._injected(kind, with_seconds(detail))
         return cast("Fault", Injection(work) if self._session.asynchronous else self._session.run(work))
 
     async def _injected(self, kind: str, detail: dict[str, Any]) -> Fault[Any]:

@@ -9,13 +9,12 @@ import threading
 from collections.abc import Callable, Coroutine, Generator, Mapping
 from contextlib import suppress
 from dataclasses import fields
-from datetime import timedelta
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, NoReturn, Self, TypeVar, cast, get_args, overload
 
 from superlearner import setting
 from superlearner._util.call_mode import Async, Blocking, HasMode, Mode, awaitable_if_async
-from superlearner._util.durations import in_seconds
+from superlearner._util.durations import Duration, in_seconds, wait_seconds
 from superlearner._util.node_names import GREEK
 from superlearner._util.signatures import options_of, shows
 from superlearner.cluster.client import new_actor, validation
@@ -49,7 +48,6 @@ from superlearner.core.info import (
 from superlearner.core.scheduling.rebalance import Suggestion
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.spec import GroupSpec, Resources, SandboxSpec, validate_id
-from superlearner.core.timeouts import seconds
 from superlearner.errors import InvalidSpec, NotDurable, SandboxExists, SuperlearnerError, unsaved_advice
 from superlearner.otp import as_application
 from superlearner.otp.application import to_send
@@ -327,9 +325,9 @@ class Manager(HasMode[Mode]):
         return self._session.run(self._story(self.sandbox(sandbox).id))
 
     @awaitable_if_async
-    def survey(self, timeout: float = 3.0) -> dict[str, NodeSurvey]:
+    def survey(self, timeout: Duration = 3.0) -> dict[str, NodeSurvey]:
         """Query all nodes concurrently for what they run; nodes that do not respond in time are marked."""
-        return self._session.ask("survey", timeout=seconds(timeout))
+        return self._session.ask("survey", timeout=wait_seconds(timeout))
 
     @awaitable_if_async
     def metrics(self) -> dict[str, list[dict[str, Any]]]:
@@ -429,7 +427,7 @@ class Manager(HasMode[Mode]):
         validate_kind(kind)
         return self._session.transport.subscribe(handler, kind)
 
-    def wait(self, happened: threading.Event, timeout: float) -> bool:
+    def wait(self, happened: threading.Event, timeout: Duration) -> bool:
         """Wait until a handler given to `subscribe` has set `happened`; return False after `timeout` seconds.
 
         Unlike ``happened.wait(timeout)`` this also advances the virtual time of a simulated cluster.
@@ -447,7 +445,7 @@ class Manager(HasMode[Mode]):
         return self.time()
 
     @awaitable_if_async
-    def sleep(self, seconds: float | str | timedelta) -> None:
+    def sleep(self, seconds: Duration) -> None:
         """Let the cluster run for a duration; a simulated cluster advances its virtual time instead of waiting.
 
         Parameters
@@ -590,7 +588,7 @@ class Manager(HasMode[Mode]):
         self,
         target: str,
         request: Any,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
         *,
         idempotent: bool = False,
         request_id: str | None = None,
@@ -724,7 +722,7 @@ class Manager(HasMode[Mode]):
         strategy: Strategy = "one_for_one",
         *,
         max_restarts: int = 3,
-        max_seconds: float = 60.0,
+        max_seconds: Duration = 60.0,
     ) -> GroupInfo:
         """Create a group: sandboxes that are supervised together, as the children of a supervisor are.
 

@@ -14,6 +14,7 @@ from dataclasses import replace
 from typing import Any
 from weakref import WeakSet
 
+from superlearner._util.durations import as_seconds
 from superlearner._util.immutable import immutable
 from superlearner._util.signatures import options_of, signature_of
 from superlearner.cluster.client.dask_arguments import find_futures, results_of, with_results
@@ -145,7 +146,7 @@ class NewActor:
     @property
     def start_timeout(self) -> Any:
         """Seconds that ``__init__`` may take."""
-        return self.options.get("start_timeout", OPTIONS["start_timeout"])
+        return as_seconds(self.options.get("start_timeout", OPTIONS["start_timeout"]))
 
     def application(self) -> bytes:
         """Return the serialised application of its sandbox."""

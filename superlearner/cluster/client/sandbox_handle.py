@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, NotRequired, TypedDict
 from superlearner import setting
 from superlearner._util.call_mode import HasMode, Mode, awaitable_if_async
 from superlearner._util.clocks import unix_time
+from superlearner._util.durations import Duration, as_seconds, wait_seconds
 from superlearner.cluster.client import call_reports, validation
 from superlearner.cluster.client.reload_request import reload_request
 from superlearner.cluster.client.session import Session
@@ -31,7 +32,6 @@ from superlearner.core.info import (
     SandboxInfo,
 )
 from superlearner.core.inspection import Inspection
-from superlearner.core.timeouts import seconds
 from superlearner.errors import (
     CallTimeout,
     InvalidSpec,
@@ -117,7 +117,7 @@ class SandboxHandle(HasMode[Mode]):
         self,
         target: Any,
         request: Any,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
         *,
         idempotent: bool = False,
         request_id: str | None = None,
@@ -172,7 +172,7 @@ class SandboxHandle(HasMode[Mode]):
         >>> shop.call("counter", "increment", request_id="order-17")            # doctest: +SKIP
         2
         """
-        limit = setting.get("call-timeout") if timeout is None else seconds(timeout)
+        limit = setting.get("call-timeout") if timeout is None else wait_seconds(timeout)
         if request_id is None:
             work = self._request("call", process_address(target), request, limit, idempotent=idempotent)
         else:
@@ -191,7 +191,7 @@ class SandboxHandle(HasMode[Mode]):
         args: Iterable[Any] = (),
         kwargs: Mapping[str, Any] | None = None,
         *,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
         request_id: str | None = None,
     ) -> Any:
         """Call a public method of the sandbox's actor by its name, and return its result.
@@ -221,7 +221,7 @@ class SandboxHandle(HasMode[Mode]):
         """
         if not isinstance(method, str) or not method.isidentifier() or is_private(method):
             raise InvalidSpec(f"{method!r} is not the name of a public method; nothing was called.")
-        limit = setting.get("call-timeout") if timeout is None else seconds(timeout)
+        limit = setting.get("call-timeout") if timeout is None else wait_seconds(timeout)
         id = None if request_id is None else validate_request_id(request_id)
         arguments = _pickled_arguments((tuple(args), dict(kwargs or {})))
         return self._session.run(self._invoke(Invoke(method, arguments), limit, id))
@@ -322,7 +322,7 @@ class SandboxHandle(HasMode[Mode]):
         return self._command("get_state", process_address(target))
 
     @awaitable_if_async
-    def inspect(self, target: Any = None, expand: Iterable[str] = (), timeout: float = 2.0) -> Inspection:
+    def inspect(self, target: Any = None, expand: Iterable[str] = (), timeout: Duration = 2.0) -> Inspection:
         """Describe a process: its state as rows of text, its queue, links, monitors, timers and running calls.
 
         Unlike `get_state`, this copies no state and waits for no call. So it works for a state of any size, for one
@@ -354,7 +354,7 @@ class SandboxHandle(HasMode[Mode]):
         """
         address = None if target is None else process_address(target)
         paths = frozenset([expand] if isinstance(expand, str) else map(str, expand))
-        return self._session.run(self._inspect(pickle.dumps((address, paths)), seconds(timeout)))
+        return self._session.run(self._inspect(pickle.dumps((address, paths)), wait_seconds(timeout)))
 
     @awaitable_if_async
     def events(self, since: int = 0, kind: str | None = None) -> list[Event]:
@@ -370,14 +370,15 @@ class SandboxHandle(HasMode[Mode]):
         )
 
     @awaitable_if_async
-    def trace(self, duration: float = 2.0) -> list[TraceEvent]:
+    def trace(self, duration: Duration = 2.0) -> list[TraceEvent]:
         """Record the messages between the sandbox's processes for `duration` seconds, and return them."""
-        limit = seconds(duration, "duration") + INSPECT_TIMEOUT
+        duration = wait_seconds(duration, "duration")
+        limit = duration + INSPECT_TIMEOUT
         return self._command("trace", duration=duration, timeout=limit)
 
     @awaitable_if_async
     def start_trace(
-        self, duration: float = 60.0, limit: int = 1000, only: Iterable[Any] | None = None
+        self, duration: Duration = 60.0, limit: int = 1000, only: Iterable[Any] | None = None
     ) -> str:
         """Start recording messages between the sandbox's processes; return the id of the trace.
 
@@ -386,7 +387,7 @@ class SandboxHandle(HasMode[Mode]):
         the messages of these processes.
         """
         chosen = None if only is None else [process_address(target) for target in only]
-        return self._command("start_trace", duration, limit, chosen)
+        return self._command("start_trace", wait_seconds(duration, "duration"), limit, chosen)
 
     @awaitable_if_async
     def read_trace(self, id: str, since: int = 0) -> Trace:
@@ -423,7 +424,7 @@ class SandboxHandle(HasMode[Mode]):
         return self._command("kill", process_address(target), reason)
 
     @awaitable_if_async
-    def terminate(self, target: Any, reason: Any = "kill", timeout: float = 5.0) -> Any:
+    def terminate(self, target: Any, reason: Any = "kill", timeout: Duration = 5.0) -> Any:
         """Send an exit signal as `kill` does, wait until the process has exited, and return its exit reason.
 
         Raises
@@ -433,16 +434,18 @@ class SandboxHandle(HasMode[Mode]):
         NotEnded
             The process is still running after `timeout` seconds, for example because it traps exits.
         """
-        limit = seconds(timeout) + INSPECT_TIMEOUT
+        timeout = wait_seconds(timeout)
+        limit = timeout + INSPECT_TIMEOUT
         return self._command("terminate", process_address(target), reason, timeout, timeout=limit)
 
     @awaitable_if_async
-    def crash(self, target: Any, reason: Any = "crash", timeout: float = 5.0) -> Any:
+    def crash(self, target: Any, reason: Any = "crash", timeout: Duration = 5.0) -> Any:
         """Crash a process as if its own code had raised ``Exit(reason)``; wait for it and return its exit reason.
 
         Raises `NoProcess`, or `NotEnded` if it is still running after `timeout` seconds.
         """
-        limit = seconds(timeout) + INSPECT_TIMEOUT
+        timeout = wait_seconds(timeout)
+        limit = timeout + INSPECT_TIMEOUT
         return self._command("crash", process_address(target), reason, timeout, timeout=limit)
 
     @awaitable_if_async
@@ -578,7 +581,7 @@ class SandboxHandle(HasMode[Mode]):
         supervisor: Any,
         strategy: Strategy | None = None,
         max_restarts: int | None = None,
-        max_seconds: float | None = None,
+        max_seconds: Duration | None = None,
     ) -> None:
         """Change the strategy or restart intensity of a running supervisor; None keeps an option as it is.
 
@@ -593,7 +596,7 @@ class SandboxHandle(HasMode[Mode]):
             A supervisor of this kind does not have that option; nothing was changed.
         """
         return self._command(
-            "change_supervisor", process_address(supervisor), strategy, max_restarts, max_seconds
+            "change_supervisor", process_address(supervisor), strategy, max_restarts, as_seconds(max_seconds)
         )
 
     @awaitable_if_async
@@ -632,7 +635,7 @@ class SandboxHandle(HasMode[Mode]):
         return self._session.ask("checkpoint", sandbox=self.id)
 
     @awaitable_if_async
-    def checkpoints(self, timeout: float = 3.0) -> CheckpointListing:
+    def checkpoints(self, timeout: Duration = 3.0) -> CheckpointListing:
         """Return the checkpoints on the nodes and in ``state_dir``, newest first, and which did not respond.
 
         A checkpoint that did not load is *set aside*, so that it can be restored once the cause is fixed.
@@ -648,7 +651,7 @@ class SandboxHandle(HasMode[Mode]):
         If the newest one has no replica and its file cannot be read, as after an I/O error, the sandbox fails instead
         of overwriting it, whatever its durability.
         """
-        return self._session.ask("checkpoints", sandbox=self.id, timeout=seconds(timeout))
+        return self._session.ask("checkpoints", sandbox=self.id, timeout=wait_seconds(timeout))
 
     @awaitable_if_async
     def restore(self, epoch: int, seq: int) -> StoredCheckpoint:

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, cast
 from superlearner import setting
 from superlearner._util.call_mode import Async, Blocking, Mode, awaitable_if_async
 from superlearner._util.cpython_compat.event_loops import running_loop
-from superlearner._util.durations import in_seconds
+from superlearner._util.durations import Duration, in_seconds
 from superlearner._util.node_names import GREEK
 from superlearner.cluster.client.adapt import Adaptation
 from superlearner.cluster.client.current_session import in_sandbox, scheduler_of, session_of, this_worker
@@ -153,7 +153,7 @@ class Cluster(Manager[Mode]):
         minimum: int = 1,
         maximum: int | None = None,
         *,
-        interval: str | float = "1s",
+        interval: Duration = "1s",
         wait_count: int = 3,
         **options: Any,
     ) -> Any:

@@ -14,6 +14,7 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
+from superlearner._util.durations import as_seconds
 from superlearner.errors import InvalidSpec
 
 #: Aliases of obstore's options, from obstore, s3fs and botocore.
@@ -60,6 +61,8 @@ def flatten(options: Any, what: str = "storage_options") -> dict[str, Any]:
             flat |= flatten(value, f"{what}[{name!r}]")
         elif name in {"client_options", "retry_config"} and not isinstance(value, Mapping):
             raise InvalidSpec(f"{what}[{name!r}] must be a dictionary; nothing was changed.")
+        elif name in {"connect_timeout", "read_timeout"}:
+            flat[name] = as_seconds(value)
         else:
             flat[_ALIASES.get(str(name).lower(), str(name))] = value
     if not re.fullmatch(r"https?://[^\s@]+", str(flat.get("endpoint", "https://default"))):

@@ -12,10 +12,10 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from superlearner._util.clocks import call_clock, unix_time
+from superlearner._util.durations import Duration, optional_timeout, wait_seconds
 from superlearner.core.childspec import validate_name
 from superlearner.core.durability.state_versions import StateVersion
 from superlearner.core.history import Event, EventLog
-from superlearner.core.timeouts import seconds
 from superlearner.errors import CallsItself, CallTimeout, InvalidSpec, NameTaken, NoProcess
 from superlearner.otp._pid import Pid, Ref, SecondsLeft, Timer
 from superlearner.otp._processes.deadlines import DEFAULT_TIMEOUT, Deadlines
@@ -342,7 +342,8 @@ class Kernel:
         self.tracer.note_call(str(address), request, caller, request_id, reply)
         return reply
 
-    async def call(self, target: Any, request: Any, timeout: float | None, caller: Pid) -> Any:
+    async def call(self, target: Any, request: Any, timeout: Duration | None, caller: Pid) -> Any:
+        timeout = optional_timeout(timeout)
         if timeout == DEFAULT_TIMEOUT:
             future = self.post_call(target, request, caller, timeout)
             waiting = self._deadlines.add(future, target)
@@ -350,21 +351,18 @@ class Kernel:
                 return await future
             finally:
                 waiting.cancel()
-        if timeout is not None:
-            seconds(timeout)
         return await self.answer(self.post_call(target, request, caller, timeout), target, timeout)
 
     async def call_once(
-        self, target: Any, request: Any, timeout: float | None, caller: Pid, request_id: str
+        self, target: Any, request: Any, timeout: Duration | None, caller: Pid, request_id: str
     ) -> Any:
+        timeout = optional_timeout(timeout)
         address = self.remote_address(target)
         if address is None:
             raise InvalidSpec(
                 f"request_id= is for calls to another sandbox, and {str(target)!r} is in this one; nothing was "
                 "sent. Omit it: within a sandbox a call is never sent twice."
             )
-        if timeout is not None:
-            seconds(timeout)
         return await self.answer(
             self._call_remote(address, request, caller, timeout, request_id), target, timeout
         )
@@ -425,10 +423,9 @@ class Kernel:
                 return
         sender.answer(value)
 
-    async def system(self, target: Any, work: Callable[[Any], Any], timeout: float | None) -> Any:
+    async def system(self, target: Any, work: Callable[[Any], Any], timeout: Duration | None) -> Any:
         """Run `work` on a process between two messages, in the order of its mailbox, even while it is suspended."""
-        if timeout is not None:
-            seconds(timeout)
+        timeout = optional_timeout(timeout)
         process = self.find(target)
         future = self.loop.create_future()
         process.deliver((SYSTEM, (work, future)))
@@ -458,9 +455,9 @@ class Kernel:
         process.watchers[ref] = CallbackWatcher(on_down)
         return partial(process.unwatch, ref)
 
-    def send_after(self, target: Any, message: Any, delay: float) -> Timer:
+    def send_after(self, target: Any, message: Any, delay: Duration) -> Timer:
         """Send later. A name is looked up at that time; a timer for a pid is cancelled when that process exits."""
-        delay = seconds(delay, "seconds")
+        delay = wait_seconds(delay, "seconds")
         timer = Timer(f"#Timer<{self._ref()}>")
         owner = self.processes.get(target) if isinstance(target, Pid) else None
         if isinstance(target, Pid) and owner is None and self.remote_address(target) is None:

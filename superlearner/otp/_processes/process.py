@@ -14,9 +14,9 @@ from functools import partial
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, ClassVar, TypeAlias
 
+from superlearner._util.durations import Duration, wait_seconds
 from superlearner._util.moved_modules import pickled_as_released
 from superlearner.core.history import Event
-from superlearner.core.timeouts import seconds
 from superlearner.errors import NotInProcess, ProcessDied
 from superlearner.otp._pid import Awaitable, Pid, Ref, Timer
 from superlearner.otp._processes.gateway import Watched, Watcher
@@ -179,9 +179,11 @@ class Process:
         self.kernel.handled += 1
         return entry
 
-    async def receive(self, match: Callable[[Any], bool] | None = None, timeout: float | None = None) -> Any:
+    async def receive(
+        self, match: Callable[[Any], bool] | None = None, timeout: Duration | None = None
+    ) -> Any:
         """Return the first matching message; after `timeout` seconds, a `Timeout`."""
-        expires = None if timeout is None else self.loop.time() + seconds(timeout)
+        expires = None if timeout is None else self.loop.time() + wait_seconds(timeout)
         position = 0
         while True:
             while position < len(self.mailbox):

@@ -12,10 +12,10 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from superlearner._util.durations import as_seconds, is_wait
 from superlearner.core.childspec import ChildSpec
 from superlearner.core.durability.state_versions import StateVersion
 from superlearner.core.supervision.restart import is_normal, should_restart
-from superlearner.core.timeouts import is_wait
 from superlearner.errors import BadReturn
 from superlearner.otp._pid import Done, Pid
 from superlearner.otp._processes.attribute_check import AttributeCheck
@@ -410,13 +410,14 @@ class ServerProcess(Process):
 
     def _take_state(self, result: Any, handler: str, allowed: str, message: Any = ABSENT) -> bool:
         if result.__class__ is NoReply:
-            if result.timeout is not None and not is_wait(result.timeout):
+            timeout = None if result.timeout is None else as_seconds(result.timeout)
+            if timeout is not None and not is_wait(timeout):
                 self._bad_return(
-                    handler, result, "a timeout of 0 or more seconds, as an int or a float", message
+                    handler, result, "a timeout of 0 or more seconds, or a string such as '5s'", message
                 )
                 return False
             self.state = result.state
-            self._timeout = result.timeout
+            self._timeout = timeout
             self._continuation = result.continue_
             return True
         if is_invalid_state(result):

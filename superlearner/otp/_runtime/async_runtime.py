@@ -10,7 +10,6 @@ from typing import Any
 from superlearner.core.childspec import SupervisorSpec
 from superlearner.core.history import EventLog
 from superlearner.core.info import ProcessInfo
-from superlearner.core.timeouts import seconds
 from superlearner.errors import NoProcess, NotEnded, StartFailed, Unsupported
 from superlearner.otp._processes.info import process_info
 from superlearner.otp._processes.kernel import Kernel
@@ -178,8 +177,6 @@ def _abandon(reason: Any, process: Process) -> None:
 
 
 async def _ended(exited: asyncio.Future[Any], target: Any, reason: Any, timeout: float | None) -> Any:
-    if timeout is not None:
-        seconds(timeout)
     try:
         async with asyncio.timeout(timeout):
             return await exited

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from superlearner._util.clocks import unix_time
-from superlearner.core.timeouts import seconds
+from superlearner._util.durations import Duration, wait_seconds
 from superlearner.errors import InvalidSpec, NoTrace, TooManyTraces
 from superlearner.otp._processes.kernel import Kernel
 from superlearner.otp.tracing import Collector, Trace, begin_collecting, end_collecting
@@ -27,8 +27,9 @@ class Traces:
         self._kept: dict[str, _RunningTrace] = {}
         self._made = 0
 
-    def start(self, duration: float, limit: int, only: Iterable[Any] | None) -> str:
-        if not seconds(duration, "duration") <= MAX_DURATION:
+    def start(self, duration: Duration, limit: int, only: Iterable[Any] | None) -> str:
+        duration = wait_seconds(duration, "duration")
+        if duration > MAX_DURATION:
             raise InvalidSpec(
                 f"duration={duration!r} must be at most {MAX_DURATION:g} s; no trace was started."
             )

@@ -20,7 +20,7 @@ from functools import partial
 from typing import Any, NamedTuple, TypeVar
 from weakref import WeakKeyDictionary
 
-from superlearner._util.durations import in_seconds
+from superlearner._util.durations import Duration, in_seconds
 from superlearner._util.immutable import immutable
 from superlearner._util.signatures import signature_of
 from superlearner.core.retry import MAX_DEATHS
@@ -57,7 +57,7 @@ simulated_threads: WeakKeyDictionary[threading.Thread, Callable[[Callable[[], An
 )
 
 
-def call_later(delay: Any, callback: Callable[..., Any], /, *args: Any, **kwargs: Any) -> TimerHandle:
+def call_later(delay: Duration, callback: Callable[..., Any], /, *args: Any, **kwargs: Any) -> TimerHandle:
     """Call a method of this actor after `delay`, even if the actor restarts or migrates meanwhile.
 
     Parameters

@@ -12,6 +12,7 @@ import threading
 from collections.abc import Callable, Coroutine, Mapping
 from typing import Any
 
+from superlearner._util.durations import Duration, in_seconds, optional_timeout
 from superlearner.core.checking.operations import Operation
 from superlearner.core.childspec import ChildSpec, SupervisorSpec
 from superlearner.core.history import Event
@@ -115,11 +116,12 @@ class Trial:
         """Return a context manager for the block in which an `Explore` injects faults; otherwise it does nothing."""
         return self.cluster.chaos.explored()
 
-    def lose_answers(self, seconds: float, of: str = "", to: str | None = None) -> None:
+    def lose_answers(self, seconds: Duration, of: str = "", to: str | None = None) -> None:
         """Drop a sandbox's replies for some seconds. Requests still reach it.
 
         `to` is another sandbox, on another node; by default, replies to clients are dropped.
         """
+        seconds = in_seconds(seconds, "seconds")
         receiver = "client" if to is None else self.sandbox(to).info().node
         fault = self.cluster.chaos.drop(self.sandbox(of).info().node, receiver, 1.0, one_way=True)
 
@@ -130,8 +132,9 @@ class Trial:
 
         self.later(seconds, heal)
 
-    def later(self, seconds: float, act: Callable[[Any], Coroutine[Any, Any, Any]]) -> None:
+    def later(self, seconds: Duration, act: Callable[[Any], Coroutine[Any, Any, Any]]) -> None:
         """Run `act` after a delay, concurrently with the next steps. It receives the cluster in asynchronous mode."""
+        seconds = in_seconds(seconds, "seconds")
         awaited = self.cluster.awaited()
 
         async def wait() -> None:
@@ -151,7 +154,7 @@ class Trial:
         function: Callable[..., Any],
         *args: Any,
         label: str | None = None,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
         returns: bool = True,
     ) -> Any:
         """Call one of the learner's functions in this process, with a time limit, and return its result.
@@ -159,6 +162,7 @@ class Trial:
         With a `label`, an exception is recorded under it like a reply; without one, it aborts the script. A result of
         None also aborts it, as a missing ``return``, unless `returns` is false.
         """
+        timeout = optional_timeout(timeout)
         from superlearner.testing.virtual.environment import redirected
         from superlearner.testing.virtual.runaway_handlers import time_limit
 
@@ -245,15 +249,17 @@ class Trial:
         self._record.add_call(call)
         return call
 
-    def wait(self, kind: str, name: str | None = None, *, timeout: float = 30.0) -> Event:
+    def wait(self, kind: str, name: str | None = None, *, timeout: Duration = 30.0) -> Event:
         """Wait for an event of this kind that happened after the previous step began."""
+        timeout = in_seconds(timeout, "timeout")
         event = self._record.wait(kind, name, since=self._before, timeout=timeout)
         if event is None:
             raise CheckAborted(f"Within {timeout:g} s nothing was recorded of {kind.replace('_', ' ')}.")
         return event
 
-    def until(self, condition: Callable[[], object], timeout: float = STEP_TIMEOUT) -> bool:
+    def until(self, condition: Callable[[], object], timeout: Duration = STEP_TIMEOUT) -> bool:
         """Wait for a condition that no event reports, such as a queued message; return whether it held in time."""
+        timeout = in_seconds(timeout, "timeout")
         deadline = self.cluster.clock() + timeout
         never = threading.Event()
         while not condition():

@@ -10,6 +10,7 @@ from itertools import cycle
 from math import ceil, inf
 from typing import Any
 
+from superlearner._util.durations import Seconds, convert_fields
 from superlearner._util.immutable import immutable
 from superlearner.core.checking import linearizability
 from superlearner.core.checking.operations import Operation
@@ -42,7 +43,10 @@ class Finale:
     verdict: Callable[[Deployment], str]
     #: Returns the member that the next fault strikes. By default the members take turns.
     victim: Callable[[Deployment], str] | None = None
-    seconds: float = 10.0
+    seconds: Seconds = 10.0
+
+    def __post_init__(self) -> None:
+        convert_fields(self, "seconds")
 
     def play(self, exercise: Exercise, network: Network, live: Deployment, cluster: Any) -> Shown:
         """Run the workload and the faults under a live chart, and return the verdict."""

@@ -11,6 +11,7 @@ from dataclasses import replace
 from types import TracebackType
 from typing import Any, Self
 
+from superlearner._util.durations import Duration, in_seconds
 from superlearner.cluster.client.observer import Observer, observed_by
 from superlearner.errors import SuperlearnerError
 from superlearner.teaching.definition.check import Evidence, Observation, Prediction, read
@@ -107,16 +108,18 @@ class Experiment(Observer):
         self._record.left_over.discard(sandbox)
         self._started = len(self._record.events)
 
-    def fate(self, name: str, within: float = 10.0) -> str:
+    def fate(self, name: str, within: Duration = 10.0) -> str:
         """Describe what happened to a process since its sandbox started; wait `within` seconds for it to exit."""
+        within = in_seconds(within, "within")
         event = self._record.wait("process_exited", name, since=self._started, timeout=within)
         return f"{name} is still running." if event is None else describe(event).text
 
-    def wait(self, kind: str, name: str | None = None, within: float = 30.0) -> str:
+    def wait(self, kind: str, name: str | None = None, within: Duration = 30.0) -> str:
         """Wait for an event since a sandbox was last started, and return it in words.
 
         `name` is that of a node, a sandbox or a process.
         """
+        within = in_seconds(within, "within")
         event = self._record.wait(kind, name, since=self._started, timeout=within)
         return f"No {kind} within {within:g} s." if event is None else describe(event).text
 

@@ -14,7 +14,7 @@ from time import monotonic as wall_clock
 from typing import Any
 
 from superlearner._util.assertions import require_assertions
-from superlearner._util.durations import in_seconds
+from superlearner._util.durations import Duration, in_seconds
 from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.observer import current_observer
 from superlearner.cluster.wire.names import NodesWanted
@@ -46,12 +46,12 @@ def explore(
     scenario: Callable[[Any], Any] | Network,
     *,
     nodes: NodesWanted = _DEFAULT_NODES,
-    seconds: float | None = None,
+    seconds: Duration | None = None,
     runs: int | None = None,
     seed: int = 0,
     faults: Iterable[str] | None = None,
     replay: str | None = None,
-    timeout: float = 300.0,
+    timeout: Duration = 300.0,
     progress: bool | Callable[[Exploration], object] = True,
     check_determinism: bool = True,
     cluster: Manager[Any] | None = None,

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from superlearner._util.durations import Duration, in_seconds
 from superlearner._util.immutable import immutable
 from superlearner.core.control.machine import ControlState
 from superlearner.core.control.records import ControlPolicy
@@ -123,14 +124,16 @@ class SimulatedCluster:
             if self.steps > MAX_STEPS * (len(self.nodes) + len(self.hosts)):
                 raise Violation("the cluster becomes stable", f"it is still active after {self.steps} steps")
 
-    def play(self, done: Callable[[], bool], seconds: float) -> None:
+    def play(self, done: Callable[[], bool], seconds: Duration) -> None:
         """Advance time until `done` returns True, by at most `seconds`; or raise a `Violation`."""
+        seconds = in_seconds(seconds, "seconds")
         until = self.virtual_time.now + seconds
         while not done() and self.virtual_time.step(until):
             self.checks.after_step()
 
-    def later(self, seconds: float, run: Callable[[], object]) -> None:
+    def later(self, seconds: Duration, run: Callable[[], object]) -> None:
         """Call a function after `seconds` of true time."""
+        seconds = in_seconds(seconds, "seconds")
         self.virtual_time.at(self.virtual_time.now + seconds, run)
 
     # -- Nodes and hosts --
@@ -139,8 +142,9 @@ class SimulatedCluster:
         self._lives[name] += 1
         self.nodes[name] = SimulatedNode(self, name, self._lives[name], self._clocks[name])
 
-    def end_node(self, node: SimulatedNode, restart_after: float) -> None:
+    def end_node(self, node: SimulatedNode, restart_after: Duration) -> None:
         """Kill a worker process and everything on it; its nanny starts the next one."""
+        restart_after = in_seconds(restart_after, "restart_after")
         if not node.process.alive:
             return
         node.process.die()

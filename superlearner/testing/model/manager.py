@@ -6,6 +6,7 @@ import itertools
 from collections.abc import Coroutine, Sequence
 from typing import Any
 
+from superlearner._util.durations import Duration, in_seconds
 from superlearner.core.info import Migration, SandboxInfo
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import CallTimeout, InvalidSpec, NoProcess, NoSandbox
@@ -57,7 +58,7 @@ class SimulatedManager:
         """Virtual seconds since the start."""
         return self._cluster.virtual_time.now
 
-    def sleep(self, seconds: float) -> None:
+    def sleep(self, seconds: Duration) -> None:
         """Advance virtual time by `seconds`."""
         self._cluster.play(lambda: False, seconds)
 
@@ -94,7 +95,7 @@ class SimulatedManager:
         return record.info()
 
     def call(
-        self, target: str, request: str = REQUEST, timeout: float = 5.0, *, request_id: str | None = None
+        self, target: str, request: str = REQUEST, timeout: Duration = 5.0, *, request_id: str | None = None
     ) -> int:
         """Increment the counter and return its value; a repeated call with the same request id returns the first reply.
 
@@ -103,6 +104,7 @@ class SimulatedManager:
         CallTimeout
             No reply within `timeout` virtual seconds.
         """
+        timeout = in_seconds(timeout, "timeout")
         sandbox, _, process = target.partition("/")
         if request != REQUEST:
             raise InvalidSpec(f"A simulated {PROCESS} accepts only {REQUEST!r}; {request!r} was not sent.")

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
+from superlearner._util.durations import Seconds, convert_fields
 from superlearner._util.immutable import immutable
 from superlearner.core.fault_kinds import Step
 
@@ -43,7 +44,7 @@ class Schedule:
     seed: int
     nodes: tuple[str, ...] = NODES[:3]
     #: Length of the nodes' leases in seconds.
-    lease: float = 3.0
+    lease: Seconds = 3.0
     #: Whether the exit of a worker process is detected immediately, as on one machine; else only by its lease.
     watched: bool = True
     steps: tuple[Step, ...] = ()
@@ -51,6 +52,9 @@ class Schedule:
     durable: bool = True
     #: Whether a removed worker stops counting for the quorum, as on an externally managed cluster.
     elastic: bool = False
+
+    def __post_init__(self) -> None:
+        convert_fields(self, "lease")
 
     @classmethod
     def generate(cls, seed: int, nodes: int | None = None, sandboxes: int | None = None) -> Schedule:

@@ -10,7 +10,7 @@ from dataclasses import replace
 from math import inf
 from typing import Any
 
-from superlearner._util.durations import in_seconds
+from superlearner._util.durations import Duration, in_seconds
 from superlearner.cluster.client.observer import current_observer
 from superlearner.core.checking.network_steps import NetworkStep, StepId
 from superlearner.core.checking.operations import Operation
@@ -709,7 +709,7 @@ class NetworkRun:
         """End the partition."""
         self._act("heal")
 
-    def sleep(self, seconds: float) -> None:
+    def sleep(self, seconds: Duration) -> None:
         """Let time pass: messages arrive and timers fire automatically, in time order.
 
         Parameters
@@ -746,7 +746,7 @@ class NetworkRun:
         subject: Any = None,
         detail: Any = None,
         *,
-        at: float | None = None,
+        at: Duration | None = None,
         failing_write: int = 0,
         id: StepId | None = None,
     ) -> None:

@@ -7,6 +7,7 @@ import random
 from typing import TYPE_CHECKING, Any, cast
 
 from superlearner._util.call_mode import Mode
+from superlearner._util.durations import Duration
 from superlearner.cluster.client.chaos import Chaos, Fault
 from superlearner.cluster.control.faults import ActiveFault, FaultControl
 from superlearner.testing.virtual.message_faults import COPIES, MessageRule
@@ -48,11 +49,11 @@ class VirtualChaos(Chaos[Mode]):
             "duplicate_messages", source=source, target=target, probability=probability, seed=seed
         )
 
-    def block_node(self, node: str, seconds: float) -> Fault:
+    def block_node(self, node: str, seconds: Duration) -> Fault:
         """Block a node's worker, as a task that holds the GIL does. Unlike a paused node, it keeps its lease."""
         return self._inject("block_node", node=node, seconds=seconds)
 
-    def block_scheduler(self, seconds: float) -> Fault:
+    def block_scheduler(self, seconds: Duration) -> Fault:
         """Block the scheduler, as a large graph does. Sandboxes are suspended while their leases are expired."""
         return self._inject("block_scheduler", seconds=seconds)
 

@@ -12,6 +12,7 @@ from typing import Any
 
 import ipywidgets
 
+from superlearner._util.durations import Duration, in_seconds
 from superlearner.cluster.client.history import History
 from superlearner.cluster.client.manager import Sandbox
 from superlearner.core.health.samples import KEPT, CompactSample, expand_sample
@@ -40,7 +41,7 @@ class SeriesPanel(Board):
         metrics: Iterable[str] | None = None,
         *,
         sandboxes: Iterable[str] | None = None,
-        window: float = 60.0,
+        window: Duration = 60.0,
         owner: str = "",
     ) -> None:
         if isinstance(cluster, Sandbox):
@@ -50,7 +51,8 @@ class SeriesPanel(Board):
         refuse_async(cluster, "The chart")
         if not self._recorded and not hasattr(cluster, "live_snapshot"):
             raise InvalidSpec(f"Cannot chart {cluster!r}: pass a cluster, a sandbox or open_history().")
-        if not isinstance(window, int | float) or not 0 < window < math.inf:
+        window = in_seconds(window, "window")
+        if not 0 < window < math.inf:
             raise InvalidSpec(f"window={window!r} must be a positive number of seconds.")
         if isinstance(sandboxes, str):
             sandboxes = [sandboxes]
@@ -206,7 +208,7 @@ def series_panel(
     metrics: Iterable[str] | None = None,
     *,
     sandboxes: Iterable[str] | None = None,
-    window: float = 60.0,
+    window: Duration = 60.0,
 ) -> SeriesPanel:
     """Return Bokeh charts of a cluster's metrics.
 

@@ -16,6 +16,7 @@ from itertools import count
 from math import inf
 from typing import TYPE_CHECKING, Any, Self
 
+from superlearner._util.durations import Duration, in_seconds, optional_timeout
 from superlearner._util.paths import state_dir
 from superlearner.core.checking.operations import Operation
 from superlearner.core.checking.protocol_trace import Frame, ProtocolTrace, TracedViolation
@@ -135,7 +136,7 @@ class Deployment:
             self.close()
             raise
 
-    def call(self, name: str, request: Any, timeout: float | None = None) -> Any:
+    def call(self, name: str, request: Any, timeout: Duration | None = None) -> Any:
         """Call a member and return its reply, as `Sandbox.call` does. A member that is down raises `NoProcess`."""
         return self.sandbox(name).call(name, request, timeout)
 
@@ -143,22 +144,24 @@ class Deployment:
         """Send a message to a member's ``handle_cast``."""
         self.sandbox(name).cast(name, message)
 
-    def request(self, client: str, method: str, *arguments: Any, timeout: float | None = None) -> Any:
+    def request(self, client: str, method: str, *arguments: Any, timeout: Duration | None = None) -> Any:
         """Run a method of a client, add the operation to `history`, and return its result.
 
         After `timeout` seconds (5 by default) it raises `CallTimeout`; the operation may still take effect.
         """
+        timeout = optional_timeout(timeout)
         member = self._member(client, self._network.clients, "client")
         if not callable(getattr(self._network.clients[client], str(method), None)):
             raise InvalidSpec(f"The client {client!r} has no method {method!r}; nothing was sent.")
         return self._cluster.run(self._request(member, (method, *arguments), timeout))
 
     @contextmanager
-    def workload(self, pause: float = 0.05) -> Iterator[None]:
+    def workload(self, pause: Duration = 0.05) -> Iterator[None]:
         """Let each client make requests of the network's workload during the block, `pause` seconds apart.
 
         Leaving the block waits for the operations in flight, up to the network's deadline.
         """
+        pause = in_seconds(pause, "pause")
         draw = self._network.workload
         clients = [self._member(name) for name in self._network.clients]
         if draw is None or not clients:

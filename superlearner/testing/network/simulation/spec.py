@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
-from superlearner._util.durations import in_seconds
+from superlearner._util.durations import Duration, Seconds, in_seconds
 from superlearner._util.node_names import GREEK
 from superlearner._util.signatures import signature_of
 from superlearner.cluster.client.observer import current_observer
@@ -121,13 +121,13 @@ class Network:
     always: Sequence[Property] = ()
     eventually: Sequence[Property] = ()
     sometimes: Sequence[Property] = ()
-    deadline: float = 5.0
+    deadline: Seconds = 5.0
     clients: Mapping[str, type] = field(default_factory=dict)
     workload: Callable[[random.Random, int], Any] | None = None
     model: Model | None = None
     faults: Iterable[str] | None = None
-    latency: float = 0.02
-    link: Callable[[str, str, random.Random, float], float] | None = None
+    latency: Seconds = 0.02
+    link: Callable[[str, str, random.Random, float], Duration] | None = None
     max_rate: int = 2000
     picture: Callable[[Any], Iterable[Row]] | None = None
     ordered: bool = False

@@ -12,6 +12,7 @@ from time import monotonic as wall_clock
 from typing import TYPE_CHECKING, Any, Literal
 
 from superlearner._util.cpython_compat.event_loops import switched_loop
+from superlearner._util.durations import as_seconds
 from superlearner.core.checking.network_steps import MessageId, NetworkStep, StepId
 from superlearner.core.checking.operations import Operation
 from superlearner.core.checking.protocol_trace import EffectKind, TracedViolation
@@ -465,7 +466,8 @@ class World:
     @acts_for_user
     def _link_delay(self, source: str, target: str, id: MessageId) -> float:
         assert self.network.link is not None
-        return float(self.network.link(source, target, random.Random(f"{self.seed} {id}"), self.time))
+        delay = self.network.link(source, target, random.Random(f"{self.seed} {id}"), self.time)
+        return float(as_seconds(delay))
 
     def _unknown_name(self, name: str) -> None:
         """Report a name that is neither a member's nor that of a process within the running member."""
