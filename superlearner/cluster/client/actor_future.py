@@ -19,8 +19,8 @@ from typing import Any, NoReturn, Protocol, TypeVar
 from superlearner._util.cpython_compat.event_loops import running_loop
 from superlearner._util.cpython_compat.stdlib import lock_of, replace_result, replace_waiting, result_of
 from superlearner._util.durations import in_seconds
-from superlearner.cluster.client.send_order import queued_tasks
-from superlearner.errors import ClusterClosed, NotSerializable, SuperlearnerError
+from superlearner.cluster.client.cancelled_calls import Withdrawn, stop_sending
+from superlearner.errors import ClusterClosed, NoConnection, NotSerializable, ProcessDied, SuperlearnerError
 from superlearner.otp.lowlevel import Conflict, class_copies
 from superlearner.sandbox.host.actor import PROCESS, Invoke, MethodResult
 from superlearner.sandbox.pickling import payload
@@ -32,6 +32,7 @@ T = TypeVar("T")
 _COMMAND_TIMEOUT = 5.0
 #: Seconds that an actor has to report its blocking calls.
 _BUSY_TIMEOUT = 1.0
+_NOT_RETRIED = "The call was cancelled, so it was not retried. It may have taken effect: check the state."
 
 
 class ActorCalls(Protocol):
@@ -81,6 +82,9 @@ class ActorFuture(Future[T]):
 
     ``asyncio.gather`` and ``wait_for`` accept it; for ``asyncio.wait``, use ``asyncio.wrap_future``.
     """
+
+    #: Whether `cancel` was called before the call finished.
+    _cancel_requested = False
 
     def __init__(self, way: ActorCalls, proxy: Any) -> None:
         super().__init__()
@@ -152,7 +156,10 @@ class ActorFuture(Future[T]):
             ) from None
 
     def cancel(self) -> bool:
-        """Cancel the call if it is still queued; return whether it is cancelled, and so never runs.
+        """Withdraw the call if it is still queued, and never send it again; return whether it was withdrawn.
+
+        A method that is running is not interrupted, and its result still arrives. To end it, restart the actor's
+        sandbox afterwards: the call then fails with an error that is not ``definite``, even on a durable actor.
 
         This waits for the actor's reply, even while a plain method runs. The event loop of the connection cannot
         wait: there it returns False, and the future is cancelled later if the call had not started.
@@ -163,7 +170,9 @@ class ActorFuture(Future[T]):
             asking = asyncio.run_coroutine_threadsafe(self._cancel(), self._loop)
             if running_loop() is not self._loop:
                 if not self._simulated:
-                    with contextlib.suppress(CancelledError):  # the connection was closed
+                    with contextlib.suppress(
+                        CancelledError
+                    ):  # the call has ended, or the connection was closed
                         asking.result()
                 elif self._loop.wait_until is not None:  # type: ignore[attr-defined]
                     self._loop.wait_until(math.inf, asking.done)  # type: ignore[attr-defined]
@@ -192,11 +201,15 @@ class ActorFuture(Future[T]):
             del self
 
     async def _cancel(self) -> None:
-        task = self._task
-        if task in queued_tasks and task is not None:
-            task.cancel()  # before it can send the call
-            self._withdraw()
-        elif await self._command("cancel_call", (PROCESS, self._ticket)):
+        # Retries stop first: the actor may be stuck, or be killed, before it replies to the command.
+        self._cancel_requested = True
+        if self._task is not None:
+            stop_sending(self._task)
+        asking = asyncio.current_task()
+        assert asking is not None
+        # Do not wait for an actor that is down once the call has ended here.
+        self.add_done_callback(lambda _: _call_on(self._loop, asking.cancel))
+        if await self._command("cancel_call", (PROCESS, self._ticket)):
             self._withdraw()
 
     async def _command(self, verb: str, argument: Any) -> Any:
@@ -221,6 +234,8 @@ class ActorFuture(Future[T]):
     def _run(self, work: Coroutine[Any, Any, MethodResult]) -> asyncio.Task[MethodResult]:
         self._task = self._loop.create_task(work)
         self._task.add_done_callback(self._on_task_done)
+        if self._cancel_requested:
+            stop_sending(self._task)
         return self._task
 
     def _cancel_task(self) -> None:
@@ -231,10 +246,23 @@ class ActorFuture(Future[T]):
         self._task = None
         if task.cancelled():
             self._fail(ClusterClosed("The connection to the actor was closed during the call."))
-        elif (error := task.exception()) is not None:
-            self._fail(error)
-        else:
+        elif (error := task.exception()) is None:
             self._finish(task.result())
+        elif self._cancel_requested:
+            self._end_cancelled(error)
+        else:
+            self._fail(error)
+
+    def _end_cancelled(self, error: BaseException) -> None:
+        """End a cancelled call that got no reply."""
+        if isinstance(error, Withdrawn):
+            if not error.may_have_run:
+                self._withdraw()
+                return
+            error = NoConnection(self._proxy._sandbox)  # noqa: SLF001
+        if isinstance(error, NoConnection | ProcessDied) and not error.definite:
+            error.advice = _NOT_RETRIED
+        self._fail(error)
 
     def _finish(self, outcome: MethodResult) -> None:
         kind = outcome[0]

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from superlearner.cluster.client.send_order import queued_in_client
+from superlearner.cluster.client.cancelled_calls import queued_in_client
 
 if TYPE_CHECKING:
     from distributed import Future

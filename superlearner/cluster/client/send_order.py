@@ -10,27 +10,11 @@ from __future__ import annotations
 import asyncio
 from bisect import insort
 from collections import deque
-from collections.abc import Iterator
-from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
 from superlearner.core.durability.stamps import Stamps
 from superlearner.core.retry import AttemptFailure, ends_series, is_ambiguous
-
-#: The tasks whose requests are queued in this client and have not taken effect, so that cancelling them is safe.
-queued_tasks: set[asyncio.Task[Any] | None] = set()
-
-
-@contextmanager
-def queued_in_client() -> Iterator[None]:
-    """Keep the current task in `queued_tasks` within the block."""
-    task = asyncio.current_task()
-    queued_tasks.add(task)
-    try:
-        yield
-    finally:
-        queued_tasks.discard(task)
 
 
 @dataclass(slots=True)

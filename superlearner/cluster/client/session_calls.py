@@ -13,7 +13,7 @@ from superlearner.cluster.client import validation
 from superlearner.cluster.client.actor_future import ActorFuture, blocking_calls, register_with_dask
 from superlearner.cluster.client.actor_owner import ActorOwner
 from superlearner.cluster.client.call_pipeline import CallPipeline
-from superlearner.cluster.client.send_order import queued_in_client
+from superlearner.cluster.client.cancelled_calls import queued_in_client
 from superlearner.cluster.client.session import Session, open_sessions
 from superlearner.cluster.client.transport import ClusterTransport, cluster_replaced
 from superlearner.errors import SuperlearnerError, in_words

@@ -12,18 +12,18 @@ import logging
 import math
 import os
 from collections.abc import Callable
-from contextlib import nullcontext
 from typing import Any, NamedTuple, Protocol
 
 from superlearner import setting
 from superlearner._util.clocks import unix_time
 from superlearner._util.protocol_version import PROTOCOL_VERSION
 from superlearner.cluster.client.call_reports import report_retry
+from superlearner.cluster.client.cancelled_calls import is_cancelled, queued_in_client
 from superlearner.cluster.client.event_handlers import EventHandler, EventHandlers
 from superlearner.cluster.client.long_waits import LongWaits
 from superlearner.cluster.client.offer_handlers import OfferHandler, OfferHandlers
 from superlearner.cluster.client.routes import NodeRoutes
-from superlearner.cluster.client.send_order import Lane, OncePosition, Position, queued_in_client
+from superlearner.cluster.client.send_order import Lane, OncePosition, Position
 from superlearner.cluster.wire.addresses import EXEMPT, can_break
 from superlearner.cluster.wire.certificates import raise_if_expired, why_expired
 from superlearner.cluster.wire.channel import (
@@ -529,7 +529,7 @@ class ClusterTransport:
                         first = False
                         async with asyncio.timeout_at(deadline):
                             patience = None if timeout is None else QUORUM_PATIENCE * timeout
-                            with nullcontext() if doubt else queued_in_client():
+                            with queued_in_client(may_have_run=doubt):
                                 place, channel = await self._connect_in_turn(
                                     position, sandbox, stale, patience
                                 )
@@ -544,7 +544,7 @@ class ClusterTransport:
                     stale = place
                     doubt = True
                     position.failed("closed")
-                    if decide("closed", idempotent=idempotent) == "unknown":
+                    if decide("closed", idempotent=idempotent and not is_cancelled()) == "unknown":
                         raise NoConnection(_named(sandbox, target), self._why_closed(place)) from None
                     report_retry()
                     continue
@@ -559,7 +559,7 @@ class ClusterTransport:
                 doubt = doubt or is_ambiguous(ended)
                 if ended == "died":
                     deaths += 1
-                match decide(ended, idempotent=idempotent, deaths=deaths):
+                match decide(ended, idempotent=idempotent and not is_cancelled(), deaths=deaths):
                     case "elsewhere":
                         stale = place
                     case "again":  # the node holds the request until the new OS process runs

@@ -172,6 +172,11 @@ class OutgoingMessages:
             if sender is not None and message is not None:
                 sender.cancel(message)
             return
+        if verb == "stop_sending":
+            if number in self._pending:
+                sender, message = self._pending[number]
+                sender.stop_sending(message)
+            return
         deadline = None if timeout is None else self._loop.time() + timeout
         message = Message(verb, number, target, body, deadline)
         sender = self._senders.get(sandbox) or self._new_sender(sandbox)

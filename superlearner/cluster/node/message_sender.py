@@ -22,6 +22,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Protocol
 
+from superlearner.cluster.client.cancelled_calls import Withdrawn
 from superlearner.cluster.client.transport import QUORUM_PATIENCE, InstanceAddress
 from superlearner.cluster.wire.channel import ChannelClosed
 from superlearner.core.durability.stamps import Stamp, Stamps
@@ -75,6 +76,8 @@ class Message:
     deaths: int = 0
     #: Of a call with a request id.
     stamp: Stamp = b""
+    #: False once its caller has cancelled it.
+    may_resend: bool = True
 
     def time_left(self, now: float) -> float | None:
         """Return the seconds until its deadline; None: no deadline."""
@@ -216,6 +219,15 @@ class MessageSender:
             self._landed.set()
         self._end_if_done()
 
+    def stop_sending(self, message: Message) -> None:
+        """Make no further attempt to send a call; one that is in flight still gets its response."""
+        message.may_resend = False
+        if self._queue.pop(message.seq, None) is not None:
+            self._withdraw(message)
+
+    def _withdraw(self, message: Message) -> None:
+        self._done(message, ERROR, dumps_error(Withdrawn(message.may_have_run)))
+
     def close(self) -> None:
         """Cancel all messages that need a response, since the host has died; still send the others."""
         self._closed = True
@@ -339,7 +351,7 @@ class MessageSender:
         message.may_have_run = message.may_have_run or is_ambiguous(ended)
         if ended == "died":
             message.deaths += 1
-        if decide(ended, idempotent=True, deaths=message.deaths) not in ("again", "elsewhere"):
+        if decide(ended, idempotent=message.may_resend, deaths=message.deaths) not in ("again", "elsewhere"):
             return False
         if ends_series(ended):
             self._series_route = self._channel = None
@@ -350,7 +362,9 @@ class MessageSender:
     def _retry(self, message: Message) -> None:
         """Send a message again. An open channel is used even if its node is fenced, since that refuses it in order."""
         self._landed.set()
-        if self._channel is None:
+        if not message.may_resend:
+            self._withdraw(message)
+        elif self._channel is None:
             self._wait(message)
         else:
             message.seq = next(self._seqs)

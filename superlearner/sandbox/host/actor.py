@@ -25,7 +25,7 @@ from superlearner._util.clocks import unix_time
 from superlearner._util.cpython_compat.event_loops import running_loop
 from superlearner._util.immutable import immutable
 from superlearner.core.childspec import ChildSpec, SupervisorSpec
-from superlearner.errors import StartFailed, Unsupported
+from superlearner.errors import NoConnection, StartFailed, Unsupported
 from superlearner.otp import ExitSignal, NoReply, Reply, Stop, child, supervisor
 from superlearner.otp.lowlevel import (
     CALL,
@@ -47,6 +47,7 @@ from superlearner.sandbox.host.actor_class import ActorClass, members_of
 from superlearner.sandbox.host.actor_messages import PROCESS, Describe, Invoke, MethodResult, Read
 from superlearner.sandbox.host.concurrent_calls import ConcurrentCalls
 from superlearner.sandbox.host.dask_client import dask_clients
+from superlearner.sandbox.host.deduplication import OnceSender
 from superlearner.sandbox.host.held_actors import held_actors
 from superlearner.sandbox.host.lifecycle_hooks import START_HOOK, STOP_HOOK, LifecycleHooks
 from superlearner.sandbox.host.method_calls import (
@@ -395,7 +396,7 @@ class ActorServer(ClassHost):
         on_stop_hook(False)
 
     def cancel_call(self, ticket: int) -> bool:
-        """Withdraw a queued call; return False if it has started, or is unknown."""
+        """Withdraw a queued call; return False if any attempt of it may have started, or it is unknown."""
         mailbox = self._process.mailbox
         entries = (entry[1].entry if entry[0] == TRACED else entry for entry in mailbox)
         for position, (kind, sender) in enumerate(entries):
@@ -403,6 +404,9 @@ class ActorServer(ClassHost):
                 if self._quick.has_started(sender.request):
                     return False
                 del mailbox[position]
+                if isinstance(sender, OnceSender) and sender.is_retry:
+                    sender.fail(NoConnection(self._process.kernel.sandbox))  # what ended the earlier attempt
+                    return False
                 self._process.kernel.reply(sender, ("cancelled", b""))
                 return True
         return self._concurrent is not None and self._concurrent.withdraw(ticket)

@@ -15,6 +15,7 @@ from typing import Any, Literal
 from superlearner.errors import CallTimeout, NoProcess, NotSerializable, SandboxFailed, SuperlearnerError
 from superlearner.otp.lowlevel import Kernel, OnDown, Pid, SandboxAddress
 from superlearner.otp.messages import one_line
+from superlearner.sandbox.host.actor_messages import Invoke
 from superlearner.sandbox.pickling.parcel import Payload
 from superlearner.sandbox.pickling.payload import cut, dumps, dumps_message, loads
 from superlearner.sandbox.protocol.frames import FrameError
@@ -35,6 +36,8 @@ class ClusterGateway:
         self._write = write
         self._numbers = itertools.count(1)
         self._waiting: dict[int, OnResponse] = {}
+        #: The number of each unfinished call to an actor's method, by its ticket.
+        self._method_calls: dict[int, int] = {}
         #: By key: the request number and cancel function of each monitor that another sandbox holds here.
         self._watched: dict[int, tuple[int, Callable[[], None]]] = {}
 
@@ -49,7 +52,11 @@ class ClusterGateway:
         what = (caller, request) if request_id is None else (caller, request_id, request)
         body = dumps_message(what, "the request")
         number = self._ask(verb, to, body, timeout, functools.partial(_set_result, future, to))
-        future.add_done_callback(lambda _: self._drop(number))
+        if type(request) is Invoke:
+            self._method_calls[request.ticket] = number
+            future.add_done_callback(functools.partial(self._drop_method_call, request.ticket, number))
+        else:
+            future.add_done_callback(lambda _: self._drop(number))
         return future
 
     def post(self, verb: Literal["cast", "send"], to: SandboxAddress, message: Any) -> None:
@@ -67,6 +74,10 @@ class ClusterGateway:
 
     def command(self, sandbox: str, verb: str, target: Any) -> asyncio.Future[Any]:
         """Run a command on a process of any sandbox."""
+        if verb == "cancel_call":  # it also concerns this sandbox's node, which would retry the call
+            _, ticket = target
+            if (number := self._method_calls.get(ticket)) is not None:
+                self._write(["out", "stop_sending", number, "", None, b"", None])
         return self._command(SandboxAddress(sandbox, target), verb, _set_result)
 
     def _command(self, to: SandboxAddress, verb: str, then: Callable[..., None]) -> asyncio.Future[Any]:
@@ -96,6 +107,10 @@ class ClusterGateway:
     def _drop(self, number: int) -> None:
         if self._waiting.pop(number, None) is not None:
             self._write(["out", "drop", number, "", None, b"", None])
+
+    def _drop_method_call(self, ticket: int, number: int, _: object) -> None:
+        self._method_calls.pop(ticket, None)
+        self._drop(number)
 
     def answered(self, number: int, status: int, body: Any) -> None:
         """Handle a response from another sandbox."""

@@ -37,7 +37,7 @@ class CoveredResponse(tuple[int, Payload]):
 class OnceSender(Sender):
     """The caller of a call with a request id. One that is stored in a state can still reply after a restore."""
 
-    __slots__ = ("calls", "covered", "id", "read_only")
+    __slots__ = ("calls", "covered", "id", "is_retry", "read_only")
 
     def __init__(
         self,
@@ -48,10 +48,13 @@ class OnceSender(Sender):
         callee: Any = None,
         request: Any = None,
         arrived: float = 0.0,
+        is_retry: bool = False,
     ) -> None:
         super().__init__(pid, future, callee, request, arrived)
         self.id = id
         self.calls = calls
+        #: Whether an earlier attempt may have run, although the state has no trace of it.
+        self.is_retry = is_retry
         #: Whether the reply is not recorded, as the call has no effect; and whether it is a `CoveredResponse`.
         self.read_only = self.covered = False
 
@@ -124,7 +127,7 @@ class OnceCalls:
         future: asyncio.Future[Response] = kernel.loop.create_future()
         match self.memory.classify(id, _digest(target, request), monotonic(), stamp, retry=retry):
             case "new":
-                self._start(kernel, id, target, request, caller, arrived)
+                self._start(kernel, id, target, request, caller, arrived, retry)
             case RequestRecord(status=int(status), body=answer):
                 if kernel.tracer is not None:
                     kernel.tracer.note_duplicate(target, request, caller, id)
@@ -140,11 +143,13 @@ class OnceCalls:
         self._waiting[id] = [*others, future]
         return future
 
-    def _start(self, kernel: Kernel, id: str, target: Any, request: Any, caller: Pid, arrived: float) -> None:
+    def _start(
+        self, kernel: Kernel, id: str, target: Any, request: Any, caller: Pid, arrived: float, retry: bool
+    ) -> None:
         try:
             callee = kernel.find(target)
             future = kernel.loop.create_future()
-            kernel.deliver_call(OnceSender(id, self, caller, future, callee, request, arrived))
+            kernel.deliver_call(OnceSender(id, self, caller, future, callee, request, arrived, retry))
         except BaseException:
             self.memory.withdraw(id)
             raise
