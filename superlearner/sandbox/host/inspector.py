@@ -44,6 +44,7 @@ from superlearner.sandbox.host.actor_class import public_methods
 from superlearner.sandbox.host.actor_messages import Invoke, Read
 from superlearner.sandbox.host.method_calls import stepped
 from superlearner.sandbox.host.state_tree import shortened, state_rows
+from superlearner.sandbox.pickling.error_chains import MAX_CHAINED, earlier_error
 from superlearner.sandbox.pickling.payload import dumps_error, loads
 from superlearner.sandbox.protocol.statuses import ERROR, OK
 
@@ -151,12 +152,13 @@ def _exception(at: float, pickled: Any) -> LastException:
     """Describe the exception in a reply, which has its traceback as a note."""
     if len(pickled) > _MAX_ERROR:
         return LastException(at, f"An exception of {len(pickled):,} bytes, which is too large to show")
-    error = loads(pickled, "the error")
+    chain = [loads(pickled, "the error")]
+    while len(chain) < MAX_CHAINED and (earlier := earlier_error(chain[-1])) is not None:
+        chain.append(earlier)
     lines: list[str] = []
-    for one in (error.__cause__, error):
-        if one is not None:
-            lines += map(str, getattr(one, "__notes__", ()))
-            lines.append(shortened(f"{type(one).__name__}: {safe_repr(one, str)}".rstrip(": "), _MAX_MESSAGE))
+    for one in reversed(chain):
+        lines += map(str, getattr(one, "__notes__", ()))
+        lines.append(shortened(f"{type(one).__name__}: {safe_repr(one, str)}".rstrip(": "), _MAX_MESSAGE))
     return LastException.of(at, lines[-1], without_solution_source("\n".join(lines)))
 
 

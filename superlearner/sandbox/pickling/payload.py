@@ -19,11 +19,9 @@ import io
 import pickle
 import sys
 import threading
-import traceback
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from superlearner._util.user_code import is_package_file
 from superlearner.errors import MessageTooLarge, NotSerializable, ProcessDied, SuperlearnerError, in_words
 from superlearner.otp.lowlevel import (
     class_copies,
@@ -35,6 +33,7 @@ from superlearner.otp.lowlevel import (
 )
 from superlearner.otp.messages import explain
 from superlearner.sandbox.pickling import by_value
+from superlearner.sandbox.pickling.error_chains import Chain, add_frames, chain_of, restore_chain, with_chain
 from superlearner.sandbox.pickling.local_modules import is_in_environment, local_modules
 from superlearner.sandbox.pickling.parcel import LARGE, Deferred, HoldsParcel, Parcel, Payload, size_of
 from superlearner.sandbox.pickling.pickled_imports import PickledImports
@@ -218,17 +217,17 @@ def loads_comparing(
 
 
 def dumps_error(error: BaseException, what: str = "the error") -> bytes:
-    """Serialise an exception with its cause, and with its traceback as a note; `loads` restores it.
+    """Serialise an exception with its chain, in which each one has its frames as a note; `loads` restores it.
 
     An exception that cannot be pickled becomes a `SuperlearnerError` with its message. Strings are truncated at 64 KiB.
     This never raises.
     """
-    cause = error.__cause__
-    # For our own errors the message suffices; a traceback of internal code would only distract.
-    own_error = cause is None and isinstance(error, SuperlearnerError)
-    raised_first = error if cause is None else cause
-    note = "" if own_error else _traceback_note(raised_first)
+    no_chain = Chain(frames="", earlier=None, members=[])
+    chain = chain_of(error, lambda earlier: _dumps_error(earlier, None, no_chain, what))
+    return _dumps_error(error, error.__cause__, chain, what)
 
+
+def _dumps_error(error: BaseException, cause: BaseException | None, chain: Chain, what: str) -> bytes:
     plain = _WithoutInit(error)
     attempts: list[tuple[BaseException | _WithoutInit, BaseException | None]] = [
         (error, cause),
@@ -238,7 +237,7 @@ def dumps_error(error: BaseException, what: str = "the error") -> bytes:
         (_as_text(error), None),
     ]
     for candidate, its_cause in attempts:
-        data = _try_error(candidate, its_cause, note, what)
+        data = _try_error(candidate, its_cause, chain, what)
         if data is not None:
             return data
     return pickle.dumps(
@@ -247,7 +246,7 @@ def dumps_error(error: BaseException, what: str = "the error") -> bytes:
 
 
 def _try_error(
-    error: BaseException | _WithoutInit, cause: BaseException | None, note: str, what: str
+    error: BaseException | _WithoutInit, cause: BaseException | None, chain: Chain, what: str
 ) -> bytes | None:
     try:
         if len(str(error)) > LONGEST_TEXT:
@@ -256,7 +255,7 @@ def _try_error(
             error = _shortened(error)
         if cause is not None and len(str(cause)) > LONGEST_TEXT:
             cause = _shortened(cause)
-        data = dumps(Deferred(_rebuild, error, cause, note), what)
+        data = dumps(Deferred(_rebuild, with_chain(error, chain), cause, cut(chain["frames"])), what)
         # An exception whose __init__ parameters differ from its args pickles, but does not unpickle.
         return data if isinstance(pickle.loads(data), BaseException) else None
     except Exception:
@@ -284,23 +283,11 @@ def _new_error(cls: type[BaseException], args: tuple[Any, ...], attributes: dict
 
 
 def _rebuild(error: BaseException, cause: BaseException | None, note: str) -> BaseException:
-    """Give an exception its cause and its note, which plain pickle would drop."""
+    """Give an exception its cause, its note and its chain; other releases call this by its name."""
     error.__cause__ = cause
-    notes = getattr(error, "__notes__", ())
-    if note and note not in notes:
-        error.add_note(note)
+    add_frames(error, note)
+    restore_chain(error)
     return error
-
-
-def _traceback_note(error: BaseException) -> str:
-    if error.__traceback__ is None:
-        return ""
-    frames = traceback.extract_tb(error.__traceback__)
-    # Skip the frames of this package before the first frame of user code.
-    users = [number for number, frame in enumerate(frames) if not is_package_file(frame.filename)]
-    first = users[0] if users else -1
-    lines = "".join(traceback.format_list(frames[first:]))
-    return cut("In the sandbox (most recent call last):\n" + lines.rstrip())
 
 
 def _shortened(error: BaseException) -> BaseException:

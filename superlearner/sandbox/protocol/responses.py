@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from typing import Any
 
 from superlearner.core.retry import AttemptFailure
@@ -56,7 +57,12 @@ def _cause_of_exit(pickled: bytes) -> BaseException | None:
         error = payload.loads(pickled, "the error")
     except NotSerializable:
         return None
-    return error.__cause__ if isinstance(error, ProcessDied) else None
+    if not isinstance(error, ProcessDied) or error.__cause__ is None:
+        return None
+    with contextlib.suppress(AttributeError):  # a frozen dataclass
+        for frames in getattr(error, "__notes__", ()):
+            error.__cause__.add_note(frames)
+    return error.__cause__
 
 
 def outcome(status: int, body: Any) -> AttemptFailure:
