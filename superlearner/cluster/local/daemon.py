@@ -29,6 +29,7 @@ from superlearner import setting
 from superlearner._util.os_compat.signals import is_stopped, send_signal
 from superlearner._util.paths import full_disk, recreate_private
 from superlearner._util.signal_numbers import SIGCONT, SIGSTOP
+from superlearner.cluster.control import scheduler_log
 from superlearner.cluster.control.plane import ControlPlane
 from superlearner.cluster.dask_compat import local_cluster
 from superlearner.cluster.local import fork_server, snapshot_socket
@@ -36,6 +37,7 @@ from superlearner.cluster.local.base_guardian import REPORT
 from superlearner.cluster.local.launch import REFUSED
 from superlearner.cluster.local.locks import LockHeld, locked
 from superlearner.cluster.local.not_found import refused
+from superlearner.cluster.node import worker_log
 from superlearner.cluster.storage.connection_file import ConnectionInfo, security_from
 from superlearner.cluster.wire.link_faults import Endpoint
 from superlearner.cluster.wire.names import node_labels, node_names
@@ -428,9 +430,22 @@ def _dashboard_settings(*, served: bool) -> dict[str, object]:
     return {key: dask.config.get(key, value, config=configured) for key, value in _WITH_DASHBOARD.items()}
 
 
+def _set_log_levels() -> None:
+    """Print only errors, but keep our own records for ``get_worker_logs`` and ``get_scheduler_logs``.
+
+    Forked workers inherit the levels.
+    """
+    dask_logger = logging.getLogger("distributed")
+    dask_logger.setLevel(logging.ERROR)
+    for handler in dask_logger.handlers:
+        handler.setLevel(logging.ERROR)
+    scheduler_log.logger.setLevel(logging.INFO)
+    worker_log.logger.setLevel(logging.INFO)
+
+
 def main(settings: dict[str, Any]) -> None:
     """Run the daemon."""
-    logging.getLogger("distributed").setLevel(logging.ERROR)
+    _set_log_levels()
     try:
         dask_settings = _DASK_SETTINGS | _dashboard_settings(served=bool(settings["dashboard"]))
         dask_settings["distributed.worker.multiprocessing-method"] = (
