@@ -72,6 +72,7 @@ from superlearner.errors import NotSerializable, StartFailed, SuperlearnerError,
 from superlearner.otp import Runtime, as_application
 from superlearner.otp.lowlevel import Kernel, blocking_at
 from superlearner.otp.messages import add_explainer, normalize_reason, one_line
+from superlearner.sandbox.host import prompts
 from superlearner.sandbox.host.actor import ActorServer
 from superlearner.sandbox.host.batched_calls import ResponseBatcher
 from superlearner.sandbox.host.call_dispatcher import CallDispatcher
@@ -126,6 +127,7 @@ def main(sock: socket.socket) -> int:
     if hasattr(os, "register_at_fork"):
         os.register_at_fork(after_in_child=functools.partial(_detach_stream, sock.fileno()))
     dask_clients.install()
+    prompts.install()
     loop = asyncio.new_event_loop()
     # Applications may replace asyncio's clock; timeouts need the real one.
     loop.time = time.monotonic  # type: ignore[method-assign]

@@ -8,6 +8,7 @@ are unaffected. `superlearner.testing.virtual.patches` puts them in place and re
 from __future__ import annotations
 
 import asyncio
+import builtins
 import copyreg
 import math
 import os
@@ -31,6 +32,7 @@ from cloudpickle import cloudpickle
 
 from superlearner.errors import Unsupported
 from superlearner.otp.lowlevel import class_identity
+from superlearner.sandbox.host import prompts
 from superlearner.sandbox.host.timers import simulated_threads
 from superlearner.testing.virtual import patches
 from superlearner.testing.virtual.patches import Attribute, Entry, FunctionStandIn, Patch, Place, StandIn
@@ -182,6 +184,15 @@ class _Stream(StandIn):
         setattr(self._target(), name, value)  # IPython replaces `write` during each cell
 
 
+class _Breakpoint(StandIn):
+    """Stands in for ``breakpoint``, which a host skips. A method would add a frame, and other code would stop there."""
+
+    @property
+    def __call__(self) -> Any:
+        is_host = getattr(current.environment, "threads", None) is not None
+        return prompts.skip_breakpoint if is_host else self.original
+
+
 class _UuidOs(StandIn):
     """Stands in for `os` within `uuid` alone: `os.urandom` and `secrets` stay unpredictable."""
 
@@ -326,6 +337,13 @@ def _new_loop(environment: SimulatedEnvironment, original: _Original) -> Any:
     return original() if environment.threads is None else environment.threads.new_event_loop()
 
 
+def _input(environment: SimulatedEnvironment, original: _Original, prompt: object = "") -> Any:
+    if environment.threads is None:  # not a host
+        return original(prompt)
+    environment.output.write(str(prompt))
+    return prompts.refuse_input(prompt)
+
+
 # -- The patches
 
 #: The other functions of `random` are methods of its hidden generator, and draw through these.
@@ -362,6 +380,8 @@ _PATCHES = [
     *(_draw(Entry(vars(_generator), name, getattr(_generator, name)), name) for name in _DRAWS),
     Patch(Attribute(sys, "stdout"), _Stream),
     Patch(Attribute(sys, "stderr"), _Stream),
+    _function(builtins, "input", _input),
+    Patch(Attribute(builtins, "breakpoint"), _Breakpoint),
     Patch(Attribute(uuid, "os"), _UuidOs),
     Patch(Entry(copyreg.dispatch_table, BuiltinFunctionType, methodcaller("__reduce__")), _BuiltinReducer),
 ]
