@@ -85,6 +85,11 @@ properties:
         description: >-
           Whether a local cluster serves Dask's own dashboard, on loopback only (needs Bokeh). A number sets the
           port; otherwise each start picks one.
+      notebook-output:
+        type: boolean
+        description: >-
+          Whether a running notebook cell shows what is printed by the sandboxes that its kernel has created or called.
+          A change takes effect immediately.
       telemetry:
         type: object
         additionalProperties: false

@@ -21,6 +21,7 @@ superlearner:
   state-dir: null
   store-lease: 20
   dashboard: false
+  notebook-output: true
   telemetry:
     interval: 2.0
     samples: 100

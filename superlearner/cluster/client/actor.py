@@ -57,6 +57,7 @@ class FromSandbox:
 
     in_flight: dict[ActorFuture[Any], object] = {}  # noqa: RUF012 - shared by the whole OS process
     message_limit: Callable[[], int] | None = None  # reading a setting would import Dask
+    is_quiet = False
 
     def __init__(self, process: Any) -> None:
         self.process = process
@@ -256,8 +257,9 @@ class Actor:
                 del kwargs["separate_thread"]  # Dask's option; here plain methods always run in a thread
             body = _serialized((args, kwargs), calls)
             server = self._own_server(calls)
-            future = ActorFuture(calls, self) if server is None else _OwnCall(calls, self, server, name)
+            future = ActorFuture(calls, self) if server is None else _OwnCall(calls, self, server)
             future._ticket = ticket = _next_ticket(calls.loop)  # noqa: SLF001 - its own future
+            future._method = name  # noqa: SLF001
             request = Invoke(name, body, ticket)
             if PICKLED_FUTURE in body:
                 # Persisted collections stay on the cluster while the caller refers to them.
@@ -336,6 +338,7 @@ class Actor:
             session = session_to(self._address, cluster)
             vars(self)["_calls"] = SessionCalls.of(session)
             session.state_warnings.watch(self._sandbox)
+            session.output.follow(self._sandbox)
         elif cluster is not None and cluster != self._calls.cluster_id:
             from superlearner.cluster.client.transport import cluster_replaced
 
@@ -403,10 +406,9 @@ class _CallableActor(Actor):
 class _OwnCall(ActorFuture[Any]):
     """An actor's call to itself; a method that would wait forever for it withdraws it and gets an error instead."""
 
-    def __init__(self, calls: ActorCalls, proxy: Actor, server: ActorServer, method: str) -> None:
+    def __init__(self, calls: ActorCalls, proxy: Actor, server: ActorServer) -> None:
         super().__init__(calls, proxy)
         self._server = server
-        self._method = method
 
     def __await__(self) -> Generator[Any, None, Any]:
         self._refuse_deadlock()

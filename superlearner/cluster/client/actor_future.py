@@ -14,12 +14,15 @@ from collections.abc import Awaitable, Callable, Coroutine, Generator
 from concurrent.futures import CancelledError, Future, InvalidStateError
 from datetime import timedelta
 from functools import partial
+from operator import methodcaller
 from typing import Any, NoReturn, Protocol, TypeVar
 
 from superlearner._util.cpython_compat.event_loops import running_loop
 from superlearner._util.cpython_compat.stdlib import lock_of, replace_result, replace_waiting, result_of
 from superlearner._util.durations import in_seconds
+from superlearner._util.running_cell import in_running_cell
 from superlearner.cluster.client.cancelled_calls import Withdrawn, stop_sending
+from superlearner.cluster.client.unread_errors import UnreadError
 from superlearner.errors import ClusterClosed, NoConnection, NotSerializable, ProcessDied, SuperlearnerError
 from superlearner.otp.lowlevel import Conflict, class_copies
 from superlearner.sandbox.host.actor import PROCESS, Invoke, MethodResult
@@ -51,6 +54,10 @@ class ActorCalls(Protocol):
     def loop(self) -> asyncio.AbstractEventLoop:
         """The event loop that runs the calls."""
 
+    @property
+    def is_quiet(self) -> bool:
+        """Whether calls are made to fail on purpose, so that unread exceptions are not logged."""
+
     def call_actor(
         self, sandbox: str, request: Any, request_id: str | None
     ) -> Coroutine[Any, Any, MethodResult]:
@@ -81,7 +88,13 @@ class ActorFuture(Future[T]):
     Callbacks run on the event loop of the connection, so they must not block.
 
     ``asyncio.gather`` and ``wait_for`` accept it; for ``asyncio.wait``, use ``asyncio.wrap_future``.
+
+    An exception that is never retrieved is logged when the future is garbage collected, or when the program exits.
     """
+
+    #: The name of the method; set by the proxy, and empty if an attribute is read.
+    _method = ""
+    _unread: UnreadError | None = None
 
     #: Whether `cancel` was called before the call finished.
     _cancel_requested = False
@@ -106,6 +119,11 @@ class ActorFuture(Future[T]):
 
     def __repr__(self) -> str:
         return "<ActorFuture>"
+
+    def _repr_pretty_(self, printer: Any, _cycle: bool) -> None:
+        # IPython keeps a cell's value for good, so garbage collection would never log its exception.
+        self.add_done_callback(methodcaller("_log_unread"))
+        printer.text(repr(self))
 
     def __reduce__(self) -> NoReturn:
         raise TypeError("the future of an actor's call cannot be sent; pass future.result() instead")
@@ -143,7 +161,7 @@ class ActorFuture(Future[T]):
         if self._simulated and not self.done():
             self._loop.wait_until(math.inf if limit is None else limit, self.done)  # type: ignore[attr-defined]
         try:
-            return super().exception(0.0 if self._simulated else limit)
+            error = super().exception(0.0 if self._simulated else limit)
         except CancelledError:
             raise CancelledError("The call was cancelled before it started; it was not executed.") from None
         except TimeoutError:
@@ -154,6 +172,9 @@ class ActorFuture(Future[T]):
                 f"The method did not finish within {within}{because}; it was not cancelled. "
                 "Call result() again, or await the future."
             ) from None
+        if error is not None and self._unread is not None:
+            self._unread.dismiss()
+        return error
 
     def cancel(self) -> bool:
         """Withdraw the call if it is still queued, and never send it again; return whether it was withdrawn.
@@ -179,6 +200,10 @@ class ActorFuture(Future[T]):
         return self.cancelled()
 
     # -- Implementation
+
+    def _log_unread(self) -> None:
+        if self._unread is not None:
+            self._unread.log()
 
     def _why_waiting(self) -> str:
         if self._simulated:
@@ -287,7 +312,7 @@ class ActorFuture(Future[T]):
 
     def _warn(self, conflicts: list[Conflict]) -> None:
         try:
-            warn_once(self._proxy._sandbox, conflicts)  # noqa: SLF001
+            in_running_cell(warn_once, self._proxy._sandbox, conflicts)  # noqa: SLF001
         except Warning as warning:  # the program has turned warnings into errors
             self._fail(warning)
 
@@ -306,6 +331,12 @@ class ActorFuture(Future[T]):
 
     def _fail(self, error: BaseException) -> None:
         self._route.in_flight.pop(self, None)
+        # Closing a connection logs its unfinished calls itself.
+        is_expected = isinstance(error, ClusterClosed) or self._cancel_requested or self._route.is_quiet
+        if self._method and not self.done() and not is_expected:
+            # Before the exception is set, because a waiting thread retrieves it immediately.
+            call = f"{self._method}() of actor {self._proxy._sandbox!r}"  # noqa: SLF001
+            self._unread = UnreadError(call, error, self._loop)
         with contextlib.suppress(InvalidStateError):  # cancelled
             self.set_exception(error)
 

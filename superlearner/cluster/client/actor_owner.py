@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 import os
 import weakref
 from collections.abc import Collection
@@ -12,13 +11,14 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from superlearner._util.running_cell import CellLogger
 from superlearner.cluster.client.session import Session
 from superlearner.core.snapshot.rows import RECONNECTED
 from superlearner.errors import NoSandbox, SuperlearnerError
 from superlearner.sandbox.host.actor import UNNAMED_ACTOR
 from superlearner.sandbox.host.held_actors import CREATOR, held_actors
 
-logger = logging.getLogger(__name__)
+logger = CellLogger(__name__)
 #: Seconds that closing a connection waits for calls in flight, and then for idle unnamed actors to be destroyed.
 CLOSE_TIMEOUT = 5.0
 #: Seconds to hand busy actors over to the control plane.

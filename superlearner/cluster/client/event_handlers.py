@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable
 
+from superlearner._util.running_cell import CellLogger
 from superlearner.core.history import Event
 from superlearner.core.snapshot.rows import ENDED, MEASURED, RECONNECTED, RECONNECTING
 
-logger = logging.getLogger(__name__)
+logger = CellLogger(__name__)
 EventHandler = Callable[[Event], None]
 #: Unlogged events, delivered only to handlers that subscribed to their kind.
 _ONLY_WANTED = frozenset({MEASURED, RECONNECTING, RECONNECTED, ENDED})

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 import time
 from collections import deque
 from collections.abc import Callable, Mapping
@@ -11,13 +10,14 @@ from dataclasses import replace
 from typing import Any, Literal
 
 from superlearner import setting
+from superlearner._util.running_cell import CellLogger
 from superlearner.cluster.client.session import Session
 from superlearner.core.history import Event, EventLog
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.rows import ENDED, MEASURED, RECONNECTED, RECONNECTING
 from superlearner.errors import MissedEvents, SuperlearnerError
 
-logger = logging.getLogger(__name__)
+logger = CellLogger(__name__)
 #: The number of recent events that are kept, besides as many routine records of each kind.
 EVENTS = 400
 #: The delay in seconds before the snapshot is fetched again after a gap in the events.

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
 
 from superlearner import setting
+from superlearner._util.running_cell import CellLogger
 from superlearner.errors import NoSandbox, SuperlearnerError, in_words
 
-logger = logging.getLogger(__name__)
+logger = CellLogger(__name__)
 #: Maximum seconds between two warnings about one sandbox.
 _MAX_INTERVAL = 600.0
 

@@ -45,6 +45,7 @@ from superlearner.core.info import (
     SandboxInfo,
     SandboxStatus,
 )
+from superlearner.core.message_reports import TRACED
 from superlearner.core.scheduling.rebalance import Suggestion
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.spec import GroupSpec, Resources, SandboxSpec, validate_id
@@ -841,7 +842,11 @@ class Manager(HasMode[Mode]):
         await self._session.state_warnings.check_state_dir(spec, self._session.transport.ask)
         await self._session.state_warnings.check_limits(spec, self._session.transport.ask)
         self._session.state_warnings.watch(id)
-        await self._session.transport.ask("create", spec=spec)
+        self._session.output.follow_new(id, is_traced=TRACED in spec.labels)
+        try:
+            await self._session.transport.ask("create", spec=spec)
+        finally:
+            await self._session.output.catch_up(id)
         return Sandbox(self._session, id)
 
     async def _make_actor(self, new: NewActor, application: bytes) -> Actor:
@@ -881,6 +886,7 @@ class Manager(HasMode[Mode]):
 
     async def _find_actor(self, name: str) -> Actor:
         """Return an actor's proxy, even while it is busy or cannot run."""
+        self._session.output.follow(name)
         running = asyncio.create_task(self._running_actor(name))
         try:
             done, _ = await asyncio.wait([running], timeout=_DESCRIBED_WITHIN)

@@ -11,6 +11,9 @@ from typing import Any
 class Observer:
     """Watches the code in an `observed_by` block. Signals reach only the main thread; this works in any."""
 
+    #: Whether the clusters that the code opens keep their output and warnings out of the running cell.
+    is_quiet = True
+
     def opened(self, cluster: Any) -> None:
         """Record a blocking cluster that the code has opened."""
 

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 import secrets
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from typing import Any
 
+from superlearner._util.running_cell import CellLogger
 from superlearner.cluster.wire.channel import Channel, ChannelClosed
 from superlearner.core.offers import Offer
 
-logger = logging.getLogger(__name__)
+logger = CellLogger(__name__)
 #: Handles a request, bytes to bytes. It must not raise: errors are part of the response.
 OfferHandler = Callable[[bytes], Coroutine[Any, Any, bytes]]
 

@@ -7,11 +7,11 @@ the cluster: behind a tunnel, a worker's address may belong to another cluster i
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from superlearner import setting
+from superlearner._util.running_cell import CellLogger
 from superlearner.cluster.wire.addresses import can_break, is_gateway, location
 from superlearner.cluster.wire.certificates import why_expired
 from superlearner.cluster.wire.channel import open_comm
@@ -21,7 +21,7 @@ from superlearner.cluster.wire.unix_socket import note_nearby
 if TYPE_CHECKING:
     from distributed.comm import Comm
 
-logger = logging.getLogger(__name__)
+logger = CellLogger(__name__)
 #: Seconds before the relay is tried, and seconds that a direct connection may still take once the relay is ready: a
 #: worker that was busy accepts both at about the same time.
 _HEAD_START = 0.3

@@ -14,6 +14,7 @@ from weakref import WeakValueDictionary
 from superlearner import setting
 from superlearner._util.durations import in_seconds
 from superlearner.cluster.client import validation
+from superlearner.cluster.client.cell_output import CellOutput
 from superlearner.cluster.client.event_handlers import EventHandler
 from superlearner.cluster.client.observer import current_observer, observed_by
 from superlearner.cluster.client.offer_handlers import OfferHandler
@@ -73,6 +74,9 @@ class Transport(Protocol):
     def subscribe(self, handler: EventHandler, kind: str | None) -> Callable[[], None]:
         """Call `handler` with every new event; return a function that unsubscribes it."""
 
+    def send_output_to(self, output: CellOutput) -> None:
+        """Deliver what is printed by the sandboxes that `output` follows."""
+
     async def request(
         self,
         verb: str,
@@ -99,7 +103,8 @@ class Session:
     """A connection to a cluster that is opened once and closed once.
 
     `connect` creates the transport to the cluster that `finder` finds or starts; a manager without a cluster overrides
-    it. A session that owns its cluster calls `stop` when it closes.
+    it. A session that owns its cluster calls `stop` when it closes. A `quiet` one reports neither its sandboxes'
+    output nor unread exceptions.
     """
 
     #: Whether its nodes and sandboxes are OS processes, not simulated ones.
@@ -112,6 +117,7 @@ class Session:
         asynchronous: bool,
         stop: Callable[[ConnectionInfo], None] | None = None,
         runner: Runner | None = None,
+        quiet: bool = False,
     ) -> None:
         self.asynchronous = asynchronous
         #: This session, also in the copies that `awaited` and `blocking` return.
@@ -130,7 +136,8 @@ class Session:
         self._transport: Transport | None = None
         self._connection_info: ConnectionInfo | SchedulerAddress | None = None
         self._closed = False
-        self.state_warnings = StateWarnings(real=self.real)
+        self.output = CellOutput(quiet=quiet or (self.observer is not None and self.observer.is_quiet))
+        self.state_warnings = StateWarnings(self.output, real=self.real)
         #: The adaptive scaling task.
         self.adapting: asyncio.Task[None] | asyncio.Future[None]
         #: The event loop that serves the connection.
@@ -175,6 +182,8 @@ class Session:
                 raise
             self._transport = transport
             transport.subscribe(self.state_warnings.handle, None)
+            if self.output.is_enabled:
+                transport.send_output_to(self.output)
             _open_sessions[id(self)] = self
 
     async def connect(self) -> Transport:

@@ -61,6 +61,11 @@ class SessionCalls:
         """The id of the Dask cluster; it changes if the scheduler is restarted without a state directory."""
         return self._transport.cluster_id
 
+    @property
+    def is_quiet(self) -> bool:
+        """Whether a check, a sweep or a search is using the session."""
+        return self.session.output.is_quiet
+
     async def _close(self, release: bool) -> None:
         self._pipeline = None
         await self.owner.close(release=release)

@@ -8,19 +8,22 @@ from collections import deque
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from superlearner._util.running_cell import CellLogger
+from superlearner.cluster.client.cell_output import CellOutput
 from superlearner.core.health.state_loss import loss_of, risk_of
 from superlearner.core.history import Event
 from superlearner.core.spec import OPEN_FILES, Resources, SandboxSpec
 from superlearner.errors import DurabilityWarning
 
-logger = logging.getLogger(__name__)
+logger = CellLogger(__name__)
 _LOST = "lost_state"
 
 
 class StateWarnings:
     """Logs the events behind the alerts ``lost_state`` and ``unsaved_state``: every loss, and each risk once."""
 
-    def __init__(self, *, real: bool) -> None:
+    def __init__(self, output: CellOutput, *, real: bool) -> None:
+        self._output = output
         self._real = real
         #: The sandboxes that the session uses, with the kinds of warning that were logged.
         self._watched: dict[str, set[str]] = {}
@@ -92,6 +95,7 @@ class StateWarnings:
             self._log(risk.summary)
 
     def _log(self, message: str) -> None:
-        # A simulated cluster loses state on purpose, often in thousands of runs.
-        level = logging.WARNING if self._real else logging.INFO
+        # In tests and searches, a simulated cluster loses state on purpose, often in thousands of runs.
+        is_interactive = self._output.is_enabled and not self._output.is_quiet
+        level = logging.WARNING if self._real or is_interactive else logging.INFO
         logger.log(level, "superlearner: %s", message)

@@ -8,7 +8,6 @@ taken effect, so it is retried only if it is idempotent or has a request id.
 from __future__ import annotations
 
 import asyncio
-import logging
 import math
 import os
 from collections.abc import Callable
@@ -17,11 +16,14 @@ from typing import Any, NamedTuple, Protocol
 from superlearner import setting
 from superlearner._util.clocks import unix_time
 from superlearner._util.protocol_version import PROTOCOL_VERSION
+from superlearner._util.running_cell import CellLogger
 from superlearner.cluster.client.call_reports import report_retry
 from superlearner.cluster.client.cancelled_calls import is_cancelled, queued_in_client
+from superlearner.cluster.client.cell_output import CellOutput
 from superlearner.cluster.client.event_handlers import EventHandler, EventHandlers
 from superlearner.cluster.client.long_waits import LongWaits
 from superlearner.cluster.client.offer_handlers import OfferHandler, OfferHandlers
+from superlearner.cluster.client.output_streams import OutputStreams
 from superlearner.cluster.client.routes import NodeRoutes
 from superlearner.cluster.client.send_order import Lane, OncePosition, Position
 from superlearner.cluster.wire.addresses import EXEMPT, can_break
@@ -59,7 +61,7 @@ from superlearner.sandbox.pickling.parcel import Payload
 from superlearner.sandbox.protocol.responses import outcome, unpack
 from superlearner.sandbox.protocol.statuses import OK
 
-logger = logging.getLogger(__name__)
+logger = CellLogger(__name__)
 #: Initial and maximum seconds between reconnects; the delay doubles while the scheduler has no control plane.
 _RETRY = 0.05
 _MAX_RETRY = 2.0
@@ -152,8 +154,9 @@ class ClusterTransport:
         self.cluster_id: str | None = None
         self._routes = NodeRoutes(address)
         self._nodes: NodeChannels = nodes or ChannelPool(
-            CHANNEL_OP, {"network": self._routes, **connection_args}
+            CHANNEL_OP, {"network": self._routes, **connection_args}, self._on_output
         )
+        self._output: OutputStreams | None = None
         self._long_waits = LongWaits(self.ask, self._routes.failures)
         self._kinds = kinds
         #: The last list of sandboxes, and the response body it was decoded from: the next one is often the same.
@@ -242,6 +245,8 @@ class ClusterTransport:
             self._reconnecting.cancel()
             await asyncio.gather(self._reconnecting, return_exceptions=True)
         await self._offer_handlers.close()
+        if self._output is not None:
+            await self._output.close()
         await self._nodes.close()
         if self._control is not None:
             await self._control.close()
@@ -465,6 +470,14 @@ class ClusterTransport:
 
     # -- Sandboxes -------------------------------------------------------------------------------------
 
+    def send_output_to(self, output: CellOutput) -> None:
+        """Deliver what is printed by the sandboxes that `output` follows."""
+        self._output = output.streams = OutputStreams(output, self, self._nodes, self._instance_addresses)
+
+    def _on_output(self, message: tuple[str, str, int, bytes]) -> None:
+        assert self._output is not None  # nodes push only on request
+        self._output.receive(*message)
+
     def _position(self, verb: str, sandbox: str, target: Any) -> Position:
         if verb == "once":
             return OncePosition(self._lanes, sandbox, target, self.stamps)
@@ -671,6 +684,8 @@ class ClusterTransport:
                     if standby not in self._lost:
                         self._nodes.prepare(standby)
                 self._instance_addresses[sandbox] = stale
+                if self._output is not None:
+                    self._output.open(sandbox, address)
                 return stale
 
 

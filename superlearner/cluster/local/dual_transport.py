@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from typing import Any
 
+from superlearner.cluster.client.cell_output import CellOutput
 from superlearner.cluster.client.event_handlers import EventHandler
 from superlearner.cluster.client.offer_handlers import OfferHandler
 from superlearner.cluster.client.transport import ClusterTransport
@@ -74,6 +75,10 @@ class DualTransport:
     def subscribe(self, handler: EventHandler, kind: str | None) -> Callable[[], None]:
         """Call `handler` with every new event of both; return a function that unsubscribes it."""
         return self._transports.handlers.add(handler, kind)
+
+    def send_output_to(self, output: CellOutput) -> None:
+        """Deliver what is printed by the sandboxes that `output` follows."""
+        self._transports.send_output_to(output)
 
     # -- Locating sandboxes ----------------------------------------------------------------------------
 

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
 from superlearner import setting
+from superlearner._util.running_cell import CellLogger
 from superlearner.cluster.dask_compat.helpers import CPU_COUNT, MEMORY_LIMIT
 from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
 from superlearner.cluster.node.commands import Commands
@@ -24,7 +24,7 @@ from superlearner.errors import CheckpointFailed
 from superlearner.sandbox.instance.services import Peer
 from superlearner.sandbox.spawn.spawnserver import new_server
 
-logger = logging.getLogger(__name__)
+logger = CellLogger(__name__)
 #: The name and address of the node.
 LOCAL = "local"
 #: Seconds for processes to handle waiting messages before the last checkpoint.
@@ -43,11 +43,17 @@ class LocalNode(Node):
     def __init__(self, reporter: Reporter, state: Path | None, lookup: Lookup) -> None:
         self._reporter = reporter
         self._lookup = lookup
+        #: Called with a sandbox and each piece of its output.
+        self.on_output: Callable[[str, bytes], None] = lambda _sandbox, _data: None
         self.checkpoints = CheckpointStore()
         if state is not None:
             self.writer = CheckpointWriter(self, CheckpointFiles(state), setting.get("telemetry.interval"))
         self.fork_server = new_server()
         self._telemetry: asyncio.Task[None] | None = None
+
+    def output_log(self, sandbox: str) -> Callable[[bytes], None]:
+        """Return a function that passes a host's output to `on_output`, even if that is set later."""
+        return lambda data: self.on_output(sandbox, data)
 
     async def start(self) -> None:
         """Start the fork server, and report that the node is ready."""

@@ -7,11 +7,11 @@ confirms that it runs there, the local sandbox stays the owner and continues aft
 from __future__ import annotations
 
 import asyncio
-import logging
 from dataclasses import replace
 from typing import Any
 
 from superlearner import setting
+from superlearner._util.running_cell import CellLogger
 from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.local.transport import LocalTransport
 from superlearner.cluster.node.commands import InstanceGone
@@ -20,7 +20,7 @@ from superlearner.core.history import Event
 from superlearner.core.info import Migration, SandboxInfo
 from superlearner.errors import CheckpointFailed, MoveFailed, NoSandbox, SuperlearnerError, in_words
 
-logger = logging.getLogger(__name__)
+logger = CellLogger(__name__)
 #: Timeout in seconds for undoing a failed creation in the cluster.
 UNDO_TIMEOUT = 10.0
 

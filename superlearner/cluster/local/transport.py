@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Coroutine
 from typing import Any
 
+from superlearner.cluster.client.cell_output import CellOutput
 from superlearner.cluster.client.offer_handlers import OfferHandler
 from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.local.node import LocalNode
@@ -159,6 +160,10 @@ class LocalTransport(ClusterTransport):
     async def ask_exempt(self, verb: str, **kwargs: Any) -> Any:
         """Send a request to the local control plane; link faults cannot affect it."""
         return await self.ask(verb, **kwargs)
+
+    def send_output_to(self, output: CellOutput) -> None:
+        """Deliver what is printed by the sandboxes that `output` follows."""
+        self.plane.node.on_output = output.show
 
     async def offer(self, offer: Offer, work: OfferHandler, *, replace: bool) -> None:
         """Do nothing: no other client could call it."""

@@ -7,6 +7,7 @@ import contextlib
 from collections.abc import Awaitable, Callable
 
 from superlearner import setting
+from superlearner.cluster.client.cell_output import CellOutput
 from superlearner.cluster.client.event_handlers import EventHandlers
 from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.local.transport import LocalTransport
@@ -36,6 +37,7 @@ class TransportPair:
         #: The events of both, with its own sequence numbers.
         self.log = EventLog(setting.get("events.limit"))
         self._find = find
+        self._output: CellOutput | None = None
         self._remote: ClusterTransport | None = None
         self._loop = asyncio.get_running_loop()
         self._connecting = asyncio.Lock()
@@ -62,6 +64,13 @@ class TransportPair:
         if self._remote is not None:
             await self._remote.close()
         await self.local.close()
+
+    def send_output_to(self, output: CellOutput) -> None:
+        """Deliver the output of sandboxes through both transports, and through any later one to the cluster."""
+        self._output = output
+        self.local.send_output_to(output)
+        if self._remote is not None:
+            self._remote.send_output_to(output)
 
     async def cluster(self, *, retry: bool = False) -> ClusterTransport | None:
         """Return the transport to the cluster; None if there is none. `retry`: try to connect now."""
@@ -95,6 +104,8 @@ class TransportPair:
         else:
             self.missing = None
             self._remote = transport
+            if self._output is not None:
+                transport.send_output_to(self._output)
 
     async def _follow_events(self, transport: ClusterTransport) -> None:
         """Append the cluster's events to the log: the missed ones, then each new one."""

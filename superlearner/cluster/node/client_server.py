@@ -9,7 +9,7 @@ from weakref import WeakValueDictionary
 from superlearner.cluster.node.lease import Lease
 from superlearner.cluster.node.message_receiver import FENCED
 from superlearner.cluster.node.node import Node, refusals
-from superlearner.cluster.wire.channel import ServedChannel, ServedChannels
+from superlearner.cluster.wire.channel import FOLLOW, ServedChannel, ServedChannels
 from superlearner.errors import StaleEpoch
 from superlearner.sandbox.instance.backlog import REQUEST_BYTES, Backlog, payload_size
 from superlearner.sandbox.protocol.statuses import REFUSED, Refusal, overloaded
@@ -66,7 +66,10 @@ class ClientServer:
                 node.undelivered[sandbox] += 1
 
         def handle(message: tuple[Any, ...]) -> None:
-            if lease.holds and not lease.deferred:
+            if message[0] == FOLLOW:
+                _, id, sandbox, _, wanted, _, _ = message
+                channel.spawn(node.output_feed.follow(channel, id, sandbox, *wanted))
+            elif lease.holds and not lease.deferred:
                 _, id, sandbox, _, _, _, _ = message
                 node.take(message, answer if id else partial(drop, sandbox), channel.spawn)
             else:

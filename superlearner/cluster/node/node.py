@@ -14,6 +14,7 @@ from superlearner._util.os_compat.signals import send_signal
 from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
 from superlearner.cluster.node.loop_delay import LoopDelay
 from superlearner.cluster.node.message_router import MessageRouter
+from superlearner.cluster.node.output_feed import OutputFeed
 from superlearner.cluster.storage.bucket_checkpoints import BucketCheckpoints
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT, Endpoint
@@ -68,6 +69,7 @@ class Node(NodeServices):
         #: By sandbox: the casts and sends of clients that have found it migrating or gone, since the last report.
         self.undelivered: Counter[str] = Counter()
         self.durations = CallDurations()
+        self.output_feed = OutputFeed()
         #: By sandbox and epoch: an old instance may still be stopping when the next one starts.
         self.instances: dict[tuple[str, int], SandboxActor] = {}
         #: Large checkpoints that other nodes are copying, pinned here because newer ones may evict them.

@@ -127,8 +127,14 @@ class NodePlugin(NodeAgent, WorkerPlugin):
                 self._renewer.close()
 
     def output_log(self, sandbox: str) -> Callable[[bytes], None]:
-        """Return a function that writes a host's output to the worker's log."""
-        return WorkerLog(sandbox).write
+        """Return a function that writes a host's output to the worker's log, and to the clients that follow it."""
+        log = WorkerLog(sandbox)
+
+        def write(data: bytes) -> None:
+            self.output_feed.write(sandbox, data)
+            log.write(data)
+
+        return write
 
     def read_labels(self) -> Mapping[str, str]:
         """Return the node's labels, including one for each of the worker's resources."""

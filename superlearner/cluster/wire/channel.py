@@ -16,11 +16,11 @@ message, so each of its requests has either been read or never sent.
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections import deque
 from collections.abc import Callable, Coroutine, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
+from superlearner._util.running_cell import CellLogger
 from superlearner.cluster.dask_compat.servers import events_request
 from superlearner.cluster.dask_compat.streams import disable_offload, plain_writer, sole_reader
 from superlearner.cluster.wire.batching import batch_calls
@@ -34,7 +34,7 @@ from superlearner.sandbox.protocol.statuses import OK
 if TYPE_CHECKING:
     from distributed.comm import Comm
 
-logger = logging.getLogger(__name__)
+logger = CellLogger(__name__)
 Response = tuple[int, Any]  # (status, payload)
 Pack = Callable[[list[Any]], list[Any]]
 #: Requests with equal timeouts share a timer, up to this many distinct timeouts.
@@ -44,6 +44,8 @@ _MAX_SHARED_LIMITS = 16
 CONTROL_OP = "superlearner_control"
 CHANNEL_OP = "superlearner_channel"
 PEER_OP = "superlearner_between"
+#: The verb with which a client asks a node for a sandbox's output.
+FOLLOW = "follow"
 #: The Dask event topic whose last event says whether the control plane is ``installed`` or ``uninstalled``.
 INSTALLED_TOPIC = "superlearner"
 #: The name of the worker plugin that makes a worker a node.

@@ -12,6 +12,7 @@ from types import TracebackType
 from typing import Any, Self
 
 from superlearner._util.durations import Duration, in_seconds
+from superlearner.cluster.client import cell_output
 from superlearner.cluster.client.observer import Observer, observed_by
 from superlearner.errors import SuperlearnerError
 from superlearner.teaching.definition.check import Evidence, Observation, Prediction, read
@@ -28,6 +29,8 @@ from superlearner.views.text.sentences import describe
 
 class Experiment(Observer):
     """Records the block of a ``with`` statement, shows it on a live stage, and then judges the prediction."""
+
+    is_quiet = False
 
     def __init__(
         self,
@@ -51,6 +54,7 @@ class Experiment(Observer):
         self._other_nodes = restore_nodes(self._cluster)
         self._record.left_over = {info.id for info in self._cluster.sandboxes()}
         with ExitStack() as cleanup:
+            cleanup.enter_context(cell_output.hidden("traced"))  # the verdict shows what they print
             cleanup.enter_context(self._record)
             self._stage = LiveStage(self._prediction.id, self._record.run, self._layers)
             cleanup.callback(lambda: self._stage.finish(self._evidence()))

@@ -112,7 +112,7 @@ def _play(
         stack.callback(world.end)
 
         manager = VirtualCluster if recorder is None else TracedCluster
-        cluster = manager.of(VirtualSession(simulation, asynchronous=False))
+        cluster = manager.of(VirtualSession(simulation, asynchronous=False, quiet=True))
         if recorder is not None:
             run.recording = stack.enter_context(recorder(cluster))
         injector = Injector(simulation, list(scenario.nodes))

@@ -11,6 +11,7 @@ from typing import Any, TypeVar, cast
 
 from superlearner._util.call_mode import Mode
 from superlearner._util.cpython_compat.event_loops import running_loop
+from superlearner.cluster.client.cell_output import CellOutput
 from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.observer import current_observer
 from superlearner.cluster.client.runner import Runner
@@ -22,7 +23,7 @@ from superlearner.errors import ClusterClosed, SuperlearnerError
 from superlearner.testing.guard import SimulatorFailed
 from superlearner.testing.virtual.chaos import VirtualChaos
 from superlearner.testing.virtual.comm import VirtualNetwork
-from superlearner.testing.virtual.environment import installed
+from superlearner.testing.virtual.environment import current, installed
 from superlearner.testing.virtual.event_loop import VirtualLoop
 from superlearner.testing.virtual.interrupts import between_steps
 from superlearner.testing.virtual.plane import Nodes, VirtualPlane
@@ -165,6 +166,20 @@ class _Transport(ClusterTransport):
         network = VirtualNetwork(simulation.world, simulation.loop)
         super().__init__(simulation.plane.address, {"network": network})
         self.runner = VirtualRunner(simulation, asynchronous=True)
+        self._world = simulation.world
+
+    def send_output_to(self, output: CellOutput) -> None:
+        """Deliver output directly: messages would draw delays, and a seed would give another run in a notebook."""
+
+        def show(sandbox: str, data: bytes) -> None:
+            host = current.environment
+            current.environment = None  # for the real clock and the real standard output
+            try:
+                output.show(sandbox, data)
+            finally:
+                current.environment = host
+
+        self._world.on_output = show
 
     async def ask_exempt(self, verb: str, **kwargs: Any) -> Any:
         return await self.runner.run(super().ask_exempt(verb, **kwargs))
@@ -245,9 +260,11 @@ class VirtualSession(Session):
 
     real = False
 
-    def __init__(self, simulation: Simulation, *, asynchronous: bool) -> None:
+    def __init__(self, simulation: Simulation, *, asynchronous: bool, quiet: bool = False) -> None:
         super().__init__(
-            asynchronous=asynchronous, runner=VirtualRunner(simulation, asynchronous=asynchronous)
+            asynchronous=asynchronous,
+            quiet=quiet,
+            runner=VirtualRunner(simulation, asynchronous=asynchronous),
         )
         self.simulation = simulation
 

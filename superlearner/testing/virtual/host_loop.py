@@ -68,6 +68,11 @@ class HostLoop(VirtualLoop):
         self._world.unsupported = self._world.unsupported or message
         return Unsupported(message)
 
+    @property
+    def can_log(self) -> bool:
+        """Whether logging reaches this host's output; its garbage may be collected in any process's turn."""
+        return current.environment is self._environment
+
     def _refuse_to_wait(self, *_: object) -> bool:
         raise self.unsupported(
             "a plain method that waits for an actor", "Make the method async and await the call"

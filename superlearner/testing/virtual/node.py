@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Awaitable, Callable, Iterable, Mapping
+from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
@@ -59,6 +60,11 @@ class VirtualAgent(NodeAgent):
     def make_state_folder(self, directory: str) -> StateFolder | None:
         """Return None: simulated nodes have no files."""
         return None
+
+    def output_log(self, sandbox: str) -> Callable[[bytes], None] | None:
+        """Return a function that passes a host's output to the notebook, if there is one."""
+        show = self._world.on_output
+        return None if show is None else partial(show, sandbox)
 
     def read_labels(self) -> Mapping[str, str]:
         """Return the labels that the node was given."""

@@ -6,6 +6,7 @@ import atexit
 import itertools
 import threading
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Protocol, TextIO, TypeVar
 
@@ -67,6 +68,8 @@ class World:
         self.hosts: dict[HostLoop, VirtualProcess] = {}
         #: The real threads that hosts have started.
         self.host_threads: dict[threading.Thread, HostLoop] = {}
+        #: In a notebook: called with a sandbox and each piece of its output.
+        self.on_output: Callable[[str, bytes], None] | None = None
         self.watcher: Watcher | None = None
         #: What ``cluster.chaos.explored()`` returns during an exploration.
         self.explored_block: object = None

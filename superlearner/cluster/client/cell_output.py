@@ -1,0 +1,160 @@
+"""Shows in a notebook's running cell what is printed by the sandboxes that its kernel has created or called."""
+
+from __future__ import annotations
+
+import codecs
+import re
+import threading
+import time
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING, Literal
+from weakref import WeakKeyDictionary
+
+from superlearner import setting
+from superlearner._util.running_cell import Cell, cells, in_running_cell
+
+if TYPE_CHECKING:
+    from superlearner.cluster.client.output_streams import OutputStreams
+
+#: Maximum characters that one cell shows of one sandbox, and of all together.
+MAX_PER_SANDBOX = 20_000
+MAX_PER_CELL = 100_000
+#: Seconds for which a finished cell still shows output: its last line may be a cast, or a call that is still running.
+GRACE = 1.0
+#: A line, or the beginning of one. Progress bars end theirs with a carriage return.
+_LINE = re.compile(r"[^\r\n]*(?:\r\n|\r|\n)|[^\r\n]+")
+
+#: The open `hidden` blocks. They apply to all threads, since output arrives on those of the connections.
+_hidden: list[str] = []
+
+
+@contextmanager
+def hidden(sandboxes: Literal["all", "traced"]) -> Iterator[None]:
+    """Show no output of these sandboxes during the block, because the caller presents it in its own way."""
+    _hidden.append(sandboxes)
+    try:
+        yield
+    finally:
+        _hidden.remove(sandboxes)
+
+
+class CellText:
+    r"""Formats the output of sandboxes for one cell.
+
+    >>> text = CellText()
+    >>> print(text.add("hall", "sold ") + text.add("hall", "1\nsold") + text.add("bank", "paid\n"), end="")
+    [hall] sold 1
+    [hall] sold
+    [bank] paid
+    """
+
+    def __init__(self) -> None:
+        self._sizes: Counter[str] = Counter()
+        self._total = 0
+        #: The sandbox whose last line is unfinished.
+        self._unfinished: str | None = None
+
+    def room(self, sandbox: str) -> int:
+        """Return how many more characters of a sandbox fit; negative once some were omitted."""
+        return min(MAX_PER_SANDBOX - self._sizes[sandbox], MAX_PER_CELL - self._total)
+
+    def add(self, sandbox: str, output: str) -> str:
+        """Return what the cell shows for a piece of output."""
+        shown = []
+        for match in _LINE.finditer(output):
+            if (room := self.room(sandbox)) < 0:
+                break
+            if self._unfinished not in (None, sandbox):
+                shown.append("\n")
+            line = match[0] if self._unfinished == sandbox else f"[{sandbox}] {match[0]}"
+            size = min(len(line), room + 1)
+            self._sizes[sandbox] += size
+            self._total += size
+            if size > room:
+                whose = "all sandboxes" if self._total > MAX_PER_CELL else sandbox
+                line = (
+                    f"{line[:room]}...\nsuperlearner: this cell omits further output of {whose}. "
+                    f"For the latest, use print(cluster.sandbox({sandbox!r}).logs()).\n"
+                )
+            shown.append(line)
+            self._unfinished = None if line.endswith(("\n", "\r")) else sandbox
+        return "".join(shown)
+
+
+_texts: WeakKeyDictionary[Cell, CellText] = WeakKeyDictionary()
+#: Keeps the writes of several connections in the order in which `CellText` has seen them.
+_lock = threading.RLock()
+
+
+class _Followed:
+    def __init__(self, *, is_traced: bool) -> None:
+        self.since = time.monotonic()
+        self.is_traced = is_traced
+        self.decode = codecs.getincrementaldecoder("utf-8")(errors="replace").decode
+
+
+class CellOutput:
+    """Shows the output of the sandboxes that one session follows. A `quiet` session belongs to a sweep or a search."""
+
+    def __init__(self, *, quiet: bool) -> None:
+        if not quiet:
+            cells.track()
+        self._quiet = quiet
+        self.is_enabled = cells.latest is not None and not quiet
+        #: Fetches the output from nodes in other processes; those in this one call `show` themselves.
+        self.streams: OutputStreams | None = None
+        self._followed: dict[str, _Followed] = {}
+
+    def __contains__(self, sandbox: object) -> bool:
+        return sandbox in self._followed
+
+    @property
+    def is_quiet(self) -> bool:
+        """Whether a check, a sweep or a search is using the session."""
+        return self._quiet or "all" in _hidden
+
+    def follow_new(self, sandbox: str, *, is_traced: bool) -> None:
+        """Follow a sandbox that is about to be created."""
+        if self.is_enabled and not self.is_quiet:
+            self._followed[sandbox] = _Followed(is_traced=is_traced)
+
+    def follow(self, sandbox: str) -> None:
+        """Follow a sandbox that is about to be called, from any thread."""
+        if self.is_enabled and sandbox not in self._followed and not self.is_quiet:
+            self._followed[sandbox] = _Followed(is_traced=False)
+            if self.streams is not None:
+                self.streams.open_soon(sandbox)
+
+    async def catch_up(self, sandbox: str) -> None:
+        """Wait briefly for what a sandbox has printed while it started, or failed to."""
+        if self.streams is not None:
+            await self.streams.catch_up(sandbox)
+
+    def age(self, sandbox: str, cell: Cell) -> float:
+        """Return for how many seconds a followed sandbox's output has belonged in a cell."""
+        return time.monotonic() - max(cell.began, self._followed[sandbox].since)
+
+    def fits(self, sandbox: str, cell: Cell) -> bool:
+        """Return whether a cell still takes a sandbox's output; once false, that is final."""
+        is_open = cell.ended is None or time.monotonic() < cell.ended + GRACE
+        return is_open and (cell not in _texts or _texts[cell].room(sandbox) >= 0)
+
+    def is_hidden(self, sandbox: str) -> bool:
+        """Return whether a followed sandbox's output is discarded at the moment."""
+        is_recorded = self._followed[sandbox].is_traced and "traced" in _hidden
+        return is_recorded or self.is_quiet or not setting.get("notebook-output")
+
+    def show(self, sandbox: str, data: bytes) -> None:
+        """Show a piece of any sandbox's output, if it belongs in the cell."""
+        cell = cells.latest
+        if cell is None or sandbox not in self or not self.fits(sandbox, cell) or self.is_hidden(sandbox):
+            return
+        with _lock:
+            if cell not in _texts:
+                _texts[cell] = CellText()
+            if text := _texts[cell].add(sandbox, self._followed[sandbox].decode(data)):
+                # The cell may have redirected its output to a file. An error would close the node's channel.
+                with suppress(OSError, ValueError):
+                    in_running_cell(print, text, end="")

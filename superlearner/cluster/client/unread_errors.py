@@ -1,0 +1,96 @@
+"""Logs the exceptions of actor calls that no caller has retrieved, as asyncio does for its futures."""
+
+from __future__ import annotations
+
+import asyncio
+import atexit
+import math
+from weakref import WeakKeyDictionary, WeakSet
+
+from superlearner._util.running_cell import CellLogger, cells
+
+logger = CellLogger(__name__)
+#: Within this many seconds, at most this many exceptions are logged, and one of each type for each method.
+INTERVAL = 10.0
+MAX_LOGGED = 5
+
+
+class _LimitedLog:
+    """Logs the unread exceptions of one connection or sandbox. Each notebook cell begins a new interval.
+
+    It has no lock, because the garbage collector may call it within itself. A race can only miscount.
+    """
+
+    def __init__(self) -> None:
+        self._until = -math.inf
+        self._cell = cells.latest
+        self._logged: set[tuple[str, str]] = set()
+        self._omitted = 0
+
+    def add(self, call: str, error: BaseException, now: float) -> None:
+        if now >= self._until or self._cell is not cells.latest:
+            self._until = now + INTERVAL
+            self._cell = cells.latest
+            self._logged.clear()
+            self.log_omitted()
+
+        kind = (call, type(error).__name__)
+        if kind not in self._logged and len(self._logged) < MAX_LOGGED:
+            self._logged.add(kind)
+            logger.error(
+                "superlearner: %s failed, and its exception was never retrieved. "
+                "To handle it, call result() on the future, or await it.",
+                call,
+                exc_info=(type(error), error, None),  # its notes have the frames that matter
+            )
+        else:
+            self._omitted += 1
+            if self._omitted == 1:
+                logger.error("superlearner: more calls have failed unnoticed; not every exception is logged.")
+
+    def log_omitted(self) -> None:
+        if self._omitted:
+            logger.error(
+                "superlearner: earlier exceptions that were neither retrieved nor logged: %d", self._omitted
+            )
+            self._omitted = 0
+
+
+_logs: WeakKeyDictionary[asyncio.AbstractEventLoop, _LimitedLog] = WeakKeyDictionary()
+_unread: WeakSet[UnreadError] = WeakSet()
+
+
+class UnreadError:
+    """Logs an exception when it is garbage collected with its future, unless it was dismissed.
+
+    Only a failed future has one, so successful calls do not pay for a finalizer.
+    """
+
+    def __init__(self, call: str, error: BaseException, loop: asyncio.AbstractEventLoop) -> None:
+        self._call = call
+        self._error: BaseException | None = error
+        self._loop = loop
+        _unread.add(self)
+
+    def __del__(self) -> None:
+        self.log()
+
+    def dismiss(self) -> None:
+        """Note that the exception was retrieved."""
+        self._error = None
+
+    def log(self) -> None:
+        """Log the exception, at most once."""
+        error = self._error
+        self._error = None
+        if error is not None and getattr(self._loop, "can_log", True):  # see `HostLoop`
+            _logs.setdefault(self._loop, _LimitedLog()).add(self._call, error, self._loop.time())
+
+
+@atexit.register
+def _log_remaining() -> None:
+    """Log what the program still holds; a finalizer would run too late to format a traceback."""
+    for unread in list(_unread):
+        unread.log()
+    for log in list(_logs.values()):
+        log.log_omitted()
