@@ -19,9 +19,9 @@ from typing import Any
 import psutil
 import pytest
 from hypothesis import HealthCheck, settings
-from pace import scaled, slowness
 
 from superlearner._util.garbage import gc_paused
+from tests.support.pace import scaled, slowness
 
 # Set at import, before any test module is loaded: the tests' sockets and connection files must not collide with
 # those of a cluster that the developer is running. The path is short because Unix sockets allow 107 bytes.

@@ -9,14 +9,14 @@ IN_PYODIDE = "tests/teaching/test_site.py::test_a_solved_lesson_passes_everythin
 #: Prefixes of test ids. A test belongs to the part with its longest prefix, so every test belongs to exactly one.
 PARTS = {
     "cluster": ["tests/cluster/", "tests/sandbox/"],
-    "monitoring": ["tests/cluster/test_documented_signals.py"],
+    "monitoring": ["tests/cluster/monitoring/test_documented_signals.py"],
     "reloads": ["tests/sandbox/test_reload_rule.py"],
     "deployments": [
-        "tests/cluster/test_external_clusters.py",
-        "tests/cluster/test_networks.py",
-        "tests/cluster/test_slurm.py",
-        "tests/cluster/test_soak.py",
-        "tests/cluster/test_unreachable_workers.py",
+        "tests/cluster/dask_clusters/test_external_clusters.py",
+        "tests/cluster/dask_clusters/test_networks.py",
+        "tests/cluster/dask_clusters/test_slurm.py",
+        "tests/cluster/dask_clusters/test_soak.py",
+        "tests/cluster/dask_clusters/test_unreachable_workers.py",
     ],
     "jupyterhub": ["tests/project/test_jupyterhub.py"],
     "simulator": ["tests/testing/", "tests/core/", "tests/otp/"],

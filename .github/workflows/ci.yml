@@ -86,7 +86,7 @@ jobs:
       - run: |
           python -m pip install --only-binary :all: -e ".[lab,test]"
       - run: superlearner demo
-      - run: pytest -n 0 -m "not full" tests/cluster/test_guarantees.py
+      - run: pytest -n 0 -m "not full" tests/cluster/durability/test_guarantees.py
         if: ${{ !cancelled() }}
       - run: pytest
         if: ${{ !cancelled() }}

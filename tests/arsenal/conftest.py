@@ -5,12 +5,12 @@ from contextlib import AbstractContextManager, ExitStack
 from pathlib import Path
 
 import pytest
-from arsenal_kit import Jupyter, Running, World, clear
 
 import superlearner as sl
 from superlearner.cluster.local.launch import start_daemon, stop_daemon
 from superlearner.cluster.storage.connection_file import find_connection
 from superlearner.cluster.wire.names import node_names
+from tests.support.arsenal.arsenal_kit import Jupyter, Running, World, clear
 
 #: Stops the shared cluster, if it is running.
 _shared = ExitStack()

@@ -8,14 +8,14 @@ from collections.abc import Iterator
 from types import SimpleNamespace
 
 import pytest
-from arsenal_kit import BASE, Running
-from auth_kit import OTHER_SITES, ROUTES, VERBS, asking, everywhere
 
 from superlearner.arsenal import shared
 from superlearner.arsenal.access import LEVELS, Token
 from superlearner.arsenal.http.context import Limits
 from superlearner.arsenal.http.tokens import read, write
 from superlearner.server import jupyter as jupyter_face
+from tests.support.arsenal.arsenal_kit import BASE, Running
+from tests.support.arsenal.auth_kit import OTHER_SITES, ROUTES, VERBS, asking, everywhere
 
 
 @pytest.fixture(scope="module")

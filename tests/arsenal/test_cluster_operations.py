@@ -6,12 +6,12 @@ import queue
 from contextlib import contextmanager
 
 import pytest
-from arsenal_kit import World, by_rest, fetch
 
 import superlearner as sl
 from superlearner.arsenal.registry import Registry, load
 from superlearner.cluster.client.chaos import Chaos
 from superlearner.core.fault_kinds import FAULTS
+from tests.support.arsenal.arsenal_kit import World, by_rest, fetch
 
 pytestmark = pytest.mark.slow
 

@@ -10,18 +10,19 @@ from pathlib import Path
 
 import jsonschema
 import pytest
-from arsenal_kit import Example, by_command, by_python, by_rest, fetch
 
 from superlearner.arsenal import Operation, Registry
 from superlearner.arsenal.reference.openapi import document
 from superlearner.arsenal.registry import load
+from tests.support.arsenal import arsenal_kit
+from tests.support.arsenal.arsenal_kit import Example, by_command, by_python, by_rest, fetch
 
 REGISTRY = load(Registry())
 DOCUMENT = document(REGISTRY)
 OPERATIONS = list(REGISTRY)
 EXAMPLES: dict[str, Example] = {}
-for _path in sorted(Path(__file__).parent.glob("examples_*.py")):
-    EXAMPLES |= importlib.import_module(_path.stem).EXAMPLES
+for _path in sorted(Path(arsenal_kit.__file__).parent.glob("examples_*.py")):
+    EXAMPLES |= importlib.import_module(f"tests.support.arsenal.{_path.stem}").EXAMPLES
 
 each_operation = pytest.mark.parametrize("operation", OPERATIONS, ids=lambda operation: operation.name)
 

@@ -5,21 +5,13 @@ from __future__ import annotations
 import asyncio
 import json
 import re
-import sys
 from contextlib import AsyncExitStack, asynccontextmanager
-from pathlib import Path
 from typing import get_args
 from urllib.parse import quote
 
 import pytest
-from arsenal_kit import BASE, JUPYTER_TOKEN, Running, fetch
 from tornado.httpclient import HTTPClientError, HTTPRequest
 from tornado.websocket import websocket_connect
-
-sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
-
-import lab
-from accessibility import violations, violations_in_both_themes
 
 import superlearner as sl
 from superlearner.arsenal import shared
@@ -27,6 +19,9 @@ from superlearner.cluster.local.launch import stop_daemon
 from superlearner.errors import ClusterNotFound
 from superlearner.views.controls.actions import ActionName
 from superlearner.views.web.broadcast import OPERATIONS
+from tests.support.arsenal.arsenal_kit import BASE, JUPYTER_TOKEN, Running, fetch
+from tests.support.views import lab
+from tests.support.views.accessibility import violations, violations_in_both_themes
 
 
 class Page:

@@ -7,8 +7,9 @@ import json
 import urllib.request
 
 import pytest
-from arsenal_kit import BASE, JUPYTER_TOKEN, fetch
-from auth_kit import OTHER_SITES, everywhere
+
+from tests.support.arsenal.arsenal_kit import BASE, JUPYTER_TOKEN, fetch
+from tests.support.arsenal.auth_kit import OTHER_SITES, everywhere
 
 pytestmark = pytest.mark.slow
 

@@ -11,10 +11,10 @@ from urllib.parse import urlsplit
 
 import psutil
 import pytest
-from arsenal_kit import fetch, serving
-from malformed import STATUS, Attempt, Malformed
 
 from superlearner.arsenal.http.tokens import read
+from tests.support.arsenal.arsenal_kit import fetch, serving
+from tests.support.arsenal.malformed import STATUS, Attempt, Malformed
 
 SEED = 20
 NUMBER = 10_000

@@ -8,9 +8,6 @@ import threading
 import time
 
 import pytest
-from arsenal_kit import fetch
-from examples_processes import opened
-from trees import Clerk, Stubborn
 
 import superlearner as sl
 from superlearner.arsenal.json_output import to_json
@@ -24,6 +21,9 @@ from superlearner.errors import (
     Unsupported,
 )
 from superlearner.otp import GenServer
+from tests.support.arsenal.arsenal_kit import fetch
+from tests.support.arsenal.examples_processes import opened
+from tests.support.arsenal.trees import Clerk, Stubborn
 
 
 class Blocking(GenServer):

@@ -11,7 +11,6 @@ from html.parser import HTMLParser
 from urllib.parse import parse_qsl, urlsplit
 
 import pytest
-from arsenal_kit import fetch
 
 from superlearner._util.os_compat.shell import CONTINUATION
 from superlearner.arsenal import Field, Params, Registry, Result, operation, shared
@@ -21,6 +20,7 @@ from superlearner.arsenal.reference.openapi import document
 from superlearner.arsenal.reference.pages import POLICY, reference
 from superlearner.arsenal.registry import load
 from superlearner.cli.op import command_of, from_words
+from tests.support.arsenal.arsenal_kit import fetch
 
 REGISTRY = load(Registry())
 PAGE = reference(REGISTRY, document(REGISTRY), origin="http://127.0.0.1:8765")

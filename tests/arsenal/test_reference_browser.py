@@ -6,17 +6,12 @@ Skipped without Chromium, except in CI, where a missing browser is a failure.
 from __future__ import annotations
 
 import os
-import sys
-from pathlib import Path
 
 import pytest
-from arsenal_kit import Running
-
-sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
-
-import lab
 
 from superlearner.errors import ClusterNotFound
+from tests.support.arsenal.arsenal_kit import Running
+from tests.support.views import lab
 
 pytestmark = [
     pytest.mark.slow,

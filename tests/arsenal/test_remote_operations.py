@@ -10,7 +10,6 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from arsenal_kit import Answer, fetch
 from click.testing import CliRunner
 from pydantic import RootModel
 
@@ -22,6 +21,7 @@ from superlearner.arsenal.reference.pages import reference
 from superlearner.arsenal.remote_operations import remote_operation, to_offer
 from superlearner.cli.app import main
 from superlearner.core.offers import OfferTaken
+from tests.support.arsenal.arsenal_kit import Answer, fetch
 
 pytestmark = pytest.mark.slow
 

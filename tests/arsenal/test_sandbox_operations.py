@@ -7,12 +7,12 @@ import threading
 import time
 
 import pytest
-from arsenal_kit import fetch
 
 import superlearner as sl
 from superlearner.arsenal.errors import InvalidParameters, NotConfirmed
 from superlearner.errors import CheckpointFailed
 from superlearner.otp import GenServer, child
+from tests.support.arsenal.arsenal_kit import fetch
 
 COUNTER = "superlearner.cli.demo_app:Counter"
 

@@ -8,9 +8,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from arsenal_kit import JUPYTER_TOKEN
 
 from superlearner.cli import demo_app
+from tests.support.arsenal.arsenal_kit import JUPYTER_TOKEN
 
 pytestmark = [pytest.mark.full, pytest.mark.slow, pytest.mark.timeout(400)]
 

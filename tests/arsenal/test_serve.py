@@ -14,13 +14,13 @@ import threading
 
 import psutil
 import pytest
-from arsenal_kit import fetch, serving
 from click.testing import CliRunner
 
 from superlearner.arsenal.http.tokens import read, token_path
 from superlearner.cli.app import main
 from superlearner.cluster.storage.connection_file import find_connection
 from superlearner.server.standalone import serve_path
+from tests.support.arsenal.arsenal_kit import fetch, serving
 
 
 @pytest.mark.slow

@@ -14,7 +14,6 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from arsenal_kit import Running, fetch
 from openapi_spec_validator import validate
 
 from superlearner.arsenal import Params, Registry, Result, operation
@@ -24,6 +23,7 @@ from superlearner.arsenal.http.tokens import InvalidTokenFile, TokenFile, read, 
 from superlearner.arsenal.registry import load
 from superlearner.cli import demo_app
 from superlearner.errors import ClusterNotFound
+from tests.support.arsenal.arsenal_kit import Running, fetch
 
 STATUS = "/api/v1/distributed/cluster/status"
 SANDBOXES = "/api/v1/distributed/sandboxes"

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from examples_processes import opened
-from trees import after
 
 import superlearner as sl
 from superlearner.arsenal.errors import InvalidParameters
@@ -20,6 +18,8 @@ from superlearner.errors import (
     Unsupported,
 )
 from superlearner.otp import supervisor
+from tests.support.arsenal.examples_processes import opened
+from tests.support.arsenal.trees import after
 
 COUNTER = "superlearner.cli.demo_app:Counter"
 
@@ -218,9 +218,8 @@ class TestChildren:
         assert ops.count_children(sandbox.id, "jobs").specs == 1
 
     def test_the_children_of_a_partition_supervisor_have_numbers(self, world, cluster, ops):
-        from trees import Clerk
-
         from superlearner.otp import child
+        from tests.support.arsenal.trees import Clerk
 
         shards = supervisor([child(Clerk)], id="shards", kind="partition", partitions=2)
         sandbox = cluster.create_sandbox(world.fresh(), supervisor([shards]))

@@ -9,13 +9,10 @@ panel, the timeline and the events, is 200 ms. The other parts need the kernel.
 from __future__ import annotations
 
 import statistics
-import sys
 import tempfile
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
-
-import lab
+from tests.support.views import lab
 
 CELL = """\
 from superlearner.examples.hall import Hall

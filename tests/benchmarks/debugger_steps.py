@@ -9,27 +9,22 @@ Each time is from the key press to the next painted frame that shows the result.
 from __future__ import annotations
 
 import statistics
-import sys
 import tempfile
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
+from tests.support.views import lab
 
-import lab
-
-CELL = f"""\
-import sys
-sys.path.insert(0, {str(lab.ROOT / "tests" / "testing")!r})
-import raft
+CELL = """\
+from tests.support.testing import raft
 from superlearner.testing import Cell, Row
 
 def logs(run):
     for name, node in run.states.items():
-        cells = {{
-            index: Cell(str(command), f"term {{term}}", term, dashed=index > node.commit)
+        cells = {
+            index: Cell(str(command), f"term {term}", term, dashed=index > node.commit)
             for index, (term, command) in enumerate(node.log, 1)
-        }}
-        yield Row(name, cells, f"term {{node.term}}", heading="index")
+        }
+        yield Row(name, cells, f"term {node.term}", heading="index")
 
 run = raft.network(nodes=5, picture=logs).run()
 while len(run.steps) < 500 or len(run.in_flight) < 4:

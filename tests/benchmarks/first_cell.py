@@ -28,11 +28,8 @@ from superlearner.teaching.definition.lesson import find_lessons, lessons_folder
 from superlearner.teaching.definition.notebook import _IN_BROWSER
 from superlearner.teaching.site import build as site
 from superlearner.teaching.site.packages import add_packages, unpack_runtime
-
-sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
-
-from lab import FLAGS, chromium
-from static import served
+from tests.support.views.lab import FLAGS, chromium
+from tests.support.views.static import served
 
 #: Other host names do not resolve.
 ALONE = "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import shutil
 import statistics
-import sys
 import tempfile
 import time
 from collections.abc import Iterator
@@ -16,9 +15,7 @@ from distributed import Client, LocalCluster
 
 import superlearner as sl
 from superlearner.cluster.wire import channel
-
-sys.path.append(str(Path(__file__).parents[1] / "cluster"))
-from s3_kit import BUCKET, KEY, SECRET, options, s3_server
+from tests.support.cluster.s3_kit import BUCKET, KEY, SECRET, options, s3_server
 
 
 class Counter:

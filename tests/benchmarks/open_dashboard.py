@@ -20,10 +20,7 @@ import psutil
 
 import superlearner as sl
 from superlearner.cluster.local.launch import start_daemon, stop_daemon
-
-sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
-
-import lab
+from tests.support.views import lab
 
 #: Bytes by which either may grow.
 GROWTH = 20 * 2**20

@@ -4,16 +4,17 @@ import itertools
 import socket
 from collections.abc import Iterator
 from contextlib import ExitStack
+from pathlib import Path
 from unittest import mock
 
 import pytest
-from cluster_kit import destroy_all
 
 import superlearner as sl
 from superlearner.cluster.local.launch import start_daemon, stop_daemon
 from superlearner.cluster.storage.connection_file import ConnectionInfo
 from superlearner.cluster.wire import channel
 from superlearner.cluster.wire.names import node_names
+from tests.support.cluster.cluster_kit import destroy_all
 
 #: Modules that leave a cluster unchanged. They share one, because starting it takes seconds.
 SHARING = {
@@ -62,9 +63,9 @@ def shared_cluster(lasting_daemons: set[int]) -> ConnectionInfo:
 
 
 @pytest.hookimpl(trylast=True)
-def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> None:
-    """Stop the shared cluster if the next test is in another folder."""
-    if nextitem is None or nextitem.path.parent != item.path.parent:
+def pytest_runtest_teardown(nextitem: pytest.Item | None) -> None:
+    """Stop the shared cluster if the next test is outside this folder."""
+    if nextitem is None or not nextitem.path.is_relative_to(Path(__file__).parent):
         _shared.close()
 
 
@@ -112,7 +113,7 @@ def unused_port() -> int:
 @pytest.fixture(scope="module")
 def s3_endpoint(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """The endpoint of a real S3 server on loopback."""
-    from s3_kit import find_weed, s3_server
+    from tests.support.cluster.s3_kit import find_weed, s3_server
 
     with s3_server(find_weed(), tmp_path_factory.mktemp("s3")) as endpoint:
         yield endpoint

@@ -3,7 +3,6 @@
 from dataclasses import replace
 
 import pytest
-from core_sim import Sim
 
 from superlearner.core.control.events import (
     ApplicationReplaced,
@@ -58,6 +57,7 @@ from superlearner.errors import (
     StartFailed,
     UnknownNode,
 )
+from tests.support.core.core_sim import Sim
 
 WHY = {"cause": "test", "at": 100.0}
 ONE_COPY = Checkpoint(copies=1)

@@ -3,11 +3,22 @@
 import random
 
 import pytest
-from core_sim import Sim
 from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
-from random_schedules import GROUPS, NODES, REASONS, SANDBOXES, STRATEGIES, options, play, play_groups, step
+
+from tests.support.core.core_sim import Sim
+from tests.support.core.random_schedules import (
+    GROUPS,
+    NODES,
+    REASONS,
+    SANDBOXES,
+    STRATEGIES,
+    options,
+    play,
+    play_groups,
+    step,
+)
 
 pytestmark = pytest.mark.slow
 

@@ -10,11 +10,11 @@ from dataclasses import dataclass, replace
 from enum import Enum
 
 import pytest
-import traces
 
 from superlearner.core.control.instructions import SetTimer, StopInstance
 from superlearner.core.control.machine import ControlState
 from superlearner.errors import NoQuorum, StartFailed
+from tests.support.core import traces
 
 #: How many runs of each kind are played with the slow tests, and in the full run.
 SLOW, FULL = 200, 1_500
@@ -30,7 +30,7 @@ def blocks():
 @pytest.mark.parametrize("block", [*blocks()])
 def test_decisions_match_recorded_traces(block):
     changed = [f"{kind} {number}" for kind, number, _ in traces.differing([block], [traces.played(block)])]
-    assert not changed, "`python tests/core/traces.py check` shows the first step that differs"
+    assert not changed, "`python -m tests.support.core.traces check` shows the first step that differs"
 
 
 def test_every_kind_of_run_is_recorded():
@@ -105,22 +105,23 @@ def test_nondeterministic_rendering_is_rejected():
 
 @pytest.mark.full
 def test_the_command_names_the_run_and_the_step_that_a_change_has_altered(tmp_path):
-    for folder in ("superlearner", "tests/core"):
+    for folder in ("superlearner", "tests/support"):
         unwanted = shutil.ignore_patterns("__pycache__", "traces.txt")
         shutil.copytree(traces.ROOT / folder, tmp_path / folder, ignore=unwanted)
+    (tmp_path / "tests/__init__.py").touch()
     recorded = traces.Block("alone", 0, tuple(traces.digest(traces.steps("alone", n)) for n in range(3)))
-    (tmp_path / "tests/core/traces.txt").write_text(f"{recorded}\n", encoding="ascii")
+    (tmp_path / "tests/support/core/traces.txt").write_text(f"{recorded}\n", encoding="ascii")
     git = ("git", "-C", str(tmp_path), "-c", "user.name=test", "-c", "user.email=test@localhost")
     for words in (["init", "-q"], ["add", "."], ["commit", "-q", "-m", "Record"]):
         subprocess.run([*git, *words], check=True)
 
     def check():
-        command = [sys.executable, str(tmp_path / "tests/core/traces.py"), "check"]
+        command = [sys.executable, str(tmp_path / "tests/support/core/traces.py"), "check"]
         env = os.environ | {"PYTHONPATH": str(tmp_path)}
         return subprocess.run(command, env=env, capture_output=True, text=True, check=False)
 
     assert check().stdout == "The machine decides as before in all of 3 runs.\n"
-    driver = tmp_path / "tests/core/driver.py"
+    driver = tmp_path / "tests/support/core/driver.py"
     changed = driver.read_text(encoding="utf-8").replace("self.now += 0.01", "self.now += 0.02")
     driver.write_text(changed, encoding="utf-8")
     found = check()

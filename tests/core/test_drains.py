@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from core_sim import Sim
-
 from superlearner.core.control.drains import MAX_ATTEMPTS, MAX_CONCURRENT
 from superlearner.core.control.instructions import QuiesceInstance, StartInstance
 from superlearner.core.control.machine import ControlState
@@ -12,6 +10,7 @@ from superlearner.core.scheduling.node_loads import NodeLoad
 from superlearner.core.scheduling.rebalance import plan, pressure
 from superlearner.core.spec import Resources, SandboxSpec
 from superlearner.errors import DrainFailed, NoPlacement, UnknownNode
+from tests.support.core.core_sim import Sim
 
 
 def cluster(*nodes, sandboxes=0, policy=None):

@@ -3,7 +3,6 @@
 from dataclasses import replace
 
 import pytest
-from core_sim import Sim
 
 from superlearner.core.control.events import (
     InstanceExited,
@@ -28,6 +27,7 @@ from superlearner.errors import (
     NoPlacement,
     StartFailed,
 )
+from tests.support.core.core_sim import Sim
 
 WHY = {"cause": "test", "at": 100.0}
 IDS = ("db", "web", "mail")

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 
-from histories import REGISTER, correct
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -20,6 +19,7 @@ from superlearner.core.checking.verdicts import (
     together,
 )
 from superlearner.core.history import Event
+from tests.support.core.histories import REGISTER, correct
 
 
 def op(number: int, invoked: float, completed: float | None = None, **fields: object) -> Operation:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import pytest
-from instance_kit import DURABLE, PEERS, SAVED, Node, running, version
 
 from superlearner.core.durability.replies import Replication
 from superlearner.core.instance import decisions as to_do
 from superlearner.core.instance import quiescing
 from superlearner.core.instance.decisions import HostCheckpoint
 from superlearner.errors import CheckpointFailed
+from tests.support.core.instance_kit import DURABLE, PEERS, SAVED, Node, running, version
 
 MISSING = HostCheckpoint(b"state", skipped=(("till", "it holds a socket"),), mark=4)
 NOBODY = Replication(trouble="")

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import pytest
-from instance_kit import DURABLE, Node, damaged, running, version
 
 from superlearner.core.instance import decisions as to_do
 from superlearner.core.instance.decisions import Interrupted
 from superlearner.errors import CheckpointFailed, StaleEpoch, StartFailed, SuperlearnerError
+from tests.support.core.instance_kit import DURABLE, Node, damaged, running, version
 
 # -- Starts
 

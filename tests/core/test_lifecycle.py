@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import get_args
 
 import pytest
-from core_sim import Sim
 
 from superlearner.core.control import facts
 from superlearner.core.control.events import ControlEvent
 from superlearner.core.control.records import Phase
 from superlearner.core.control.transitions import TABLE, TRANSITIONS
 from superlearner.errors import InvalidTransition
+from tests.support.core.core_sim import Sim
 
 
 def test_every_fact_and_every_phase_is_in_the_table_once():

@@ -5,12 +5,21 @@ from __future__ import annotations
 import json
 
 import pytest
-from histories import COUNTER, MODELS, REGISTER, arbitrary, brute, changed, correct, one_after_the_other
 from hypothesis import given
 from hypothesis import strategies as st
 
 from superlearner.core.checking.linearizability import Counter, Register, linearizable
 from superlearner.core.checking.operations import Operation
+from tests.support.core.histories import (
+    COUNTER,
+    MODELS,
+    REGISTER,
+    arbitrary,
+    brute,
+    changed,
+    correct,
+    one_after_the_other,
+)
 
 KINDS = st.sampled_from([REGISTER, COUNTER])
 

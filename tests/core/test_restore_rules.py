@@ -5,10 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from core_sim import Sim
 from hypothesis import given
 from hypothesis import strategies as st
-from instance_kit import DURABLE, SAVED, Node, damaged, running, version
 
 from superlearner import errors
 from superlearner.core.control.events import CheckpointStored, InstanceStartFailed
@@ -17,6 +15,8 @@ from superlearner.core.durability.checkpoints import ANY_VERSION, TornCheckpoint
 from superlearner.core.durability.segments import identify
 from superlearner.core.instance import decisions
 from superlearner.errors import CheckpointFailed, StartFailed
+from tests.support.core.core_sim import Sim
+from tests.support.core.instance_kit import DURABLE, SAVED, Node, damaged, running, version
 
 LOST = f"{errors.STATE_LOST}: no replica of its checkpoints is left"
 

@@ -6,7 +6,6 @@ from dataclasses import replace
 
 from hypothesis import given
 from hypothesis import strategies as st
-from instance_kit import Node, damaged, running, version
 
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.listings import merge_listings
@@ -15,6 +14,7 @@ from superlearner.core.durability.set_aside import MAX_SET_ASIDE, SetAside, carr
 from superlearner.core.info import CheckpointInfo
 from superlearner.core.instance.decisions import RecordEvent, StartedHost, StartHost
 from superlearner.errors import StartFailed
+from tests.support.core.instance_kit import Node, damaged, running, version
 
 
 def carrying(newest, *earlier):

@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from strategy_kit import World, worker
 
 from superlearner.core.childspec import SupervisorSpec
 from superlearner.core.supervision.events import (
@@ -32,6 +31,7 @@ from superlearner.errors import (
     MaxChildren,
     StartFailed,
 )
+from tests.support.core.strategy_kit import World, worker
 
 
 def world(ids="abc", *, failing=(), extra=(), **options):

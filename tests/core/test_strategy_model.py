@@ -10,7 +10,6 @@ import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
-from strategy_kit import World, worker
 
 from superlearner.core.childspec import SupervisorSpec
 from superlearner.core.supervision.events import (
@@ -22,6 +21,7 @@ from superlearner.core.supervision.events import (
     StopRequested,
     TerminateRequested,
 )
+from tests.support.core.strategy_kit import World, worker
 
 WANTED = ("normal", "shutdown", ("shutdown", "x"))
 

@@ -1,4 +1,4 @@
-"""One definition is one class, and its variables are merged; tests/cluster/test_two_programs.py uses real processes."""
+"""One definition is one class, and its variables are merged; test_two_programs.py uses real processes."""
 
 from __future__ import annotations
 
@@ -9,8 +9,6 @@ from unittest import mock
 
 import cloudpickle
 import pytest
-from class_kit import Side
-from program_kit import host, without_hook
 
 from superlearner.otp._classes import identity as _class_identity
 from superlearner.otp._classes.code_pickler import CodePickler
@@ -19,6 +17,8 @@ from superlearner.otp._classes.variables import unpickling
 from superlearner.otp._state import snapshot as _snapshot
 from superlearner.otp._state.conversion import ConversionError, converted, converted_object, unified
 from superlearner.sandbox.pickling import payload
+from tests.support.otp.class_kit import Side
+from tests.support.otp.program_kit import host, without_hook
 
 IMPORTS = "import abc, collections, dataclasses, enum, functools, math, typing\n"
 DEFINITIONS = {

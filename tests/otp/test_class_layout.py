@@ -8,11 +8,11 @@ import sys
 from unittest import mock
 
 import pytest
-from class_kit import Side
 
 from superlearner.otp._classes import bytecode, fingerprints, identity
 from superlearner.otp._state import snapshot
 from superlearner.testing import VirtualCluster
+from tests.support.otp.class_kit import Side
 
 #: Each ``~`` is a space or a line break.
 SEATS = """

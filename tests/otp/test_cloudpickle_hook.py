@@ -9,14 +9,14 @@ import sys
 
 import cloudpickle
 import pytest
-from class_kit import Side
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
-from program_kit import Program, Worker
 
 from superlearner.cluster.dask_compat import tasks as dask_tasks
 from superlearner.otp._classes import class_state, copies, identity
 from superlearner.sandbox.pickling import payload
+from tests.support.otp.class_kit import Side
+from tests.support.otp.program_kit import Program, Worker
 
 MODEL = """
 import dataclasses, enum

@@ -5,8 +5,6 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from conformance_kit import Doer, Member, Trapping, answer, both_flavours, member, running, settled, took
-from otp_kit import asynchronous, until
 
 from superlearner.core.info import ChildCounts, ChildInfo
 from superlearner.errors import (
@@ -30,6 +28,18 @@ from superlearner.otp import (
     trap_exit,
 )
 from superlearner.otp._processes.kernel import partition_of
+from tests.support.otp.conformance_kit import (
+    Doer,
+    Member,
+    Trapping,
+    answer,
+    both_flavours,
+    member,
+    running,
+    settled,
+    took,
+)
+from tests.support.otp.otp_kit import asynchronous, until
 
 
 def dynamic(name="jobs", **options):

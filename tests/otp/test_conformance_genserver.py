@@ -7,21 +7,6 @@ import threading
 from itertools import pairwise
 
 import pytest
-from conformance_kit import (
-    Doer,
-    Member,
-    Trapping,
-    answer,
-    both_flavours,
-    member,
-    plain,
-    running,
-    settled,
-    took,
-    turns_until,
-)
-from otp_kit import asynchronous, inside, until
-from pace import scaled
 
 from superlearner.errors import (
     AlreadyStarted,
@@ -54,6 +39,21 @@ from superlearner.otp import (
     trap_exit,
     whereis,
 )
+from tests.support.otp.conformance_kit import (
+    Doer,
+    Member,
+    Trapping,
+    answer,
+    both_flavours,
+    member,
+    plain,
+    running,
+    settled,
+    took,
+    turns_until,
+)
+from tests.support.otp.otp_kit import asynchronous, inside, until
+from tests.support.pace import scaled
 
 NOT_GIVEN = object()
 

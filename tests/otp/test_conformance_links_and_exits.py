@@ -6,8 +6,6 @@ import asyncio
 import gc
 
 import pytest
-from conformance_kit import Doer, Trapping, answer, both_flavours, running, turns_until
-from otp_kit import as_process, asynchronous, inside, until
 
 from superlearner.errors import CallTimeout, NameTaken, NoProcess, ProcessDied
 from superlearner.otp import (
@@ -39,6 +37,8 @@ from superlearner.otp import (
     whereis,
 )
 from superlearner.otp._processes.process import Process
+from tests.support.otp.conformance_kit import Doer, Trapping, answer, both_flavours, running, turns_until
+from tests.support.otp.otp_kit import as_process, asynchronous, inside, until
 
 
 async def forever():

@@ -6,8 +6,6 @@ import asyncio
 import pickle
 
 import pytest
-from conformance_kit import Doer, Member, Trapping, answer, member, running, settled, took
-from otp_kit import asynchronous, until
 
 from superlearner.errors import BadReturn, CallTimeout, InvalidSpec, ReloadFailed
 from superlearner.otp import (
@@ -32,6 +30,8 @@ from superlearner.otp import (
     spawn,
     supervisor,
 )
+from tests.support.otp.conformance_kit import Doer, Member, Trapping, answer, member, running, settled, took
+from tests.support.otp.otp_kit import asynchronous, until
 
 
 class Old(GenServer):

@@ -8,11 +8,11 @@ from collections import Counter, deque
 from contextlib import suppress
 
 import pytest
-from conformance_kit import running
-from otp_kit import asynchronous
 
 from superlearner.otp import Exit, ExitSignal, demonitor, exit_, link, monitor, trap_exit, unlink
 from superlearner.otp.task import FunctionProcess
+from tests.support.otp.conformance_kit import running
+from tests.support.otp.otp_kit import asynchronous
 
 SIZE, STEPS = 6, 60
 VERBS = {"link": 6, "unlink": 2, "exit": 3, "trap": 2, "monitor": 3, "demonitor": 2, "leave": 1}

@@ -7,20 +7,6 @@ import gc
 from collections import deque
 
 import pytest
-from conformance_kit import (
-    Doer,
-    Member,
-    Trapping,
-    answer,
-    both_flavours,
-    kill_and_settle,
-    member,
-    running,
-    settled,
-    took,
-    turns_until,
-)
-from otp_kit import asynchronous, until
 
 from superlearner.core.info import ChildCounts, ChildInfo
 from superlearner.errors import (
@@ -57,6 +43,20 @@ from superlearner.otp import (
     whereis,
 )
 from superlearner.otp._processes.process import Process
+from tests.support.otp.conformance_kit import (
+    Doer,
+    Member,
+    Trapping,
+    answer,
+    both_flavours,
+    kill_and_settle,
+    member,
+    running,
+    settled,
+    took,
+    turns_until,
+)
+from tests.support.otp.otp_kit import asynchronous, until
 
 STRATEGIES = ["one_for_one", "one_for_all", "rest_for_one"]
 

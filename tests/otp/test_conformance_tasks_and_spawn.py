@@ -7,8 +7,6 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from conformance_kit import Doer, Trapping, answer, both_flavours, running, settled, turns_until
-from otp_kit import as_process, asynchronous, until
 
 from superlearner.errors import InvalidSpec, NoProcess, NotInProcess, ProcessDied
 from superlearner.otp import (
@@ -40,6 +38,16 @@ from superlearner.otp import (
     trap_exit,
     whereis,
 )
+from tests.support.otp.conformance_kit import (
+    Doer,
+    Trapping,
+    answer,
+    both_flavours,
+    running,
+    settled,
+    turns_until,
+)
+from tests.support.otp.otp_kit import as_process, asynchronous, until
 
 
 async def forever():

@@ -6,13 +6,13 @@ import asyncio
 from functools import partial
 
 import pytest
-from conformance_kit import Doer, answer, running
-from otp_kit import asynchronous
 
 from superlearner.errors import CallTimeout
 from superlearner.otp import NoReply, child
 from superlearner.otp._processes import kernel as _kernel
 from superlearner.otp._processes.deadlines import Deadlines
+from tests.support.otp.conformance_kit import Doer, answer, running
+from tests.support.otp.otp_kit import asynchronous
 
 SHORT = 0.03
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from otp_kit import Stack, as_process, asynchronous, inside
 
 from superlearner.errors import CallTimeout, NoProcess, NotSerializable, ProcessDied, Unsupported
 from superlearner.otp import (
@@ -31,6 +30,7 @@ from superlearner.otp import (
 )
 from superlearner.otp._pid import Pid
 from superlearner.otp._processes.gateway import SandboxAddress
+from tests.support.otp.otp_kit import Stack, as_process, asynchronous, inside
 
 
 class FakeGateway:

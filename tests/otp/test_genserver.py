@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from otp_kit import Stack, asynchronous, until
 
 from superlearner.errors import (
     BadReturn,
@@ -35,6 +34,7 @@ from superlearner.otp import (
     send,
     supervisor,
 )
+from tests.support.otp.otp_kit import Stack, asynchronous, until
 
 
 def app(cls, *args, **options):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from class_kit import Side
 
 from superlearner.otp._classes.identity import ClassId
 from superlearner.otp._classes.reloads import reloading
@@ -11,6 +10,7 @@ from superlearner.otp._classes.variables import unpickling
 from superlearner.otp._state import snapshot
 from superlearner.otp._state.conversion import ConversionError, converted, converted_object
 from superlearner.sandbox.pickling import changed_classes, payload
+from tests.support.otp.class_kit import Side
 
 pytestmark = pytest.mark.slow
 

@@ -7,7 +7,6 @@ import pickle
 from functools import partial
 
 import pytest
-from otp_kit import Stack, as_process, asynchronous, inside
 
 from superlearner.errors import InvalidSpec, NameTaken, NoProcess
 from superlearner.otp import (
@@ -40,6 +39,7 @@ from superlearner.otp import (
 )
 from superlearner.otp._pid import Pid
 from superlearner.otp._processes.process import Sender
+from tests.support.otp.otp_kit import Stack, as_process, asynchronous, inside
 
 
 async def forever():

@@ -6,7 +6,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from program_kit import Program
+
+from tests.support.otp.program_kit import Program
 
 #: Holds ``{"orders": [Order(Status.OPEN), Order(Status.DONE)], "error": Late("2 days"), "row": Row(7)}``.
 FILE = Path(__file__).parents[1] / "released" / "0.3.0" / "cloudpickle-3.11.pickle"

@@ -9,7 +9,6 @@ import threading
 
 import numpy as np
 import pytest
-from otp_kit import Stack, asynchronous, until
 
 from superlearner.errors import (
     CheckpointFailed,
@@ -35,6 +34,7 @@ from superlearner.otp import (
     supervisor,
 )
 from superlearner.otp._state import snapshot as _snapshot
+from tests.support.otp.otp_kit import Stack, asynchronous, until
 
 
 class Counter(GenServer):

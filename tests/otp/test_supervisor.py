@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from otp_kit import Stack, asynchronous, inside, until
 
 from superlearner.errors import (
     AlreadyPresent,
@@ -37,6 +36,7 @@ from superlearner.otp import (
     terminate_child,
     which_children,
 )
+from tests.support.otp.otp_kit import Stack, asynchronous, inside, until
 
 
 class Worker(GenServer):

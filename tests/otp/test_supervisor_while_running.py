@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from otp_kit import Stack, asynchronous, until
 
 from superlearner.errors import InvalidSpec, NoProcess, NotEnded, ReloadFailed
 from superlearner.otp import GenServer, Runtime, Stop, Task, child, supervisor
+from tests.support.otp.otp_kit import Stack, asynchronous, until
 
 
 def stack(id, **options):

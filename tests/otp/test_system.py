@@ -6,7 +6,6 @@ import asyncio
 import pickle
 
 import pytest
-from otp_kit import Stack, asynchronous, until
 
 from superlearner.errors import (
     CallTimeout,
@@ -29,6 +28,7 @@ from superlearner.otp import (
     child,
     supervisor,
 )
+from tests.support.otp.otp_kit import Stack, asynchronous, until
 
 
 def running(*children, **options):

@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from otp_kit import Stack, asynchronous
 
 from superlearner.errors import InvalidSpec, NoProcess, NoTrace, TooManyTraces
 from superlearner.otp import Runtime, child, supervisor
+from tests.support.otp.otp_kit import Stack, asynchronous
 
 
 def two(**options):

@@ -13,9 +13,8 @@ from collections.abc import Iterator
 from types import ModuleType
 from typing import Any
 
-from manual_kit import ROOT
-
 from superlearner.testing import Network
+from tests.support.manual_kit import ROOT
 
 REFERENCE = "".join(
     page.read_text(encoding="utf-8") for page in sorted((ROOT / "docs" / "api").glob("*.rst"))

@@ -9,9 +9,10 @@ import sys
 from pathlib import Path
 
 import pytest
-from inner_pytest import run_pytest
-from pace import scaled
 from parts import CORPUS, PARTS, part_of
+
+from tests.support.pace import scaled
+from tests.support.project.inner_pytest import run_pytest
 
 ROOT = Path(__file__).parents[2]
 
@@ -96,7 +97,7 @@ def test_a_fault_in_the_front_end_is_reported(project, module, line, report):
     ],
 )
 def test_only_a_listed_reason_may_skip_a_test(body, passes, tmp_path):
-    done = run_pytest(tmp_path, f"import pytest\n{body}", "-p", "strict_skips")
+    done = run_pytest(tmp_path, f"import pytest\n{body}", "-p", "tests.support.plugins.strict_skips")
     assert (done.returncode == 0) == passes, done.stdout
     assert ("Install what is missing" in done.stdout) != passes
 

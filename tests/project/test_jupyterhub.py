@@ -18,8 +18,9 @@ from pathlib import Path
 import psutil
 import pytest
 import websocket
-from pace import scaled
-from solved_lessons import solutions
+
+from tests.support.pace import scaled
+from tests.support.teaching.solved_lessons import solutions
 
 pytestmark = [pytest.mark.network, pytest.mark.timeout(900)]
 

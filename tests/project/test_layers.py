@@ -13,9 +13,9 @@ from itertools import accumulate
 from pathlib import Path
 
 import pytest
-from browser_kit import MISSING, without
 
 from superlearner._util.moved_modules import MOVED
+from tests.support.browser_kit import MISSING, without
 
 pytestmark = pytest.mark.slow
 

@@ -7,7 +7,8 @@ import socket
 from pathlib import Path
 
 import pytest
-from inner_pytest import run_pytest
+
+from tests.support.project.inner_pytest import run_pytest
 
 LEAKS = {
     "thread ": """

@@ -13,8 +13,6 @@ from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
-import settings_page
-from manual_kit import PAGES, README, ROOT, blocks, name_of, needs_cluster, prose, run_examples
 
 import superlearner.errors
 from superlearner import GenServer, Reply
@@ -26,6 +24,8 @@ from superlearner.errors import MoveFailed, ProcessDied
 from superlearner.testing import VirtualCluster
 from superlearner.testing.virtual import breakpoints, environment
 from superlearner.testing.virtual.patches import Attribute
+from tests.support.manual_kit import PAGES, README, ROOT, blocks, name_of, needs_cluster, prose, run_examples
+from tests.support.project import settings_page
 
 DOCS = ROOT / "docs"
 each_page = pytest.mark.parametrize("page", PAGES, ids=name_of)
@@ -351,7 +351,7 @@ def test_the_readme_lists_every_page():
 
 def test_the_settings_page_matches_the_schema():
     text = settings_page.PAGE.read_text(encoding="utf-8")
-    assert settings_page.page(text) == text, "run `python tests/project/settings_page.py`"
+    assert settings_page.page(text) == text, "run `python -m tests.support.project.settings_page`"
 
 
 def test_the_readme_repeats_the_figures_of_the_manual():

@@ -7,9 +7,9 @@ import re
 from pathlib import Path
 
 import pytest
-from system_needs import reasons
 
 import superlearner
+from tests.support.plugins.system_needs import reasons
 
 PACKAGE = Path(superlearner.__file__).parent
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from inner_pytest import run_pytest
+
+from tests.support.project.inner_pytest import run_pytest
 
 HANGS = """
     import threading

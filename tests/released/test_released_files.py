@@ -6,7 +6,8 @@ import re
 from pathlib import Path
 
 import pytest
-from releases import RELEASES
+
+from tests.support.released.releases import RELEASES
 
 # In a bucket, the byte that gives the length of a key below ``sandboxes/`` can be a slash.
 PRIVATE = re.compile(rb"(?<![\w.:/])/(?!sandboxes/)(?:[\w.-]+/)+[\w.-]+|-----BEGIN [A-Z ]+-----")

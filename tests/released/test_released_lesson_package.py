@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
-from releases import HERE
 
 from superlearner.cli import main
 from superlearner.teaching.authoring.selftest import cases
 from superlearner.teaching.definition.lesson import Lesson, find_lesson, find_lessons
 from superlearner.teaching.grading.verdicts import judge
 from superlearner.testing import VirtualCluster
+from tests.support.released.releases import RELEASED
 
 
 @pytest.fixture(autouse=True)
@@ -28,7 +28,7 @@ def own_home(tmp_path, monkeypatch):
 
 def each_package(name: str):
     return pytest.mark.parametrize(
-        "package", sorted(HERE.glob(f"*/{name}")), ids=lambda path: path.parent.name
+        "package", sorted(RELEASED.glob(f"*/{name}")), ids=lambda path: path.parent.name
     )
 
 

@@ -10,9 +10,10 @@ from pathlib import Path
 
 import nbformat
 import pytest
-from nbval_kit import run_nbval
-from releases import HERE, RELEASES, read
-from solved_lessons import COURSE, solutions
+
+from tests.support.nbval_kit import run_nbval
+from tests.support.released.releases import RELEASED, RELEASES, read
+from tests.support.teaching.solved_lessons import COURSE, solutions
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
@@ -34,7 +35,7 @@ def code(path: Path) -> tuple[str, ...]:
 
 
 def has_changed(path: Path) -> bool:
-    current = HERE.parents[1] / "notebooks" / path.name
+    current = RELEASED.parents[1] / "notebooks" / path.name
     return not current.exists() or code(path) != code(current)
 
 
@@ -55,7 +56,7 @@ def outdated_notebooks():
 
 def outdated_solutions():
     seen = set()
-    for file in sorted(HERE.glob("*/solutions.json")):
+    for file in sorted(RELEASED.glob("*/solutions.json")):
         for lesson, cells in read(file).items():
             path = file.parent / "notebooks" / f"{lesson}.ipynb"
             if not cells or (version := (code(path), *cells.values())) in seen:

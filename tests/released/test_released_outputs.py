@@ -6,12 +6,10 @@ import subprocess
 import sys
 
 import pytest
-from pace import scaled
-from releases import HERE, RELEASES
 
-sys.path.insert(0, str(HERE.parent / "views"))
-
-import lab
+from tests.support.pace import scaled
+from tests.support.released.releases import RELEASES
+from tests.support.views import lab
 
 pytestmark = [*lab.marks(), pytest.mark.full]
 
@@ -21,7 +19,9 @@ def test_the_saved_outputs_of_all_releases_display_in_one_notebook(tmp_path, mon
     from nbformat.sign import NotebookNotary
     from playwright.sync_api import expect
 
-    subprocess.run([sys.executable, HERE / "saved_notebook.py", tmp_path / "saved.ipynb"], check=True)
+    subprocess.run(
+        [sys.executable, "-m", "tests.support.released.saved_notebook", tmp_path / "saved.ipynb"], check=True
+    )
     shown = [
         (folder.name, output)
         for folder in (*RELEASES, tmp_path)

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
-from releases import HERE, RELEASES, read
 
 from superlearner.cli import main
 from superlearner.teaching import Progress
+from tests.support.released.releases import RELEASED, RELEASES, read
 
 
 @pytest.fixture(params=RELEASES, ids=lambda folder: folder.name)
@@ -62,7 +62,7 @@ def test_new_results_keep_old_entries(recorded: Path, progress: Progress):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("export", sorted(HERE.glob("*/progress.csv")), ids=lambda path: path.parent.name)
+@pytest.mark.parametrize("export", sorted(RELEASED.glob("*/progress.csv")), ids=lambda path: path.parent.name)
 def test_export_gives_the_same_class_report_as_its_progress_file(export: Path, tmp_path: Path):
     def report(file: Path) -> str:
         done = CliRunner().invoke(main, ["lessons", "class", str(shutil.copy(file, tmp_path)), "--json"])

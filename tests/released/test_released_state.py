@@ -14,13 +14,13 @@ from typing import Any, NamedTuple
 
 import pytest
 from click.testing import CliRunner
-from cluster.power_cut import wait_until
-from record import PYTHON, record_state
-from releases import RELEASES, read
-from stored import URL, dask_cluster, running, s3_bucket
 
 import superlearner as sl
 from superlearner.cli import main
+from tests.support.cluster.power_cut import wait_until
+from tests.support.released.record import PYTHON, record_state
+from tests.support.released.releases import RELEASES, read
+from tests.support.released.stored import URL, dask_cluster, running, s3_bucket
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 

@@ -6,9 +6,10 @@ import shutil
 from pathlib import Path
 
 import pytest
-from record import PYTHON
-from releases import RELEASES, read
-from stored import kill_everything, running
+
+from tests.support.released.record import PYTHON
+from tests.support.released.releases import RELEASES, read
+from tests.support.released.stored import kill_everything, running
 
 pytestmark = [pytest.mark.full, pytest.mark.slow, pytest.mark.timeout(300)]
 

@@ -5,9 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from narrowing import REQUIRED, lost
-from releases import RELEASES, read
-from surface import read_surface
+
+from tests.support.released.narrowing import REQUIRED, lost
+from tests.support.released.releases import RELEASES, read
+from tests.support.released.surface import read_surface
 
 
 @pytest.fixture(scope="module")

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import pytest
-from releases import HERE, read
-from searches import SEARCHES
 
 from superlearner.testing import explore
+from tests.support.released.releases import RELEASED, read
+from tests.support.released.searches import SEARCHES
 
 FAILURES = [
     pytest.param(name, failure, id=f"{file.parent.name}-{name}")
-    for file in sorted(HERE.glob("*/tokens.json"))
+    for file in sorted(RELEASED.glob("*/tokens.json"))
     for name, failure in read(file).items()
 ]
 

@@ -5,9 +5,9 @@ import types
 from collections.abc import Iterator
 
 import pytest
-from sandbox_kit import shared_loop
 
 from superlearner.testing import VirtualCluster
+from tests.support.sandbox.sandbox_kit import shared_loop
 
 
 @pytest.fixture(scope="module", autouse=True)

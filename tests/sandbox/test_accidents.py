@@ -23,12 +23,12 @@ from pathlib import Path
 
 import psutil
 import pytest
-from sandbox_kit import PATIENCE, Counter, Refused, beside_a_neighbour, on_a_node
 
 from superlearner.core.spec import Checkpoint, Resources
 from superlearner.errors import CallTimeout, CheckpointFailed, ProcessDied
 from superlearner.otp import Reply, child, spawn, supervisor
 from superlearner.sandbox.pickling.payload import loads
+from tests.support.sandbox.sandbox_kit import PATIENCE, Counter, Refused, beside_a_neighbour, on_a_node
 
 pytestmark = pytest.mark.slow
 

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 
-from sandbox_kit import Counter, Refused, on_a_node
-
 from superlearner._util.os_compat.signals import send_signal
 from superlearner._util.signal_numbers import SIGKILL
 from superlearner.core.spec import Checkpoint
@@ -13,6 +11,7 @@ from superlearner.errors import CallTimeout, MessageTooLarge, NoProcess, NotSeri
 from superlearner.otp import GenServer, NoReply, Reply, child, reply, supervisor
 from superlearner.sandbox.host.batched_calls import MAX_BATCH, MAX_BATCHED_SIZE
 from superlearner.sandbox.pickling.payload import dumps, loads
+from tests.support.sandbox.sandbox_kit import Counter, Refused, on_a_node
 
 
 class Asked:

@@ -7,7 +7,6 @@ import contextlib
 import threading
 
 import pytest
-from sandbox_kit import on_a_node
 
 from superlearner._util.os_compat.signals import send_signal
 from superlearner._util.signal_numbers import SIGKILL
@@ -43,6 +42,7 @@ from superlearner.otp import (
 from superlearner.otp.lowlevel import SandboxAddress, current
 from superlearner.sandbox.host.cluster_gateway import _dump_exit, _report_down, _set_pid
 from superlearner.sandbox.pickling.payload import dumps, dumps_error, loads
+from tests.support.sandbox.sandbox_kit import on_a_node
 
 pytestmark = pytest.mark.slow
 

@@ -6,7 +6,6 @@ import asyncio
 import pickle
 
 import pytest
-from sandbox_kit import Refused, first_attempt, on_a_node, open_answer
 
 from superlearner._util.os_compat.signals import send_signal
 from superlearner._util.signal_numbers import SIGKILL
@@ -17,6 +16,7 @@ from superlearner.core.supervision.restart import Intensity
 from superlearner.errors import InvalidSpec, NoProcess, ProcessDied, RequestIdTaken
 from superlearner.otp import GenServer, NoReply, Reply, call, child, reply, supervisor
 from superlearner.sandbox.pickling.payload import loads
+from tests.support.sandbox.sandbox_kit import Refused, first_attempt, on_a_node, open_answer
 
 REPLY = Checkpoint(every=None, durability="reply")
 BY_HAND = Checkpoint(every=None)

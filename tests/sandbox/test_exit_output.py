@@ -6,11 +6,11 @@ import ctypes
 import os
 
 import pytest
-from sandbox_kit import Refused, on_a_node
-from segfaults import SEGFAULT_MESSAGE
 
 from superlearner._util.stderr_tail import last_words
 from superlearner.sandbox.instance.output import MAX_LAST_OUTPUT, MAX_STACK_DUMP, exit_output
+from tests.support.sandbox.sandbox_kit import Refused, on_a_node
+from tests.support.segfaults import SEGFAULT_MESSAGE
 
 FATAL = b"Fatal Python error: Segmentation fault\n\n"
 

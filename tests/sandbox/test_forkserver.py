@@ -13,9 +13,9 @@ from pathlib import Path
 
 import psutil
 import pytest
-from sandbox_kit import descriptors, on_a_node
 
 from superlearner.sandbox.spawn.forkserver import ForkServer
+from tests.support.sandbox.sandbox_kit import descriptors, on_a_node
 
 
 def exists(folder: str) -> bool:
@@ -111,10 +111,9 @@ async def test_host_exits_when_its_instance_releases_it(node):
 
 
 WORKER = """
-    import asyncio, sys
-    sys.path[:0] = {path!r}
-    from sandbox_kit import Node
-    from test_forkserver import breed
+    import asyncio
+    from tests.support.sandbox.sandbox_kit import Node
+    from tests.sandbox.test_forkserver import breed
 
     async def main():
         node = Node()
@@ -129,7 +128,7 @@ WORKER = """
 
 @pytest.mark.slow
 def test_worker_death_kills_its_hosts():
-    program = textwrap.dedent(WORKER.format(path=sys.path))
+    program = textwrap.dedent(WORKER)
     with subprocess.Popen([sys.executable, "-c", program], stdout=subprocess.PIPE, text=True) as worker:
         *pids, folder = worker.stdout.readline().split()
         pids = [int(pid) for pid in pids]

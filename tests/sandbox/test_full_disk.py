@@ -8,12 +8,12 @@ import tempfile
 from pathlib import Path
 
 import pytest
-from sandbox_kit import new_server, on_a_node
 
 from superlearner._util.os_compat.signals import send_signal
 from superlearner._util.signal_numbers import SIGKILL
 from superlearner.core.spec import Checkpoint
 from superlearner.errors import ProcessDied
+from tests.support.sandbox.sandbox_kit import new_server, on_a_node
 
 
 @pytest.fixture

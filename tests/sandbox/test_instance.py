@@ -13,7 +13,6 @@ from unittest import mock
 
 import psutil
 import pytest
-from sandbox_kit import Counter, Refused, counter_app, new_server, on_a_node, open_answer
 
 from superlearner._util.os_compat.signals import send_signal
 from superlearner._util.signal_numbers import SIGKILL
@@ -25,6 +24,14 @@ from superlearner.errors import CheckpointFailed, NotSerializable, ProcessDied, 
 from superlearner.otp import GenServer, Reply, child, supervisor
 from superlearner.sandbox.pickling.payload import LONGEST_TEXT, dumps, loads
 from superlearner.sandbox.spawn import forkserver
+from tests.support.sandbox.sandbox_kit import (
+    Counter,
+    Refused,
+    counter_app,
+    new_server,
+    on_a_node,
+    open_answer,
+)
 
 BY_HAND = Checkpoint(every=None)
 

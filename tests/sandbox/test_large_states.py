@@ -13,7 +13,6 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from sandbox_kit import on_a_node
 
 from superlearner._util.os_compat.signals import send_signal
 from superlearner._util.signal_numbers import SIGKILL
@@ -23,6 +22,7 @@ from superlearner.core.spec import Checkpoint, Resources
 from superlearner.errors import CheckpointFailed
 from superlearner.sandbox.host import checkpointer
 from superlearner.sandbox.state_files import FILED, LARGE, StateFile, StateFolder, read_snapshot
+from tests.support.sandbox.sandbox_kit import on_a_node
 
 pytestmark = pytest.mark.slow
 

@@ -12,13 +12,13 @@ import time
 from pathlib import Path
 
 import pytest
-from sandbox_kit import Counter, Refused, new_server, on_a_node
 
 from superlearner._util.os_compat.signals import send_signal
 from superlearner.core.spec import Resources
 from superlearner.errors import ProcessDied, StartFailed
 from superlearner.otp import child, supervisor
 from superlearner.sandbox.spawn import usage
+from tests.support.sandbox.sandbox_kit import Counter, Refused, new_server, on_a_node
 
 MIB = 2**20
 

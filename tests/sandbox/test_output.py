@@ -8,8 +8,6 @@ import sys
 import time
 
 import pytest
-from sandbox_kit import Refused, beside_a_neighbour, on_a_node
-from segfaults import SEGFAULT_MESSAGE, SEGFAULT_REASON
 
 from superlearner.core.spec import Checkpoint
 from superlearner.sandbox.instance.output import (
@@ -20,6 +18,8 @@ from superlearner.sandbox.instance.output import (
     exit_line,
     join_output,
 )
+from tests.support.sandbox.sandbox_kit import Refused, beside_a_neighbour, on_a_node
+from tests.support.segfaults import SEGFAULT_MESSAGE, SEGFAULT_REASON
 
 
 def flood(data, seconds):

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections import Counter
 
 import pytest
-from reload_histories import History
+
+from tests.support.sandbox.reload_histories import History
 
 STANDARD = pytest.param(range(4), marks=pytest.mark.slow)
 FULL = [pytest.param(range(first, first + 25), marks=pytest.mark.full) for first in range(0, 2000, 25)]

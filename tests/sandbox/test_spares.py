@@ -9,12 +9,12 @@ import socket
 
 import psutil
 import pytest
-from sandbox_kit import descriptors, on_a_node
 
 from superlearner.core.spec import Resources
 from superlearner.errors import StartFailed
 from superlearner.sandbox.instance.host_connection import load_frame
 from superlearner.sandbox.spawn.forkserver import ForkServer
+from tests.support.sandbox.sandbox_kit import descriptors, on_a_node
 
 pytestmark = [pytest.mark.slow, pytest.mark.full]
 

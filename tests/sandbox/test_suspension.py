@@ -11,11 +11,11 @@ from contextlib import asynccontextmanager
 
 import psutil
 import pytest
-from pace import scaled
-from sandbox_kit import new_server, on_a_node
 
 from superlearner.sandbox.spawn.shared_lease import SharedLease
 from superlearner.sandbox.spawn.usage import is_stopped
+from tests.support.pace import scaled
+from tests.support.sandbox.sandbox_kit import new_server, on_a_node
 
 pytestmark = pytest.mark.slow
 

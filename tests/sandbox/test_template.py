@@ -7,10 +7,10 @@ import signal
 
 import psutil
 import pytest
-from sandbox_kit import on_a_node
 
 from superlearner.sandbox.spawn import template
 from superlearner.sandbox.spawn.forkserver import ForkServer
+from tests.support.sandbox.sandbox_kit import on_a_node
 
 
 @pytest.fixture

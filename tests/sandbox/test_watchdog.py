@@ -7,12 +7,12 @@ import time
 from unittest.mock import Mock, patch
 
 import pytest
-from sandbox_kit import Refused, on_a_node
 
 from superlearner._util.os_compat.signals import send_signal
 from superlearner._util.signal_numbers import SIGCONT, SIGSTOP
 from superlearner.core.spec import Checkpoint, SandboxSpec
 from superlearner.sandbox.instance.watchdog import Watchdog
+from tests.support.sandbox.sandbox_kit import Refused, on_a_node
 
 HASTY = {"on_unresponsive": "restart", "unresponsive_after": 0.5}
 BY_HAND = Checkpoint(every=None)

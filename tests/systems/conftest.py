@@ -11,7 +11,8 @@ import tempfile
 from pathlib import Path
 
 import pytest
-from system_kit import System
+
+from tests.support.systems.system_kit import System
 
 TESTS = Path(__file__).parents[1]
 

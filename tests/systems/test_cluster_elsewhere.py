@@ -78,15 +78,13 @@ SOLVED = """
 import sys
 from pathlib import Path
 
-tests, *names = sys.argv[1:]
-sys.path += [tests, f"{tests}/teaching"]
 import nbformat
-from nbval_kit import run_nbval
-from solved_lessons import with_expected_output
+from tests.support.nbval_kit import run_nbval
+from tests.support.teaching.solved_lessons import with_expected_output
 
 folder = Path("solved")
 folder.mkdir()
-for name in names:
+for name in sys.argv[1:]:
     nbformat.write(with_expected_output(name), folder / f"{name}.ipynb")
 done = run_nbval("--nbval", folder)
 sys.exit(done.stdout if done.returncode else 0)
@@ -107,7 +105,9 @@ def test_the_demo_passes_on_macos(imitated_macos):
 
 
 def test_the_table_of_guarantees_holds_on_macos(imitated_macos):
-    imitated_macos.run("-m", "pytest", "-q", "-m", "not full", f"{ROOT}/tests/cluster/test_guarantees.py")
+    imitated_macos.run(
+        "-m", "pytest", "-q", "-m", "not full", f"{ROOT}/tests/cluster/durability/test_guarantees.py"
+    )
 
 
 @on_both
@@ -117,7 +117,7 @@ def test_a_large_state_survives_on_the_users_own_dask_cluster(system):
 
 def test_solved_lessons_pass_on_windows(wine):
     names = [find_lesson(number).name for number in ("01", "06", "10", "11", "17")]
-    wine.script(SOLVED, f"Z:{ROOT}/tests", *names)
+    wine.script(SOLVED, *names)
 
 
 def test_stop_for_restart_is_refused_on_windows_if_state_cannot_be_saved(wine):

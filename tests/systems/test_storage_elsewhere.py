@@ -5,7 +5,8 @@ from __future__ import annotations
 import sys
 
 import pytest
-from system_kit import System
+
+from tests.support.systems.system_kit import System
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 

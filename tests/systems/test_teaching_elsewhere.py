@@ -7,11 +7,11 @@ import sys
 import zipfile
 
 import pytest
-from system_kit import System
 
 from superlearner.teaching.definition.exercise_script import standalone
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.submissions.starter import exercises
+from tests.support.systems.system_kit import System
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 

@@ -7,7 +7,6 @@ from unittest.mock import Mock
 
 import pytest
 from IPython.core.interactiveshell import InteractiveShell
-from judge_solution import LESSONS
 
 from superlearner.otp import GenServer
 from superlearner.teaching import Progress, Questions
@@ -15,6 +14,7 @@ from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.grading import kernel_history
 from superlearner.teaching.questions import exercises
 from superlearner.testing import VirtualCluster
+from tests.support.teaching.judge_solution import LESSONS
 
 pytestmark = pytest.mark.slow
 

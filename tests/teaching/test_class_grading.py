@@ -16,7 +16,6 @@ from pathlib import Path
 
 import psutil
 import pytest
-from marking_kit import CODE, collect, grade, read_gradebook, write, zipped
 
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.learner.progress import Progress
@@ -25,6 +24,7 @@ from superlearner.teaching.loader.source import statements
 from superlearner.teaching.submissions.class_run import ClassRun, default_jobs
 from superlearner.teaching.submissions.grader import Grade, Grader, _with_output
 from superlearner.teaching.submissions.starter import starter_file
+from tests.support.teaching.marking_kit import CODE, collect, grade, read_gradebook, write, zipped
 
 ROSTER = "submission_7:\n  :submitters:\n  - :name: Ann Lee\n    :sid: '007'\n"
 

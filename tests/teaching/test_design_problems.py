@@ -8,7 +8,6 @@ import os
 import re
 
 import pytest
-from judge_solution import FAILED, LESSONS, corpus, exercises, observed_program, verdict_on
 
 from superlearner.teaching import judge
 from superlearner.teaching.definition.course import PART_FOUR
@@ -16,6 +15,14 @@ from superlearner.teaching.definition.exercise_script import run_source, standal
 from superlearner.teaching.definition.lesson import LessonNotFound, find_lesson, find_lessons
 from superlearner.teaching.definition.walkthroughs import walkthroughs_of
 from superlearner.teaching.submissions.platforms import Student
+from tests.support.teaching.judge_solution import (
+    FAILED,
+    LESSONS,
+    corpus,
+    exercises,
+    observed_program,
+    verdict_on,
+)
 
 PART = [lesson for lesson in find_lessons(LESSONS) if lesson.part == 4]
 PROBLEMS = [lesson for lesson in PART if lesson.name != "design_review"]

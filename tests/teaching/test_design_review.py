@@ -7,8 +7,6 @@ import re
 from dataclasses import replace
 
 import pytest
-from judge_solution import LESSONS, exercises, verdict_on
-from reachable_states import Model
 
 from superlearner import lesson
 from superlearner.teaching import Lesson
@@ -17,6 +15,8 @@ from superlearner.teaching.definition.lesson_files import notebook_files
 from superlearner.teaching.loader.source import statements
 from superlearner.teaching.submissions.copies import equals_worked_solution
 from superlearner.testing import VirtualCluster, explore
+from tests.support.teaching.judge_solution import LESSONS, exercises, verdict_on
+from tests.support.teaching.reachable_states import Model
 
 LESSON = Lesson(LESSONS / "design_review")
 CHANGES = {change.id: change for change in LESSON.declared("CHANGES")}

@@ -8,8 +8,6 @@ from contextlib import closing
 from functools import partial
 
 import pytest
-from failure_standard import assert_explains_itself
-from judge_solution import LESSONS, cell_in, corpus
 
 import superlearner as sl
 from superlearner.otp import GenServer, Reply, child
@@ -23,6 +21,8 @@ from superlearner.teaching.grading.schedules import play
 from superlearner.teaching.grading.trial import observe
 from superlearner.teaching.grading.verdicts import judge
 from superlearner.testing import VirtualCluster
+from tests.support.teaching.failure_standard import assert_explains_itself
+from tests.support.teaching.judge_solution import LESSONS, cell_in, corpus
 
 INCREMENT = "Reply(state + 1, state + 1)"
 

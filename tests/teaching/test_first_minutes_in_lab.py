@@ -4,17 +4,13 @@ from __future__ import annotations
 
 import re
 import shutil
-import sys
-from pathlib import Path
 
 import pytest
-from pace import scaled
 from test_lessons_in_lab import running_lab, wait_until_in_view
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
-
-import lab
-from accessibility import violations
+from tests.support.pace import scaled
+from tests.support.views import lab
+from tests.support.views.accessibility import violations
 
 pytestmark = lab.marks()
 

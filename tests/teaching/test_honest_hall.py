@@ -6,7 +6,6 @@ from pathlib import Path
 
 import ipywidgets
 import pytest
-from pace import scaled
 
 import superlearner as sl
 from superlearner.teaching.content.honest_hall import HonestHall, box_office, words
@@ -15,6 +14,7 @@ from superlearner.testing import VirtualCluster
 from superlearner.views.live import audience
 from superlearner.views.live.base import parts_of
 from superlearner.views.text.seats import SeatMap
+from tests.support.pace import scaled
 
 FAULTS = ("Kill the process", "Kill its node", "Cut off its node")
 

@@ -10,10 +10,12 @@ import tempfile
 from pathlib import Path
 
 import pytest
-from canvas_model import Canvas
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from table_kit import (
+
+from superlearner.teaching.definition.lesson import find_lesson
+from tests.support.teaching.canvas_model import Canvas
+from tests.support.teaching.table_kit import (
     CANVAS,
     INTO_CANVAS,
     RIGHT,
@@ -25,8 +27,6 @@ from table_kit import (
     replace_checks,
     save,
 )
-
-from superlearner.teaching.definition.lesson import find_lesson
 
 checked = pytest.fixture(replace_checks, autouse=True, name="checked")
 

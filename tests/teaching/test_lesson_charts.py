@@ -8,13 +8,13 @@ from types import SimpleNamespace
 import bokeh.models
 import ipywidgets
 import pytest
-from lesson_kit import cells_of
 
 from superlearner.teaching import ChartQuestion, Progress, Questions
 from superlearner.teaching.definition.exercise_script import run_source, standalone
 from superlearner.teaching.definition.lesson import find_lessons
 from superlearner.teaching.questions import NoQuestion
 from superlearner.teaching.ui.course_map import CourseMap
+from tests.support.teaching.lesson_kit import cells_of
 
 LESSONS = [
     lesson for lesson in find_lessons(Path(__file__).parents[2] / "lessons") if "01" < lesson.name < "13"

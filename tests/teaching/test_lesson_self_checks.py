@@ -11,7 +11,6 @@ import re
 from pathlib import Path
 
 import pytest
-from judge_solution import SOLUTIONS
 
 from superlearner import LocalSandboxManager
 from superlearner.teaching.authoring.selftest import cases
@@ -22,6 +21,7 @@ from superlearner.teaching.definition.exercise_script import run_source, standal
 from superlearner.teaching.definition.lesson import find_lesson, find_lessons
 from superlearner.teaching.grading.schedules import run_solution
 from superlearner.teaching.grading.verdicts import judge
+from tests.support.teaching.judge_solution import SOLUTIONS
 
 LESSONS = Path(__file__).parents[2] / "lessons"
 CASES = [

@@ -10,8 +10,6 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from failure_standard import assert_explains_itself
-from lesson_kit import cells_of, to_try, untouched_verdicts, verdicts
 
 import superlearner as sl
 from superlearner.teaching.authoring.selftest import cases
@@ -21,6 +19,8 @@ from superlearner.teaching.grading.kernel_history import NOTEBOOK
 from superlearner.teaching.grading.verdicts import judge
 from superlearner.testing import VirtualCluster
 from superlearner.testing.virtual import browser
+from tests.support.teaching.failure_standard import assert_explains_itself
+from tests.support.teaching.lesson_kit import cells_of, to_try, untouched_verdicts, verdicts
 
 COURSE = find_lessons(Path(__file__).parents[2] / "lessons")
 LESSONS = [lesson for lesson in COURSE if lesson.part and lesson.name not in REAL_ONLY]

@@ -15,15 +15,12 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from pace import scaled
 
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.definition.notebook import render
 from superlearner.teaching.definition.progress_path import PROGRESS_VARIABLE
-
-sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
-
-import lab
+from tests.support.pace import scaled
+from tests.support.views import lab
 
 pytestmark = [*lab.marks(), pytest.mark.full]
 

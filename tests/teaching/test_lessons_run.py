@@ -9,15 +9,15 @@ from pathlib import Path
 
 import nbformat
 import pytest
-from judge_solution import exercises
-from lesson_kit import cells_of, untouched_verdicts, verdicts
 from nbclient import NotebookClient
-from pace import scaled
 
 from superlearner.cluster.local.launch import start_daemon, stop_daemon
 from superlearner.cluster.wire.names import node_names
 from superlearner.teaching.authoring.selftest import complaints
 from superlearner.teaching.definition.lesson import find_lessons
+from tests.support.pace import scaled
+from tests.support.teaching.judge_solution import exercises
+from tests.support.teaching.lesson_kit import cells_of, untouched_verdicts, verdicts
 
 ROOT = Path(__file__).parents[2]
 LESSONS = find_lessons(ROOT / "lessons")

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from judge_solution import LESSONS, cell_in, corpus
 
 from superlearner.teaching.definition.exercise_script import run_source, standalone
 from superlearner.teaching.definition.lesson import find_lesson
+from tests.support.teaching.judge_solution import LESSONS, cell_in, corpus
 
 pytestmark = pytest.mark.slow
 

@@ -2,19 +2,13 @@
 
 from __future__ import annotations
 
-import sys
-from pathlib import Path
-
 import pytest
 
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.site.build import build_site
-
-sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
-
-from lab import ROOT
-from static import served
-from webdriver import ENTER, browser_session, poll
+from tests.support.views.lab import ROOT
+from tests.support.views.static import served
+from tests.support.views.webdriver import ENTER, browser_session, poll
 
 pytestmark = [pytest.mark.full, pytest.mark.slow, pytest.mark.timeout(900)]
 

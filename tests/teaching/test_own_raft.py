@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 
 import pytest
-from judge_solution import LESSONS, SOLUTIONS
 
 from superlearner.errors import Unsupported
 from superlearner.teaching import Progress, Questions
@@ -18,6 +17,7 @@ from superlearner.teaching.loader.loading import Loader
 from superlearner.teaching.loader.selection import select
 from superlearner.teaching.loader.source import statements
 from superlearner.testing import VirtualCluster
+from tests.support.teaching.judge_solution import LESSONS, SOLUTIONS
 
 pytestmark = pytest.mark.slow
 

@@ -1,10 +1,10 @@
 """The pictures of lessons 19 and 20 fit any design of the state, and a violation marks cells in them."""
 
 import pytest
-from judge_solution import LESSONS, SOLUTIONS, cell_in, observed
 
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.views.protocol.text import transcript
+from tests.support.teaching.judge_solution import LESSONS, SOLUTIONS, cell_in, observed
 
 pytestmark = pytest.mark.slow
 

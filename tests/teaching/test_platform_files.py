@@ -10,8 +10,11 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
-from marking_kit import collect, grade, write, zipped
-from table_kit import (
+
+from superlearner.cli import main
+from superlearner.teaching.definition.lesson import find_lesson
+from tests.support.teaching.marking_kit import collect, grade, write, zipped
+from tests.support.teaching.table_kit import (
     CANVAS,
     INTO_CANVAS,
     MOODLE,
@@ -23,9 +26,6 @@ from table_kit import (
     replace_checks,
     save,
 )
-
-from superlearner.cli import main
-from superlearner.teaching.definition.lesson import find_lesson
 
 checked = pytest.fixture(replace_checks, autouse=True, name="checked")
 

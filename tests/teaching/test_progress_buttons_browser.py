@@ -2,17 +2,11 @@
 
 from __future__ import annotations
 
-import sys
-from pathlib import Path
-
 import nbformat
-
-sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
-
-import lab
 import pytest
 
 from superlearner.teaching.ui.classroom import Classroom
+from tests.support.views import lab
 
 pytestmark = [*lab.marks(), pytest.mark.full]
 

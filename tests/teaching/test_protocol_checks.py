@@ -6,7 +6,6 @@ import sys
 from contextlib import closing
 
 import pytest
-from judge_solution import LESSONS, verdict_on
 
 import superlearner as sl
 from superlearner.teaching.content import election
@@ -15,6 +14,7 @@ from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.testing import VirtualCluster
 from superlearner.testing.exploration import progress
 from superlearner.views.panels.sweep_point import Measurement
+from tests.support.teaching.judge_solution import LESSONS, verdict_on
 
 
 def check(name, id, replaced):

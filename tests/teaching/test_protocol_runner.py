@@ -9,7 +9,6 @@ import subprocess
 import sys
 
 import pytest
-from judge_solution import LESSONS, observed
 
 import superlearner as sl
 from superlearner.otp import GenServer, cast, spawn
@@ -22,6 +21,7 @@ from superlearner.teaching.protocols.runner import DirectedRun, Suite, broke, ex
 from superlearner.testing import Network
 from superlearner.testing.exploration.network_shrinker import storm_length
 from superlearner.testing.network.run import NetworkRun
+from tests.support.teaching.judge_solution import LESSONS, observed
 
 
 class Greeter(GenServer):

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import pytest
-from judge_solution import LESSONS, verdict_on
 
 from superlearner.teaching.definition.exercise_script import run_source, standalone
 from superlearner.teaching.definition.lesson import find_lesson
+from tests.support.teaching.judge_solution import LESSONS, verdict_on
 
 LOG = find_lesson("21", LESSONS)
 STORE = find_lesson("22", LESSONS)

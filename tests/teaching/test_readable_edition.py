@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import re
-import sys
 from pathlib import Path
 
 import pytest
-from pace import scaled
 
 from superlearner.teaching.authoring.new_lesson import create_lesson
 from superlearner.teaching.authoring.spoilers import reveals, solution_lines
@@ -21,11 +19,9 @@ from superlearner.teaching.site.reading.recording import Recorded, record_all
 from superlearner.teaching.site.syllabus import facts_html, topics_and_minutes
 from superlearner.teaching.site.welcome import welcome_page
 from superlearner.views.web.saved import embedded
-
-sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
-
-from lab import browser_page, chromium
-from static import served
+from tests.support.pace import scaled
+from tests.support.views.lab import browser_page, chromium
+from tests.support.views.static import served
 
 COURSE = find_lessons(Path(__file__).parents[2] / "lessons")
 BY_NUMBER = {lesson.name[:2]: lesson for lesson in COURSE}

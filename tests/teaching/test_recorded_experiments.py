@@ -12,7 +12,6 @@ from types import SimpleNamespace
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from record_experiments import LESSONS, read
 
 from superlearner.teaching import Progress, Questions
 from superlearner.teaching.definition.check import Prediction
@@ -21,6 +20,7 @@ from superlearner.teaching.grading import kernel_history
 from superlearner.teaching.grading.verdicts import compare
 from superlearner.teaching.questions import predictions
 from superlearner.teaching.ui.course_map import CourseMap
+from tests.support.teaching.record_experiments import LESSONS, read
 
 RECORDED = {lesson: seen for lesson in find_lessons(LESSONS) if (seen := read(lesson))}
 EXPERIMENTS = [(lesson, about) for lesson, seen in RECORDED.items() for about in seen]
@@ -32,7 +32,7 @@ each_experiment = pytest.mark.parametrize(
 def test_every_experiment_of_a_lesson_is_recorded():
     for lesson, seen in RECORDED.items():
         wanted = {id for id, one in lesson.questions().items() if isinstance(one, Prediction)}
-        assert seen.keys() == wanted, "run tests/teaching/record_experiments.py"
+        assert seen.keys() == wanted, "run tests/support/teaching/record_experiments.py"
 
 
 @each_experiment

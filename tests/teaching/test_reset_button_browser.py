@@ -6,13 +6,10 @@ Skipped where there is no Chromium, except in CI, where a missing browser is a f
 from __future__ import annotations
 
 import json
-import sys
-from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
-
-import lab
 import pytest
+
+from tests.support.views import lab
 
 pytestmark = [*lab.marks(), pytest.mark.full]
 

@@ -3,12 +3,8 @@
 from __future__ import annotations
 
 import re
-import sys
-from pathlib import Path
 
 import pytest
-from judge_solution import LESSONS
-from lesson_kit import cells_of
 
 import superlearner as sl
 from superlearner.teaching import Progress, Questions
@@ -21,10 +17,9 @@ from superlearner.views.replay.saved import saved
 from superlearner.views.replay.storyboard import opened_state, transcript
 from superlearner.views.stage import captions
 from superlearner.views.stage.playback import Playback
-
-sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
-
-import lab
+from tests.support.teaching.judge_solution import LESSONS
+from tests.support.teaching.lesson_kit import cells_of
+from tests.support.views import lab
 
 #: For each experiment: a label of its cause, the label at which it rests, and the tickets for seats 1 to 5.
 POINTS = {

@@ -6,7 +6,6 @@ import io
 import json
 import os
 import shutil
-import sys
 import time
 import zipfile
 from contextlib import contextmanager
@@ -15,18 +14,15 @@ from pathlib import Path
 from urllib.parse import urljoin
 
 import pytest
-from pace import scaled
 
 from superlearner.teaching import Progress
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.site.build import build_site, published_notebook
 from superlearner.teaching.site.links import notebook_url
 from superlearner.teaching.ui.course_map import CourseMap
-
-sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
-
-from lab import FLAGS, browser_page, chromium
-from static import served
+from tests.support.pace import scaled
+from tests.support.views.lab import FLAGS, browser_page, chromium
+from tests.support.views.static import served
 
 pytestmark = [
     pytest.mark.slow,

@@ -6,10 +6,10 @@ import re
 from collections import Counter
 
 import pytest
-from judge_solution import LESSONS, SOLUTIONS, exercises
 
 from superlearner.teaching.definition.exercise_script import standalone, worked_solution
 from superlearner.teaching.definition.lesson import find_lesson
+from tests.support.teaching.judge_solution import LESSONS, SOLUTIONS, exercises
 
 ORDER = (1, "A1", "V1")
 MOVE = ("cy", "configure", 2, {"jazz": "beta", "rock": "alpha"})

@@ -15,8 +15,6 @@ from typing import Any
 from urllib.parse import unquote, urlsplit
 
 import pytest
-from lesson_kit import to_try
-from pace import scaled
 
 from superlearner.teaching.authoring.new_lesson import create_lesson
 from superlearner.teaching.authoring.spoilers import reveals, solution_lines
@@ -28,11 +26,10 @@ from superlearner.teaching.site import build as site
 from superlearner.teaching.site import bytecode
 from superlearner.teaching.site.broken_references import broken_references
 from superlearner.teaching.site.packages import WANTED, SiteNotBuilt, add_bytecode, unpack_runtime
-
-sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
-
-from lab import browser_page, chromium, start_all
-from static import served as static_server
+from tests.support.pace import scaled
+from tests.support.teaching.lesson_kit import to_try
+from tests.support.views.lab import browser_page, chromium, start_all
+from tests.support.views.static import served as static_server
 
 ROOT = Path(__file__).parents[2]
 LESSONS = find_lessons(ROOT / "lessons")

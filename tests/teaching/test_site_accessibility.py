@@ -2,11 +2,7 @@
 
 from __future__ import annotations
 
-import sys
-from pathlib import Path
-
 import pytest
-from pace import scaled
 
 from superlearner.teaching.definition.check import Puzzle
 from superlearner.teaching.definition.lesson import find_lesson, find_lessons
@@ -14,11 +10,9 @@ from superlearner.teaching.definition.lesson_files import notebook_files
 from superlearner.teaching.site.build import build_site, write_static
 from superlearner.teaching.site.reading.edition import write_edition
 from superlearner.teaching.site.welcome import welcome_page
-
-sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
-
-import lab
-from accessibility import (
+from tests.support.pace import scaled
+from tests.support.views import lab
+from tests.support.views.accessibility import (
     THEMES,
     ZOOMED,
     focus_is_visible,
@@ -26,7 +20,7 @@ from accessibility import (
     violations,
     violations_in_both_themes,
 )
-from static import served
+from tests.support.views.static import served
 
 pytestmark = [pytest.mark.timeout(1500), *lab.marks()]
 expect = pytest.importorskip("playwright.sync_api").expect

@@ -9,8 +9,13 @@ from functools import cache
 from itertools import cycle, product
 
 import pytest
-from failure_standard import assert_explains_itself
-from judge_solution import (
+
+from superlearner.core.checking.operations import Operation
+from superlearner.teaching.definition.lesson import find_lessons
+from superlearner.teaching.grading.failure_explanation import explained
+from superlearner.teaching.grading.verdicts import judge
+from tests.support.teaching.failure_standard import assert_explains_itself
+from tests.support.teaching.judge_solution import (
     FAILED,
     LESSONS,
     SOLUTIONS,
@@ -23,12 +28,7 @@ from judge_solution import (
     observed,
     verdict_on,
 )
-from mutants import equivalent, mutants, mutants_of
-
-from superlearner.core.checking.operations import Operation
-from superlearner.teaching.definition.lesson import find_lessons
-from superlearner.teaching.grading.failure_explanation import explained
-from superlearner.teaching.grading.verdicts import judge
+from tests.support.teaching.mutants import equivalent, mutants, mutants_of
 
 pytestmark = pytest.mark.slow
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import nbformat
 import pytest
-from lesson_kit import to_try, verdicts
-from nbval_kit import run_nbval
-from solved_lessons import COURSE, labelled_cells, with_expected_output
+
+from tests.support.nbval_kit import run_nbval
+from tests.support.teaching.lesson_kit import to_try, verdicts
+from tests.support.teaching.solved_lessons import COURSE, labelled_cells, with_expected_output
 
 pytestmark = pytest.mark.timeout(300)
 FIRST, *OTHERS = COURSE

@@ -5,10 +5,10 @@ from __future__ import annotations
 import ast
 
 import pytest
-from judge_solution import LESSONS
-from stated_rules import RULES, checked, examples, rules_of
 
 from superlearner.teaching.definition.lesson import find_lessons
+from tests.support.teaching.judge_solution import LESSONS
+from tests.support.teaching.stated_rules import RULES, checked, examples, rules_of
 
 pytestmark = pytest.mark.slow
 

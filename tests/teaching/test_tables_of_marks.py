@@ -13,8 +13,11 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from marking_kit import grade, read_gradebook, write
-from table_kit import (
+
+from superlearner.teaching.definition.lesson import find_lesson
+from superlearner.teaching.marking.table_file import exclusive
+from tests.support.teaching.marking_kit import grade, read_gradebook, write
+from tests.support.teaching.table_kit import (
     CANVAS,
     FORMS,
     INTO_CANVAS,
@@ -28,9 +31,6 @@ from table_kit import (
     replace_checks,
     save,
 )
-
-from superlearner.teaching.definition.lesson import find_lesson
-from superlearner.teaching.marking.table_file import exclusive
 
 checked = pytest.fixture(replace_checks, autouse=True, name="checked")
 

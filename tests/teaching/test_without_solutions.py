@@ -15,7 +15,6 @@ from pathlib import Path
 import nbformat
 import pytest
 from click.testing import CliRunner
-from lesson_kit import untouched_verdicts, verdicts
 from nbclient import NotebookClient
 
 from superlearner._util.garbage import parse
@@ -43,6 +42,7 @@ from superlearner.teaching.learner.progress import Progress
 from superlearner.teaching.questions import Questions
 from superlearner.teaching.site.build import build_site
 from superlearner.testing import VirtualCluster
+from tests.support.teaching.lesson_kit import untouched_verdicts, verdicts
 
 COURSE = {lesson.name: lesson for lesson in find_lessons(Path(__file__).parents[2] / "lessons")}
 WITH_EXERCISES = [lesson for lesson in COURSE.values() if answers(lesson)]

@@ -11,7 +11,6 @@ import sys
 import time
 import uuid
 import weakref
-from pathlib import Path
 
 import pytest
 
@@ -450,12 +449,11 @@ def test_the_replay_names_each_actor_and_shows_the_arguments():
 @pytest.mark.slow
 @pytest.mark.full
 def test_results_are_reproducible_without_threads_sockets_or_dask():
-    code = f"""
+    code = """
 import asyncio, socket, sys, threading
 sys.modules.update(dask=None, distributed=None)
 threading.Thread.start = socket.socket.__init__ = None
-sys.path.insert(0, {str(Path(__file__).parent)!r})
-from test_explore import CarelessKiosk, explore, shop
+from tests.testing.test_explore import CarelessKiosk, explore, shop
 report = explore(shop(kiosk=CarelessKiosk), runs=100, seed=5)
 print(report.runs, report.coverage, report.counterexample.token)
 """

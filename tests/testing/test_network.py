@@ -14,7 +14,6 @@ from time import monotonic
 
 import numpy as np
 import pytest
-import raft
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -23,6 +22,7 @@ from superlearner.otp import Down, GenServer, NoReply, Reply, Stop, call, cast, 
 from superlearner.testing import Network
 from superlearner.testing.network.simulation import world
 from superlearner.testing.virtual.runaway_handlers import time_limit
+from tests.support.testing import raft
 
 
 class Puppet(GenServer):

@@ -13,7 +13,6 @@ from pathlib import Path
 
 import psutil
 import pytest
-import raft
 
 import superlearner as sl
 from superlearner._util.paths import state_dir
@@ -22,6 +21,7 @@ from superlearner.otp import Down, GenServer, Reply, call, cast, monitor, self_,
 from superlearner.testing import Network, VirtualCluster
 from superlearner.testing.network.deployment import step_log
 from superlearner.views.protocol.text import transcript
+from tests.support.testing import raft
 
 
 class Probe(GenServer):

@@ -11,7 +11,6 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-import raft
 
 from superlearner.core.checking.linearizability import Counter, Register
 from superlearner.core.checking.operations import Operation
@@ -19,6 +18,7 @@ from superlearner.otp import GenServer, Reply, call, cast, self_, send_after
 from superlearner.testing import Network, explore
 from superlearner.testing.network.simulation import violations
 from superlearner.testing.network.simulation.world import World
+from tests.support.testing import raft
 
 #: These need five members: with three, the same code happens to be safe or needs a much longer run.
 NEED_FIVE = ("votes_kept", "match_kept", "stale_reply")

@@ -2,13 +2,10 @@
 
 import statistics
 
-import chain
-import lease
-import paxos
-import primary_backup
 import pytest
 
 from superlearner.testing import explore
+from tests.support.testing import chain, lease, paxos, primary_backup
 
 PROTOCOLS = (primary_backup, lease, chain, paxos)
 RUNS = 500

@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-import undone
 from hypothesis import given, settings
 
 from superlearner.core.control.standalone import StandaloneRestarter
@@ -13,6 +12,7 @@ from superlearner.testing import Schedule, SimulatedCluster, Step, Violation, sh
 from superlearner.testing.model import invariants
 from superlearner.testing.model.schedule import NODES
 from superlearner.testing.strategies import schedules
+from tests.support.testing import undone
 
 SEEDS = 280
 #: How many seeds a mistake may survive.

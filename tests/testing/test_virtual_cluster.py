@@ -11,7 +11,6 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from browser_kit import MISSING, without
 
 import superlearner as sl
 from superlearner.errors import ReloadFailed
@@ -20,6 +19,7 @@ from superlearner.testing import VirtualCluster
 from superlearner.testing.virtual import browser
 from superlearner.testing.virtual import cluster as hosted
 from superlearner.views import dashboard, tree
+from tests.support.browser_kit import MISSING, without
 
 
 class Counter(GenServer):

@@ -12,7 +12,6 @@ import pytest
 pytest.importorskip("anywidget")
 
 import ipywidgets
-from panel_kit import ask
 
 import superlearner as sl
 from superlearner.cluster.storage.journal import Journal
@@ -26,6 +25,7 @@ from superlearner.views.controls.sample_app import shop
 from superlearner.views.live.board import _LIVE
 from superlearner.views.stage.playback import BURST
 from superlearner.views.threads import Updater
+from tests.support.views.panel_kit import ask
 
 pytestmark = pytest.mark.slow
 

@@ -6,16 +6,13 @@ Skipped without Chromium, except in CI, where a missing browser is a failure.
 from __future__ import annotations
 
 import os
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
-sys.path.insert(0, str(Path(__file__).parent))
-
-import lab
+from tests.support.views import lab
 
 pytestmark = [*lab.marks(), pytest.mark.full]
 

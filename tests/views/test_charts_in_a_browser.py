@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import pytest
-from lab import browser_page, jupyterlab, marks, open_notebook, start_all, write_notebook
-from pace import scaled
+
+from tests.support.pace import scaled
+from tests.support.views.lab import browser_page, jupyterlab, marks, open_notebook, start_all, write_notebook
 
 pytestmark = marks()
 

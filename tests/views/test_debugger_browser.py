@@ -2,15 +2,10 @@
 
 from __future__ import annotations
 
-import sys
-from pathlib import Path
-
 import pytest
-from pace import scaled
 
-sys.path.insert(0, str(Path(__file__).parent))
-
-import lab
+from tests.support.pace import scaled
+from tests.support.views import lab
 
 pytestmark = lab.marks()
 

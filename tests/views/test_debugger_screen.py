@@ -2,16 +2,7 @@
 
 from __future__ import annotations
 
-import sys
-from pathlib import Path
-
 import pytest
-
-sys.path.insert(0, str(Path(__file__).parent))
-
-import accessibility
-import lab
-from debugger_page import PANE, mount
 
 import superlearner as sl
 from superlearner.otp import GenServer, cast, self_, send_after
@@ -23,6 +14,8 @@ from superlearner.testing import Cell, Network, Row, VirtualCluster
 from superlearner.testing.network.simulation.violations import Contradiction
 from superlearner.views.protocol import display
 from superlearner.views.protocol.picture import captioned
+from tests.support.views import accessibility, lab
+from tests.support.views.debugger_page import PANE, mount
 
 pytestmark = lab.marks()
 expect = pytest.importorskip("playwright.sync_api").expect

@@ -8,12 +8,11 @@ import pytest
 
 pytest.importorskip("anywidget")
 
-from panel_kit import ask
-
 from superlearner.testing import VirtualCluster
 from superlearner.views import Dashboard
 from superlearner.views.stage.layout import stage
 from superlearner.views.stage.playback import live_playback
+from tests.support.views.panel_kit import ask
 
 
 @pytest.fixture

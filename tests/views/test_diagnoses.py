@@ -7,21 +7,17 @@ from __future__ import annotations
 
 import os
 import re
-import sys
 from contextlib import contextmanager
 from pathlib import Path
 
-import lab
 import pytest
-from accessibility import violations
-from troubled_cluster import troubled
-
-sys.path.insert(0, str(Path(__file__).parents[1] / "arsenal"))
-
-from arsenal_kit import Running
 
 import superlearner as sl
 from superlearner.cluster.local.launch import start_daemon, stop_daemon
+from tests.support.arsenal.arsenal_kit import Running
+from tests.support.views import lab
+from tests.support.views.accessibility import violations
+from tests.support.views.troubled_cluster import troubled
 
 pytestmark = [*lab.marks(), pytest.mark.full]
 

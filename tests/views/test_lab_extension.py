@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-import lab
 import pytest
-from pace import scaled
+
+from tests.support.pace import scaled
+from tests.support.views import lab
 
 pytestmark = [*lab.marks(), pytest.mark.full]
 

@@ -6,7 +6,6 @@ import json
 import os
 import time
 
-import lab
 import pytest
 
 from superlearner._util.assets import asset
@@ -15,6 +14,7 @@ from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.rows import ClusterRow, Rows
 from superlearner.views.stage.playback import Playback
 from superlearner.views.web.page import recorded
+from tests.support.views import lab
 
 pytestmark = [
     pytest.mark.full,

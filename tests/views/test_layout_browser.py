@@ -5,9 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 
-import lab
 import pytest
-from static import served
 
 from superlearner.core.history import Event
 from superlearner.core.info import NodeInfo, SandboxInfo
@@ -16,6 +14,8 @@ from superlearner.core.snapshot.rows import ClusterRow, Rows, with_rows
 from superlearner.views.stage.playback import Playback
 from superlearner.views.web.page import live_page, recorded
 from superlearner.views.web.page import page as page_of
+from tests.support.views import lab
+from tests.support.views.static import served
 
 pytestmark = [*lab.marks(), pytest.mark.full]
 

@@ -7,7 +7,6 @@ import os
 from dataclasses import replace
 from pathlib import Path
 
-import lab
 import pytest
 
 from superlearner.core.history import Event
@@ -17,6 +16,7 @@ from superlearner.core.snapshot.rows import ClusterRow, Rows, with_rows
 from superlearner.views.stage.playback import Playback
 from superlearner.views.web.page import page as page_of
 from superlearner.views.web.page import recorded
+from tests.support.views import lab
 
 pytestmark = [
     pytest.mark.full,

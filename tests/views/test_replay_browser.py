@@ -2,16 +2,11 @@
 
 from __future__ import annotations
 
-import sys
-from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).parent))
-
-import lab
 import pytest
-from pace import scaled
 
 from superlearner.cluster.local.launch import start_daemon, stop_daemon
+from tests.support.pace import scaled
+from tests.support.views import lab
 
 pytestmark = [*lab.marks(), pytest.mark.full]
 

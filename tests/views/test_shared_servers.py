@@ -11,10 +11,11 @@ import time
 from contextlib import contextmanager
 from pathlib import Path
 
-import lab
 import pytest
 from jupyter_client.manager import run_kernel
 from jupyter_core.utils import ensure_event_loop
+
+from tests.support.views import lab
 
 pytestmark = [pytest.mark.slow, pytest.mark.full]
 

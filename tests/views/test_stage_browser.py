@@ -7,9 +7,7 @@ import xml.etree.ElementTree as ET
 from dataclasses import replace
 from pathlib import Path
 
-import lab
 import pytest
-from accessibility import violations_in_both_themes
 
 import superlearner as sl
 from superlearner.core.history import Event
@@ -26,6 +24,8 @@ from superlearner.views.stage.playback import Playback, playback_of
 from superlearner.views.stage.still import still
 from superlearner.views.web.page import page as page_of
 from superlearner.views.web.page import recorded
+from tests.support.views import lab
+from tests.support.views.accessibility import violations_in_both_themes
 
 pytestmark = lab.marks()
 

@@ -7,7 +7,6 @@ import random
 from itertools import accumulate
 
 import pytest
-from pace import scaled
 
 import superlearner as sl
 from superlearner.cluster.client.checkpoint_watch import CheckpointWatch
@@ -26,6 +25,7 @@ from superlearner.views.stage.layout import stage, text
 from superlearner.views.stage.lesson_look import LESSON_LAYERS
 from superlearner.views.stage.playback import Playback, merged
 from superlearner.views.text.seats import SeatMap
+from tests.support.pace import scaled
 
 MANUAL = sl.Checkpoint(every=None)
 POLICIES = {"manual": MANUAL, "interval": sl.Checkpoint(every=2), "reply": sl.Checkpoint(durability="reply")}

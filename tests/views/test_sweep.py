@@ -10,7 +10,6 @@ from types import SimpleNamespace
 import ipywidgets
 import psutil
 import pytest
-from browser_kit import MISSING, without
 from IPython.core.events import EventManager, available_events
 from ipywidgets.widgets.widget import _instances as open_widgets
 
@@ -18,6 +17,7 @@ import superlearner as sl
 from superlearner import setting
 from superlearner.testing import VirtualCluster
 from superlearner.views import control_panel, sweep
+from tests.support.browser_kit import MISSING, without
 
 REPEAT = "Repeat on a real cluster"
 

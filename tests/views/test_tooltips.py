@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import lab
-
 from superlearner.views.panels import Chart, Plot, Series
+from tests.support.views import lab
 
 pytestmark = lab.marks()
 POSITION = """() => {

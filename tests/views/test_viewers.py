@@ -2,17 +2,7 @@
 
 from __future__ import annotations
 
-import lab
 import pytest
-from accessibility import (
-    THEMES,
-    ZOOMED,
-    focus_is_visible,
-    hidden_tab_stops,
-    violations,
-    violations_in_both_themes,
-)
-from debugger_page import PANE, mount
 from test_boards import wait_for
 from test_debugger_screen import (
     EXERCISES,
@@ -36,6 +26,16 @@ from superlearner.views.replay.saved import saved as saved_replay
 from superlearner.views.replay.storyboard import Storyboard
 from superlearner.views.web.page import document, recorded
 from superlearner.views.web.page import page as dashboard_page
+from tests.support.views import lab
+from tests.support.views.accessibility import (
+    THEMES,
+    ZOOMED,
+    focus_is_visible,
+    hidden_tab_stops,
+    violations,
+    violations_in_both_themes,
+)
+from tests.support.views.debugger_page import PANE, mount
 
 pytestmark = lab.marks()
 expect = pytest.importorskip("playwright.sync_api").expect

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import lab
-from accessibility import THEMES, violations
-from pace import scaled
+from tests.support.pace import scaled
+from tests.support.views import lab
+from tests.support.views.accessibility import THEMES, violations
 
 pytestmark = lab.marks()
 

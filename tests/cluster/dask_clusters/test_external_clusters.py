@@ -1,0 +1,146 @@
+"""The manual's first program on externally started Dask clusters, with TLS and over SSH."""
+
+from __future__ import annotations
+
+import getpass
+import json
+import os
+import shutil
+import subprocess
+import sys
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+from distributed import Client, LocalCluster, Security, SSHCluster
+
+import superlearner as sl
+from tests.support.cluster.cluster_kit import dask_by_hand, wait_for_nodes
+
+#: Debian's sshd wants this folder, and its package makes it only when it starts a server of its own.
+_SEPARATION = Path("/run/sshd")
+
+
+class Counter:
+    def __init__(self, n=0):
+        self.n = n
+
+    def increment(self):
+        self.n += 1
+        return self.n
+
+
+def counts(cluster):
+    """Count with an actor: here, in a task, and after its worker has been retired."""
+    wait_for_nodes(cluster, 2)
+    counter = cluster.actor(Counter, 41, name="counter")
+    assert counter.increment().result() == 42
+    node = next(node for node in cluster.nodes() if "counter" in node.sandboxes)
+    with cluster.get_client() as client:
+        assert client.submit(lambda: sl.connect().actor("counter").increment().result()).result() == 43
+        assert list(client.retire_workers(workers=[node.address])) == [node.address]
+    assert counter.increment().result() == 44
+
+
+def as_a_script(function, *args):
+    """Run a function of this file as a separate script: such Dask clusters leave sockets and processes behind."""
+    command = [sys.executable, __file__, function.__name__, json.dumps(args)]
+    subprocess.run(command, check=True, env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)})
+
+
+def count_with_temporary_keys():
+    with (
+        LocalCluster(n_workers=2, protocol="tls://", security=True, dashboard_address="127.0.0.1:0") as dask,
+        sl.connect(dask) as cluster,
+    ):
+        counts(cluster)
+
+
+@pytest.mark.slow
+@pytest.mark.full
+def test_a_local_dask_cluster_with_temporary_keys():
+    as_a_script(count_with_temporary_keys)
+
+
+@pytest.mark.slow
+@pytest.mark.full
+def test_commands_with_keys_in_files(tmp_path):
+    keys = Security.temporary()
+    files = {
+        "ca-file": keys.tls_ca_file,
+        "cert": keys.tls_client_cert,  # the same for all roles
+        "key": keys.tls_client_key,
+    }
+    options = []
+    for name, text in files.items():
+        (tmp_path / name).write_text(text)
+        options += [f"--tls-{name}", str(tmp_path / name)]
+    security = Security(
+        tls_ca_file=str(tmp_path / "ca-file"),
+        tls_client_cert=str(tmp_path / "cert"),
+        tls_client_key=str(tmp_path / "key"),
+        require_encryption=True,
+    )
+    with dask_by_hand(
+        tmp_path, ["a", None], scheduler=[*options, "--protocol", "tls"], worker=options
+    ) as address:
+        assert address.startswith("tls://")
+        with pytest.raises(sl.InvalidSpec, match="pass its keys"):
+            sl.connect(address)
+        with sl.connect(address, security=security) as cluster:
+            counts(cluster)
+
+
+@contextmanager
+def ssh_server(folder, port):
+    """Run an SSH server on this machine that accepts one new key; yield the client's options."""
+    for name in ("host", "user"):
+        subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", folder / name], check=True)
+    (folder / "config").write_text(
+        f"ListenAddress 127.0.0.1:{port}\nHostKey {folder}/host\nAuthorizedKeysFile {folder}/user.pub\n"
+        "StrictModes no\nUsePAM no\nPasswordAuthentication no\nPidFile none\n"
+    )
+    command = [shutil.which("sshd", path="/usr/sbin"), "-D", "-e", "-f", folder / "config"]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as server:
+        try:
+            assert "listening" in server.stderr.readline()
+            yield {
+                "port": port,
+                "username": getpass.getuser(),
+                "client_keys": [str(folder / "user")],
+                "known_hosts": None,
+            }
+        finally:
+            server.terminate()
+
+
+def count_by_ssh(options):
+    """Count on three hosts, which are all this one."""
+    here = {"host": "127.0.0.1"}
+    with (
+        SSHCluster(
+            ["127.0.0.1"] * 3,
+            connect_options=options,
+            scheduler_options={**here, "port": 0, "dashboard_address": "127.0.0.1:0"},
+            worker_options={**here, "nthreads": 1},
+        ) as dask,
+        sl.connect(dask) as cluster,
+    ):
+        counts(cluster)
+        with Client(dask) as client:
+            client.shutdown()  # Dask would leave its processes alone for some seconds
+
+
+@pytest.mark.slow
+@pytest.mark.full
+@pytest.mark.skipif(
+    not (shutil.which("sshd", path="/usr/sbin") and _SEPARATION.is_dir()), reason="there is no SSH server"
+)
+def test_a_cluster_by_ssh(tmp_path, unused_port):
+    pytest.importorskip("asyncssh")
+    with ssh_server(tmp_path, unused_port) as options:
+        as_a_script(count_by_ssh, options)
+
+
+if __name__ == "__main__":
+    globals()[sys.argv[1]](*json.loads(sys.argv[2]))

@@ -1,0 +1,14 @@
+"""The releases that are recorded beside this module, a folder each."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+RELEASED = Path(__file__).parents[2] / "released"
+RELEASES = sorted((path.parent for path in RELEASED.glob("*/recorded.json")), key=lambda folder: folder.name)
+
+
+def read(path: Path) -> Any:
+    return json.loads(path.read_text(encoding="utf-8"))
