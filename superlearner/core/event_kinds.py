@@ -33,7 +33,7 @@ KINDS = frozenset(
         *("checkpoint_failed", "checkpoint_delayed", "checkpoint_refused", "checkpoint_downloading"),
         *("stale_checkpoint", "state_on_self", "state_at_risk", "state_safe", "state_lost", "sandbox_reset"),
         # Processes
-        *("process_started", "process_exited", "process_restarted", "process_orphaned"),
+        *("process_started", "process_exited", "process_restarted", "process_orphaned", "misuse"),
         *("name_registered", "name_freed", "application_reloaded", "decision_postponed"),
         *("supervisor_changed", "supervisor_gave_up", "supervision_paused", "supervision_resumed"),
         # Only subscribers get these: a node's sample, and what happens to their connection

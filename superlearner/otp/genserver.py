@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Any, ClassVar
 
-from superlearner.otp._processes.process import Sender
+from superlearner.otp._processes.brief import head
+from superlearner.otp._processes.callback_check import missing_handler
+from superlearner.otp._processes.process import Sender, current
 from superlearner.otp.messages import NoReply
 
 
@@ -79,9 +81,7 @@ class GenServer:
         ...     [rt.call("Tickets", "next") for _ in range(2)]
         ['ticket 1', 'ticket 2']
         """
-        raise NotImplementedError(
-            f"{type(self).__name__} has no handle_call, but was called with {request!r}"
-        )
+        raise _unhandled(self, "handle_call", f"but was called with {head(request)}")
 
     def handle_cast(self, message: Any, state: Any) -> Any:
         """Return the new state, ``NoReply(state)`` or ``Stop(reason, state=...)``.
@@ -110,14 +110,12 @@ class GenServer:
         ...     rt.call("Basket", "items")
         ['book']
         """
-        raise NotImplementedError(
-            f"{type(self).__name__} has no handle_cast, but received the cast {message!r}"
-        )
+        raise _unhandled(self, "handle_cast", f"but received the cast {head(message)}")
 
     def handle_info(self, message: Any, state: Any) -> Any:
         """Handle any other message: from `send`, or a `Down`, `ExitSignal` or `Timeout`; return as from `handle_cast`.
 
-        By default, the message is dropped.
+        By default, the message is dropped, and the first one is logged as a warning.
 
         Parameters
         ----------
@@ -143,13 +141,18 @@ class GenServer:
         ...     rt.call("Heartbeats", "count")
         1
         """
+        cls = type(self)
+        process = current.get(None)
+        key = (cls.__name__, "handle_info")
+        is_deliberate = cls.handle_info is not GenServer.handle_info  # it has called super()
+        if process is not None and not is_deliberate and process.kernel.misuse.is_new(key):
+            dropped = f"so the message {head(message)} was dropped"
+            process.kernel.misuse.report(missing_handler(cls, "handle_info", dropped), key)
         return NoReply(state)
 
     def handle_continue(self, value: Any, state: Any) -> Any:
         """Handle ``continue_=value``, before any other message; return as from `handle_cast`."""
-        raise NotImplementedError(
-            f"{type(self).__name__} has no handle_continue, but was continued with {value!r}"
-        )
+        raise _unhandled(self, "handle_continue", f"but was continued with {head(value)}")
 
     def terminate(self, reason: Any, state: Any) -> Any:
         """Clean up: called after `Stop`, after a handler has raised, and on shutdown if the process traps exits."""
@@ -189,3 +192,14 @@ class GenServer:
     def restore(self, saved: Any, state: Any) -> Any:
         """Return the state after a restart from a checkpoint, given the `saved` state and the one from `init`."""
         return NoReply(saved)
+
+
+def _unhandled(server: GenServer, handler: str, consequence: str) -> NotImplementedError:
+    """Report that a server lacks a handler, and return the error that ends its process."""
+    cls = type(server)
+    if getattr(cls, handler) is not getattr(GenServer, handler):  # it has called super()
+        return NotImplementedError(f"{cls.__name__} has no {handler} for this message, {consequence}.")
+    finding = missing_handler(cls, handler, consequence)
+    if (process := current.get(None)) is not None:
+        process.kernel.misuse.report(finding, (cls.__name__, handler))
+    return NotImplementedError(finding.text)

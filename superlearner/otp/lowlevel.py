@@ -28,10 +28,12 @@ from superlearner.otp._classes.successors import find_definition
 from superlearner.otp._classes.variables import unpickling
 from superlearner.otp._pid import Pid
 from superlearner.otp._processes.brief import head
+from superlearner.otp._processes.callback_check import class_findings, explain_refusal
 from superlearner.otp._processes.class_host import ClassHost
 from superlearner.otp._processes.deadlines import Deadline, Deadlines
 from superlearner.otp._processes.gateway import Gateway, OnDown, SandboxAddress
 from superlearner.otp._processes.kernel import Kernel, label
+from superlearner.otp._processes.misuse import Finding, misuse_observers
 from superlearner.otp._processes.private_calls import PrivateCaller
 from superlearner.otp._processes.process import (
     CALL,

@@ -121,9 +121,12 @@ def child(target: Any, *args: Any, **options: Any) -> ChildSpec | SupervisorSpec
         if not args or not callable(args[0]):
             raise InvalidSpec("A Task needs a function to run: write child(Task, fn, *args).")
     elif not (is_subclass(target, GenServer) or is_function):
+        advice = f" Did you mean class {target.__name__}(GenServer)?" if isinstance(target, type) else ""
+        if isinstance(target, GenServer):
+            advice = f" Write child({type(target).__name__}, ...), without calling the class."
         raise InvalidSpec(
             f"{target!r} cannot be a child: pass a GenServer or Supervisor class, Task and a function, or a "
-            "function."
+            f"function.{advice}"
         )
     return ChildSpec(start=target, args=args, **(defaults | options))
 

@@ -79,6 +79,7 @@ def call(
         raise NotInProcess(
             f"{process.behaviour}.{process.current} is a plain function and cannot wait for a call."
         )
+    process.kernel.misuse.check_name(target, logs=False)
     if request_id is not None:
         return process.kernel.call_once(
             target, request, timeout, process.pid, validate_request_id(request_id)
@@ -315,6 +316,7 @@ def link(target: Any) -> Done:
     try:
         process.link(process.kernel.find(target))
     except NoProcess:
+        process.kernel.misuse.check_name(target, logs=False)
         address = parse_address(target)  # a pid may be given as a string
         if address is not None and isinstance(address.target, Pid):
             dead = address.target
@@ -379,6 +381,7 @@ def monitor(target: Any) -> Ref:
     'killed'
     """
     process = this_process("monitor")
+    process.kernel.misuse.check_name(target, logs=False)
     return process.kernel.monitor(process, target)
 
 
@@ -400,6 +403,7 @@ def exit_(target: Any, reason: Any = "normal") -> Done:
     try:
         other = process.kernel.find(target)
     except NoProcess:
+        process.kernel.misuse.check_name(target)
         return DONE
     if other is process:
         _signal_self(process, process.pid, reason)

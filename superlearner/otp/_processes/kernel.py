@@ -28,6 +28,7 @@ from superlearner.otp._processes.gateway import (
     parse_address,
 )
 from superlearner.otp._processes.in_place import InPlaceChanges
+from superlearner.otp._processes.misuse import MisuseReporter
 from superlearner.otp._processes.process import CALL, CAST, INFO, SYSTEM, Process, Sender
 from superlearner.otp._processes.slow_calls import SlowCalls
 from superlearner.otp.messages import Down, find_traceback, normalize_reason, plain
@@ -95,6 +96,7 @@ class Kernel:
         self.handled = 0
         self.clock = call_clock(loop)
         self.slow_calls = SlowCalls()
+        self.misuse = MisuseReporter(self)
         self.tracer: Tracer | None = None if tracer is None else tracer(self)
         #: By path in the tree: loaders of the states to restore at the first start, and the children to restart.
         self.saved_states: dict[tuple[Any, ...], Callable[[], Any]] = {}
@@ -216,6 +218,7 @@ class Kernel:
         self._check_free(name)
         self.addresses[name] = process
         process.names[name] = None
+        self.misuse.note_name(name)
         self.record("name_registered", process, name=name)
 
     def unregister(self, name: str) -> None:
@@ -270,6 +273,7 @@ class Kernel:
             _refuse_sender(target)
             address = parse_address(target)
             if address is None or address.sandbox != self.sandbox or address.target == target:
+                self.misuse.check_address(target)
                 raise NoProcess(target, self._similar_names(target)) from None
         return self.find(address.target)
 
@@ -393,6 +397,8 @@ class Kernel:
                 return
             if type(target) is not tuple and parse_address(target) is None:
                 _refuse_sender(target)
+                self.misuse.check_address(target)
+                self.misuse.check_name(target)
                 return
             try:
                 process = self.find(target)
@@ -458,6 +464,8 @@ class Kernel:
     def send_after(self, target: Any, message: Any, delay: Duration) -> Timer:
         """Send later. A name is looked up at that time; a timer for a pid is cancelled when that process exits."""
         delay = wait_seconds(delay, "seconds")
+        if not isinstance(target, str):
+            self.misuse.check_address(target)  # now, while the caller's line is known
         timer = Timer(f"#Timer<{self._ref()}>")
         owner = self.processes.get(target) if isinstance(target, Pid) else None
         if isinstance(target, Pid) and owner is None and self.remote_address(target) is None:

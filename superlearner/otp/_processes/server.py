@@ -20,6 +20,7 @@ from superlearner.errors import BadReturn
 from superlearner.otp._pid import Done, Pid
 from superlearner.otp._processes.attribute_check import AttributeCheck
 from superlearner.otp._processes.brief import brief, head
+from superlearner.otp._processes.callback_check import class_findings, explain_refusal
 from superlearner.otp._processes.class_host import ClassHost
 from superlearner.otp._processes.code_change import after_code_change, converts, why_doubtful, why_unfit
 from superlearner.otp._processes.kernel import Kernel, label
@@ -104,6 +105,7 @@ class ServerProcess(Process):
             self.adopt(server)
             result = server.init(*self.spec.args)
         except BaseException as error:
+            self._explain(self.spec.start, error)
             self._start_ended("error", exit_reason(error))
             return
         self._when_done(result, self._initialised)
@@ -113,6 +115,12 @@ class ServerProcess(Process):
         self._on_call = server.handle_call
         self._on_cast = server.handle_cast
         self._on_info = server.handle_info
+        for finding in class_findings(type(server)):
+            self.kernel.misuse.report(finding)
+
+    def _explain(self, cls: Any, error: BaseException) -> None:
+        if finding := explain_refusal(cls, error):
+            self.kernel.misuse.report(finding)
 
     def set_version(self, version: StateVersion) -> None:
         self.version = version
@@ -434,6 +442,7 @@ class ServerProcess(Process):
     def crash(self, error: BaseException, message: Any = ABSENT) -> None:
         if self.dead:
             return
+        self._explain(self.spec.start, error)
         reason = exit_reason(error)
         if isinstance(reason, Exit):
             if self.current == "handle_call" and isinstance(self._caller, PrivateCaller):

@@ -14,6 +14,7 @@ from typing import Any
 from superlearner.errors import NotSerializable
 from superlearner.otp.lowlevel import (
     Conflict,
+    explain_refusal,
 )
 from superlearner.otp.messages import explain
 from superlearner.sandbox.host.actor_class import is_private
@@ -72,6 +73,7 @@ def for_caller(error: BaseException, cls: type) -> BaseException:
     raised = error.error if isinstance(error, Raised) else error
     if isinstance(raised, _ENDING):
         return RuntimeError(f"{cls.__name__} raised {type(raised).__name__}: {raised}".removesuffix(": "))
+    explain_refusal(cls, raised, is_server=False)
     explain(raised)
     return raised
 

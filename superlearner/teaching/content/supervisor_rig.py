@@ -17,6 +17,7 @@ from superlearner.otp import (
     Exit,
     ExitSignal,
     GenServer,
+    NoReply,
     Reply,
     Timeout,
     child,
@@ -236,6 +237,10 @@ class Rig(GenServer):
     """
 
     trap_exit = True
+
+    def handle_info(self, message: Any, supervise: Any) -> NoReply:
+        """Ignore the exits that are reported after a test."""
+        return NoReply(supervise)
 
     async def handle_call(self, request: Any, sender: Any, supervise: Any) -> Reply:
         """Play one test."""

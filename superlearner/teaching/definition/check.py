@@ -18,6 +18,7 @@ from superlearner.core.checking.operations import Operation
 from superlearner.core.history import Event
 
 if TYPE_CHECKING:
+    from superlearner.otp.lowlevel import Finding
     from superlearner.teaching.protocols.finale import Finale
     from superlearner.views.replay.recording import Recording
 
@@ -131,6 +132,10 @@ class Observation:
     began: float = 0.0
     #: The runs of a `superlearner.testing.Network` that an experiment has started.
     runs: tuple[Any, ...] = field(default=(), repr=False, compare=False)
+    #: Mistakes that are independent of the exercise, such as a misspelt handler; each has a ``text`` and a ``line``.
+    findings: tuple[Finding, ...] = ()
+    #: The faults that were already active when the run was to begin, in words. Such a run is not judged.
+    forgotten_faults: tuple[str, ...] = ()
 
     def of(self, kind: str, name: str | None = None) -> list[Event]:
         """Return the events of one kind, and of one process where `name` is given, oldest first."""
@@ -413,6 +418,8 @@ class Verdict:
     began: float = 0.0
     #: Shown in place of the outcome.
     label: str = ""
+    #: See `Observation`. They are shown in place of `message` and `line`, which repeat the first one.
+    findings: tuple[Finding, ...] = ()
 
 
 def title_of(question: Question) -> str:

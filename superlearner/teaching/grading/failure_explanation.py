@@ -11,6 +11,7 @@ from superlearner.core.checking.operations import Operation
 from superlearner.core.history import Event
 from superlearner.teaching.definition.check import Evidence, Exercise, Observation, Verdict, known_at, read
 from superlearner.teaching.grading.finders import owner_at
+from superlearner.teaching.grading.findings import findings_first
 from superlearner.teaching.grading.recorder import local_names
 from superlearner.teaching.grading.verdicts import judge
 from superlearner.views.text.sentences import joined
@@ -34,6 +35,9 @@ def explained(exercise: Exercise, seen: Observation) -> Verdict:
             found = replace(found, expected=name(found.expected), observed=name(found.observed))
         verdict = replace(verdict, message=name(verdict.message), mismatch=found)
     warnings = [f"Warning: {one}" for one in read(exercise.warnings, seen) or ()]
+    if failed and seen.findings:
+        verdict = findings_first(verdict, seen)
+        warnings = []  # they repeat the findings, or can wait until those are fixed
     return replace(
         verdict,
         message=" ".join([verdict.message, *warnings]),

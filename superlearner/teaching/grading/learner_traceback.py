@@ -41,11 +41,18 @@ def line_of_event(event: Event, given: Any) -> str:
     'return self.seats'
     """
     for file, number, function in reversed(FRAME.findall(str(event.detail.get("traceback", "")))):
-        for code in set(_codes(given)):
-            lines = [line for *_, line in code.co_lines() if line]
-            same = code.co_name == function and file in (_SENT, code.co_filename)
-            if same and lines and min(lines) <= int(number) <= max(lines):
-                return linecache.getline(code.co_filename, int(number)).strip()
+        if line := line_at(given, file, int(number), function):
+            return line
+    return ""
+
+
+def line_at(given: Any, file: str, number: int, function: str) -> str:
+    """Return the line of a solution at a place that a sandbox has reported; empty if it is elsewhere."""
+    for code in set(_codes(given)):
+        lines = [line for *_, line in code.co_lines() if line]
+        same = code.co_name == function and file in (_SENT, code.co_filename)
+        if same and lines and min(lines) <= number <= max(lines):
+            return linecache.getline(code.co_filename, number).strip()
     return ""
 
 

@@ -4,16 +4,23 @@ from __future__ import annotations
 
 import ast
 import inspect
-import linecache
 import re
-from collections.abc import Iterator, Mapping
+import warnings
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
 from typing import Any
 
 from superlearner import otp
-from superlearner.teaching.grading.learner_traceback import first_line, functions, statement_of
+from superlearner.otp.lowlevel import Finding
+from superlearner.teaching.grading.solution_source import Definition, definitions
 
-#: Functions that run the coroutines they are given.
-_RUNNERS = frozenset({"create_task", "ensure_future", "gather", "run", "shield", "wait", "wait_for"})
+NOT_AWAITED = "A call in your code never ran, because it is missing an await."
+#: Functions that never run a coroutine that they are given.
+_TAKE_VALUES = (
+    *(otp.Reply, otp.NoReply, otp.Stop, otp.call, otp.cast, otp.send, otp.reply),
+    *(isinstance, len, max, min, print, sorted, str, sum),
+)
+_NEVER_AWAITED = re.compile(r"coroutine '(?:.*\.)?(\w+)' was never awaited")
 #: What Python prints about a forgotten ``await``, with the line that it shows.
 _WARNING = re.compile(
     r"^.*RuntimeWarning: coroutine .* was never awaited\n?(?:\S+ s  (?:\S+: )?  .*\n?)?"
@@ -32,6 +39,24 @@ def without_warnings(output: str) -> str:
     return _WARNING.sub("", output)
 
 
+@contextmanager
+def await_warnings() -> Iterator[list[str]]:
+    """Collect Python's warnings about a missing ``await`` in this process, instead of showing them."""
+    collected: list[str] = []
+    show_other = warnings.showwarning
+
+    def show(message: Any, *details: Any, **options: Any) -> None:
+        if not _NEVER_AWAITED.match(str(message)):
+            show_other(message, *details, **options)
+        elif str(message) not in collected:
+            collected.append(str(message))
+
+    with warnings.catch_warnings():
+        warnings.filterwarnings("always", _NEVER_AWAITED.pattern, RuntimeWarning)
+        warnings.showwarning = show
+        yield collected
+
+
 def line_without_await(given: Any) -> str:
     """Return the learner's first line that creates a coroutine and never awaits it; empty if there is none.
 
@@ -42,50 +67,51 @@ def line_without_await(given: Any) -> str:
     >>> line_without_await(forgetful), line_without_await(careful), line_without_await(patient)
     ('async def forgetful(): return call("hall", "buy")', '', '')
     """
-    for function in functions(given):
-        code = function.__code__
-        for node in ast.walk(statement_of(code)):
-            if (
-                isinstance(node, ast.AsyncFunctionDef)
-                and node.name == code.co_name
-                and first_line(node) == code.co_firstlineno
-            ):
-                for call in _never_awaited(node, function.__globals__):
-                    return linecache.getline(code.co_filename, call.lineno).strip()
-    return ""
+    return next((finding.line for finding in missing_awaits(definitions(given))), "")
 
 
-def _never_awaited(function: ast.AsyncFunctionDef, names: Mapping[str, Any]) -> Iterator[ast.Call]:
-    """Yield the calls that make a coroutine which is neither awaited nor handed to what awaits it."""
-    parts = list(ast.walk(function))
-    awaited = {id(part) for node in parts if _awaits(node) for part in ast.walk(node)}
-    calls = [node for node in parts if isinstance(node, ast.Call) and _resolve(node.func, names) is otp.call]
-    sent = {id(part) for node in calls for part in ast.walk(node) if not any(map(_awaits, ast.walk(node)))}
-    later = {part.id for part in parts if isinstance(part, ast.Name) and id(part) in awaited - sent}
-    for node in parts:
-        if isinstance(node, ast.Assign) and any(getattr(one, "id", None) in later for one in node.targets):
-            awaited |= {id(part) for part in ast.walk(node.value)}
-        elif isinstance(node, ast.Call) and getattr(node.func, "attr", "") == "append":
-            awaited |= {id(part) for part in ast.walk(node)}  # to a list that is awaited later
-    for node in parts:
-        if isinstance(node, ast.Call) and id(node) not in awaited and _makes_coroutine(node.func, names):
-            yield node
+def missing_awaits(source: Collection[Definition], warned: str = "") -> Iterator[Finding]:
+    """Yield the calls that make a coroutine which is neither awaited nor handed to something that may await it.
+
+    The source cannot tell whether a method of another object is ``async``. Python's warnings in `warned` can.
+    """
+    names = _NEVER_AWAITED.findall(warned)
+    for definition in source:
+        for call in definition.calls():
+            function = definition.resolve(call.func)
+            if function is None:
+                is_coroutine = getattr(call.func, "attr", getattr(call.func, "id", "")) in names
+            else:
+                is_coroutine = function is otp.call or inspect.iscoroutinefunction(function)
+            if is_coroutine and not _may_be_awaited(call, definition):
+                advice = "" if definition.is_async_at(call) else " Only an async def can await."
+                yield definition.finding(NOT_AWAITED + advice, call)
 
 
-def _awaits(node: ast.AST) -> bool:
-    if not isinstance(node, ast.Call):
-        return isinstance(node, ast.Await)
-    return getattr(node.func, "attr", getattr(node.func, "id", "")) in _RUNNERS
-
-
-def _makes_coroutine(called: ast.expr, names: Mapping[str, Any]) -> bool:
-    function = _resolve(called, names)
-    returned = getattr(function, "__annotations__", {}).get("return", "")
-    return inspect.iscoroutinefunction(function) or str(returned).startswith("Coroutine")
-
-
-def _resolve(node: ast.expr, names: Mapping[str, Any]) -> Any:
-    """Resolve a name such as ``call`` or ``asyncio.sleep``; return None if it is unknown."""
-    if isinstance(node, ast.Name):
-        return names.get(node.id)
-    return getattr(_resolve(node.value, names), node.attr, None) if isinstance(node, ast.Attribute) else None
+def _may_be_awaited(value: ast.AST, definition: Definition, *, is_held: bool = False) -> bool:
+    """Follow a coroutine, or with `is_held` a container that holds one, to where it is used."""
+    parent = definition.parents[value]
+    match parent:
+        case ast.Return():  # a plain function may leave the await to its caller
+            is_callback = definition.node.name == "init" or definition.node.name.startswith("handle_")
+            return not is_callback if is_held else not definition.is_async_at(value)
+        case ast.Call(func=called):
+            function = definition.resolve(called)
+            return not any(function is one for one in _TAKE_VALUES)
+        case ast.Assign(targets=[ast.Name(id=name)]) | ast.NamedExpr(target=ast.Name(id=name)):
+            uses: list[ast.AST] = [*definition.uses_of(name)]
+            if isinstance(parent, ast.NamedExpr) and _may_be_awaited(parent, definition, is_held=is_held):
+                return True
+            # A use that is itself assigned is not followed further, since that could go in a circle.
+            if isinstance(value, ast.Name) or is_held:
+                return True
+            return any(_may_be_awaited(use, definition) for use in uses)
+        case ast.Dict() | ast.List() | ast.Tuple() | ast.Set():
+            return _may_be_awaited(parent, definition, is_held=True)
+        case ast.Assign(targets=[ast.Tuple()]) | ast.For() | ast.comprehension() | ast.Subscript():
+            return is_held
+        case ast.Attribute() | ast.BinOp() | ast.AugAssign():
+            return is_held
+        case ast.Expr() | ast.Compare() | ast.UnaryOp() | ast.FormattedValue() | ast.If() | ast.While():
+            return False
+    return not isinstance(parent, ast.Match)

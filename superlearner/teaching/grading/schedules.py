@@ -13,8 +13,8 @@ from superlearner._util.immutable import immutable
 from superlearner.core.fault_kinds import sentence
 from superlearner.teaching.definition.check import Exercise, Explore, Observation
 from superlearner.teaching.grading.finders import owner_at
+from superlearner.teaching.grading.findings import with_findings
 from superlearner.teaching.grading.learner_traceback import blank_line
-from superlearner.teaching.grading.missing_await import line_without_await, without_warnings
 from superlearner.teaching.grading.recorder import MAIN
 from superlearner.teaching.grading.seeds import seeded
 from superlearner.teaching.grading.trial import STEP_TIMEOUT, Trial, observe, script_of
@@ -123,11 +123,14 @@ def run_solution(exercise: Exercise, given: Any, manager: Any = None, id: str = 
 
     Return the observation of the run that fails, or else of the last schedule.
     """
+    return with_findings(given, partial(_run_all, exercise, given, manager, id))
+
+
+def _run_all(exercise: Exercise, given: Any, manager: Any, id: str) -> Observation:
     from superlearner.testing.exploration.progress import with_progress
 
     require_assertions()
     # Checked first: a simulated cluster replaces the methods by copies without source code.
-    unawaited = line_without_await(given)
     blank = blank_line(given)
     seen = _first_run(exercise, given, manager, id)
     for seed, steps in with_progress(exercise.schedules.items()):
@@ -138,18 +141,17 @@ def run_solution(exercise: Exercise, given: Any, manager: Any = None, id: str = 
         seen = _shrunk(exercise, given, seen, id)
         if exercise.explore:
             seen = _explored(exercise, given, seen)
-    return (
-        Observation(blank=blank)
-        if _is_unfinished(exercise, seen, blank)
-        else _with_unawaited(seen, unawaited)
-    )
+    return Observation(blank=blank) if _is_unfinished(exercise, seen, blank) else seen
 
 
 def repeat(
     exercise: Exercise, failed: Observation, given: Any, manager: Any = None, id: str = "check"
 ) -> Observation:
     """Run only the case that `failed` has recorded, on other code."""
-    unawaited = line_without_await(given)
+    return with_findings(given, partial(_run_again, exercise, failed, given, manager, id))
+
+
+def _run_again(exercise: Exercise, failed: Observation, given: Any, manager: Any, id: str) -> Observation:
     blank = blank_line(given)
     rerun = exercise.rerun
     if rerun is not None:
@@ -162,11 +164,7 @@ def repeat(
         seen = replace(play(exercise, failed.steps, given, None, id), seed=failed.seed, shrunk=failed.shrunk)
     else:
         seen = _first_run(exercise, given, manager, id)
-    return (
-        Observation(blank=blank)
-        if _is_unfinished(exercise, seen, blank)
-        else _with_unawaited(seen, unawaited)
-    )
+    return Observation(blank=blank) if _is_unfinished(exercise, seen, blank) else seen
 
 
 def _is_unfinished(exercise: Exercise, seen: Observation, blank: str) -> bool:
@@ -178,10 +176,6 @@ def _first_run(exercise: Exercise, given: Any, manager: Any, id: str) -> Observa
     if exercise.schedule or exercise.schedules:
         return play(exercise, exercise.schedule, given, manager, id)
     return observe(script_of(exercise), given, manager, id)
-
-
-def _with_unawaited(seen: Observation, line: str) -> Observation:
-    return replace(seen, unawaited=line, output=without_warnings(seen.output)) if line else seen
 
 
 def _shrunk(exercise: Exercise, given: Any, seen: Observation, id: str) -> Observation:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import threading
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Callable, Coroutine, Iterator, Mapping
 from typing import Any
 
 from superlearner._util.durations import Duration, in_seconds, optional_timeout
@@ -17,10 +17,11 @@ from superlearner.core.checking.operations import Operation
 from superlearner.core.childspec import ChildSpec, SupervisorSpec
 from superlearner.core.history import Event
 from superlearner.errors import CallTimeout, NoProcess, NoSandbox, StartFailed, SuperlearnerError
+from superlearner.otp.lowlevel import Finding, misuse_observers
 from superlearner.teaching.definition.check import Exercise, Observation, Raised, Step
 from superlearner.teaching.grading.comparable import comparable, short
 from superlearner.teaching.grading.kernel_history import own_labels
-from superlearner.teaching.grading.learner_traceback import line_of_error, line_of_event
+from superlearner.teaching.grading.learner_traceback import line_at, line_of_error, line_of_event
 from superlearner.teaching.grading.recorder import EVENTS_TIMEOUT, MAIN, ClusterRecorder, traced
 from superlearner.views.stage.option_notes import option_notes
 
@@ -36,6 +37,7 @@ SHUTDOWN = 0.5
 _SHUTDOWN_REASONS = ("shutdown", "destroyed")
 #: Prefixes of the kinds of event that background work reports at any time, also during that clean-up.
 _BACKGROUND_EVENTS = (
+    "misuse",
     "slow_call",
     "alert_",
     "checkpoint_",
@@ -84,6 +86,8 @@ class Trial:
         self.failed_action: Raised | None = None
         #: What was printed in a simulation of the script's own.
         self.output = ""
+        #: What the script has found in such a simulation; see `Observation`.
+        self.findings: list[Finding] = []
         self._met_breakpoint = False
         self._id = id
         self._record = record
@@ -451,7 +455,7 @@ def observe(
     crash = None
     aborted = None
     line = ""
-    with ClusterRecorder(manager, id, replayable=not quick) as record:
+    with ClusterRecorder(manager, id, replayable=not quick) as record, _simulated_findings() as simulated:
         trial = Trial(given, manager, id, record)
         try:
             with skipping_breakpoints(trial.skip_breakpoint):
@@ -489,8 +493,33 @@ def observe(
             began=record.began,
             line=line or trial.line or (line_of_event(died, given) if died else ""),
             died=died,
+            findings=(*_recorded_findings(events, given), *simulated, *trial.findings),
             run=None if quick else record.run,
         )
+
+
+@contextlib.contextmanager
+def _simulated_findings() -> Iterator[dict[Finding, None]]:
+    """Collect the findings of the simulations that a script runs itself, which no cluster records."""
+    found: dict[Finding, None] = {}
+    thread = threading.get_ident()
+
+    def add(finding: Finding) -> None:
+        if threading.get_ident() == thread:
+            found[finding] = None
+
+    misuse_observers.append(add)
+    try:
+        yield found
+    finally:
+        misuse_observers.remove(add)
+
+
+def _recorded_findings(events: tuple[Event, ...], given: Any) -> Iterator[Finding]:
+    for event in events:
+        if event.kind == "misuse":
+            place = {name: event.detail[name] for name in ("file", "number", "function")}
+            yield Finding(event.detail["text"], line_at(given, **place), **place)
 
 
 def without_earlier_epochs(events: tuple[Event, ...]) -> tuple[Event, ...]:

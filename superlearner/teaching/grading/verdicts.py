@@ -25,6 +25,7 @@ from superlearner.teaching.definition.check import (
     read,
 )
 from superlearner.teaching.grading.comparable import short
+from superlearner.teaching.grading.missing_await import NOT_AWAITED
 
 #: The start of the message for a crash that none of the exercise's known mistakes explains.
 CRASHED = "It crashed during the check. "
@@ -43,12 +44,16 @@ RAISED_HINTS = {
     "required positional argument": "A function was called with too few arguments. Compare that call, or the "
     "one that starts the process, with one that works.",
     "CallTimeout": "The reply took longer than this call's timeout. How long can a recovery take?",
+    "() takes no arguments": "A plain class receives its arguments in `__init__`, with two underscores on each side.",
+    "'dict' object has no attribute": "A dictionary has no such method or attribute. An entry is read with brackets, "
+    'as in `state["key"]`.',
+    ".init returned None": "`init` must return the initial state, which the handlers then get as an argument.",
     "AttributeError": "This value has no such attribute. Is the name spelled as where it is assigned, and does the "
     "value have the type that you expect?",
     "BadReturn": "Every handler must return something: Reply(answer, new_state) for a call, otherwise the new state.",
     "IndexError": "The list is shorter than your code expects. What if it is empty?",
     "KeyError": "The dictionary does not have this key. What if it was removed, or never added?",
-    "NameError": "This name is not defined here. Is it spelled exactly as in its definition?",
+    "NameError": "This name is not defined here. Is it spelled exactly as in its definition, and imported?",
     "string indices must be integers": "Your code looks up a key in a string. Was it a string from the start? Look "
     "at what each Reply keeps as the state.",
     "unexpected keyword argument": "This function has no such option. `help()` on the function lists its options.",
@@ -60,7 +65,6 @@ RAISED_HINTS = {
 _PROCESS_HINTS = {
     "AttributeError": "A value is not what your code expects. Is the name spelled correctly? If this is a GenServer, "
     "its data arrives in the state argument, and not in self.",
-    "TypeError": "Your code received a value of an unexpected type. Which kinds of message reach it?",
 }
 
 #: Exit reasons that indicate a programming error. Such a solution never passes, even if a restart hides the error.
@@ -73,6 +77,19 @@ _CODE_ERRORS = (
     "NameError: ",
     "TypeError: ",
     "UnboundLocalError: ",
+)
+
+#: Further errors that do so, unless they are raised on purpose. They only keep a known mistake from being blamed.
+_SLIPS = (
+    "CallsItself: ",
+    "ImportError: ",
+    "ModuleNotFoundError: ",
+    "NotInProcess: ",
+    "RecursionError: ",
+    "RuntimeError: ",
+    "StopIteration",
+    "ValueError: ",
+    "ZeroDivisionError: ",
 )
 
 #: Replaces the explanation of a result that the lesson's original code does not produce.
@@ -94,6 +111,8 @@ def judge(exercise: Exercise, seen: Observation) -> Verdict:
 
 
 def _first_verdict(exercise: Exercise, seen: Observation) -> Verdict:
+    if seen.forgotten_faults:
+        return not_judged(exercise.id, seen.forgotten_faults)
     if seen.untouched:
         text = "There is still a ... in the cell above. Replace it, run that cell, then run this one again."
         return Verdict(exercise.id, "not tried", text, line=seen.blank)
@@ -101,18 +120,26 @@ def _first_verdict(exercise: Exercise, seen: Observation) -> Verdict:
         return Verdict(exercise.id, "not tried", f"{CHECK_FAILED}Run it again. {seen.check_error}")
     if seen.unawaited and judge(exercise, replace(seen, unawaited="")).outcome != "passed":
         # Any other finding would be a consequence of this.
-        text = "A call in your code never ran, because it is missing an await."
-        return Verdict(exercise.id, "wrong", text, hint=RAISED_HINTS["coroutine"], line=seen.unawaited)
+        return Verdict(exercise.id, "wrong", NOT_AWAITED, hint=RAISED_HINTS["coroutine"], line=seen.unawaited)
     if seen.aborted is not None:
         # The record is incomplete, so other findings would be unreliable.
         return Verdict(exercise.id, "wrong", seen.aborted, _exits(seen)[-EXITS:], _hint_for(seen.aborted))
-    errors = [event for event in seen.of("process_exited") if _is_code_error(event)]
+    errors = [event for event in seen.of("process_exited") if is_code_error(str(event.reason))]
+    slips = errors or _slips(seen)
     for mistake in exercise.mistakes:
         evidence = read(mistake.found, seen)
         # After a programming error, only a mistake about that error counts.
-        if evidence is not None and (not errors or (evidence and all(e in errors for e in evidence))):
+        if evidence is not None and (not slips or (evidence and all(e in slips for e in evidence))):
             outcome: Outcome = "crashed" if seen.crash is not None or errors else "wrong"
-            return Verdict(exercise.id, outcome, mistake.message, tuple(evidence), mistake.hint, mistake.id)
+            return Verdict(
+                exercise.id,
+                outcome,
+                mistake.message,
+                tuple(evidence),
+                mistake.hint,
+                mistake.id,
+                line=seen.line,
+            )
     bad_return = next((event for event in errors if "BadReturn: " in str(event.reason)), None)
     if bad_return is not None:
         return _bad_return(exercise, bad_return)
@@ -128,8 +155,29 @@ def _first_verdict(exercise: Exercise, seen: Observation) -> Verdict:
     return Verdict(exercise.id, "wrong", f"{_NOT_YET} Seen: {got or 'no answers'}.")
 
 
-def _is_code_error(event: Event) -> bool:
-    return str(event.reason).removeprefix("superlearner.errors.").startswith(_CODE_ERRORS)
+def not_judged(about: str, faults: tuple[str, ...]) -> Verdict:
+    """Return the verdict on a run that faults from elsewhere would distort."""
+    which = (
+        "A fault that was injected earlier is"
+        if len(faults) == 1
+        else "Faults that were injected earlier are"
+    )
+    text = f"{which} still active on this cluster: {'; '.join(faults)}. That could change the result."
+    return Verdict(about, "not tried", text, label="not judged")
+
+
+def is_code_error(reason: str) -> bool:
+    """Return whether the summary of an exception indicates a programming error."""
+    return reason.removeprefix("superlearner.errors.").startswith(_CODE_ERRORS)
+
+
+def _slips(seen: Observation) -> list[Event]:
+    """Return the exits with an error that the learner's line has caused by accident, and that no fault explains."""
+    if seen.died is None or seen.line.startswith(("raise", "assert")):
+        return []
+    if not str(seen.died.reason).removeprefix("superlearner.errors.").startswith(_SLIPS):
+        return []
+    return [event for event in seen.events if event.reason == seen.died.reason]
 
 
 def _bad_return(exercise: Exercise, died: Event) -> Verdict:
@@ -138,6 +186,9 @@ def _bad_return(exercise: Exercise, died: Event) -> Verdict:
     handler, _, rest = text.partition(" returned ")
     if rest.startswith("None"):
         text = f"{handler} returned nothing. Is there a case for each message, and does each case end in a return?"
+        if handled := died.detail.get("message"):
+            _kind, _, message = handled.partition(" ")
+            text += f" It had received {message}."
     elif handler.endswith(".handle_call"):
         value = rest.partition(": return ")[0]
         text = f"{handler} returned {value} and not a Reply. What does the caller get, and what does the process keep?"

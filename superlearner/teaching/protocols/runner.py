@@ -26,6 +26,7 @@ from superlearner.teaching.definition.check import (
 )
 from superlearner.teaching.grading import seeds
 from superlearner.teaching.grading.budget import Costs, budget_mismatch, budget_trace, exceeded
+from superlearner.teaching.grading.findings import unnoticed_errors
 from superlearner.teaching.grading.printed import printed_by_members
 from superlearner.teaching.grading.real_clock import REAL_CLOCK, reads_real_clock
 from superlearner.teaching.grading.thorough import effort
@@ -309,6 +310,8 @@ def _keep(suite: Suite, trial: Trial, title: str, run: NetworkRun) -> None:
     answers.update(title=title, run=run, traces=[Trace(heading, (), shown)])
     if violation is None:
         return
+    if violation.property != "crash":
+        trial.findings += unnoticed_errors(shown.trace)
     if violation.property != "endless_loop" and reads_real_clock(shown.branch):
         answers["warnings"].append(REAL_CLOCK)
     if violation.property in ("crash", "endless_loop"):

@@ -34,6 +34,7 @@ from superlearner.teaching.definition.lesson import Lesson, find_lesson
 from superlearner.teaching.grading.comparable import comparable
 from superlearner.teaching.grading.thorough import thoroughly
 from superlearner.teaching.housekeeping.fault_alerts import acknowledge_own
+from superlearner.teaching.housekeeping.forgotten_faults import forgotten_faults
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.teaching.learner.progress import Progress, completion, is_done
 from superlearner.teaching.questions import (
@@ -142,6 +143,8 @@ class Questions:
         cluster = self._context.connect()
         if not cluster.real:
             return show_note("Finale", FINALE_NEEDS_REAL)
+        if faults := forgotten_faults(cluster):
+            return results.offer_to_heal(cluster, exercise, faults)
         if not self.lesson.has_solutions and not exercises.passes(self._context, exercise, given):
             return unfinished.note([exercise])
         restore_nodes(cluster)

@@ -17,9 +17,11 @@ from superlearner.teaching.grading.learner_traceback import untouched_line
 from superlearner.teaching.grading.recorder import with_recorded_events
 from superlearner.teaching.grading.schedules import describe_steps, play, repeat, run_solution
 from superlearner.teaching.grading.thorough import THOROUGH_FACTOR, effort
+from superlearner.teaching.housekeeping.forgotten_faults import forgotten_faults
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.teaching.questions import results
 from superlearner.teaching.questions.context import LessonContext, NoQuestion
+from superlearner.teaching.ui import feedback
 from superlearner.teaching.ui.feedback import Shown, show_note
 
 _RERUN = "q.rerun() repeats only this case, with your current code."
@@ -46,6 +48,8 @@ def check(
             seen = with_recorded_events(
                 cluster, sandbox, seen, lambda seen: read(exercise.passed, seen) is not None
             )
+        if seen.forgotten_faults:
+            return results.offer_to_heal(cluster or context.cluster, exercise, seen.forgotten_faults)
         verdict = _judge(context, exercise, given, seen)
         if verdict.outcome == "passed":
             verdict = replace(verdict, costs=_costs(context, exercise, seen, cluster))
@@ -70,6 +74,8 @@ def rerun(context: LessonContext, about: str | None, given: Any) -> Shown:
         return check(context, exercise, given, None, None, Observation())
     with interruptible():
         seen = _run(context, exercise, given, None, failed)
+    if seen.forgotten_faults:
+        return results.offer_to_heal(context.cluster, exercise, seen.forgotten_faults)
     verdict = explained(exercise, seen)
     if verdict.outcome == "passed":
         again = f'q.check("{about}", {exercise.defines})'
@@ -214,7 +220,11 @@ def passes(context: LessonContext, exercise: Exercise, given: Any) -> bool:
             return False
     # The check's cell may have been skipped, or the solution changed since.
     with interruptible():
-        return _judge(context, exercise, given, _run(context, exercise, given)).outcome == "passed"
+        seen = _run(context, exercise, given)
+        if seen.forgotten_faults:
+            feedback.show(results.offer_to_heal(context.cluster, exercise, seen.forgotten_faults))
+            return False
+        return _judge(context, exercise, given, seen).outcome == "passed"
 
 
 def _run(
@@ -237,6 +247,8 @@ def _run(
         problem = f"{name} must be a class. Does its cell begin with “class {name}”?"
     elif blank := untouched_line(given, _starter(context, exercise)):
         return Observation(blank=blank)
+    elif cluster is not None and (faults := forgotten_faults(cluster, is_used=_runs_on_cluster(exercise))):
+        return Observation(forgotten_faults=faults)
     else:
         id = _sandbox_id(context, exercise)
         other_nodes = restore_nodes(cluster) if exercise.needs_cluster else None
@@ -245,6 +257,11 @@ def _run(
         )
         return replace(seen, other_nodes=other_nodes)
     return Observation(broken_off=problem)
+
+
+def _runs_on_cluster(exercise: Exercise) -> bool:
+    """Return whether a solution runs in sandboxes, and not only in simulations of the check's own."""
+    return exercise.needs_cluster or not exercise.traces
 
 
 def _sandbox_id(context: LessonContext, exercise: Exercise) -> str:

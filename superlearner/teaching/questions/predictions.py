@@ -131,6 +131,8 @@ def conclude(context: LessonContext, prediction: Prediction, seen: Observation) 
 
 def show_comparison(context: LessonContext, prediction: Prediction, seen: Observation) -> Shown:
     """Compare a prediction with the record of its experiment, and show the verdict."""
+    if seen.forgotten_faults:
+        return results.offer_to_heal(context.cluster, prediction, seen.forgotten_faults)
     verdict = _compare(context, prediction, seen)
     certain = context.memory.sure.get(prediction.id) == "certain"
     _mark(context, prediction, {"passed": "true", "wrong": "false"}.get(verdict.outcome))

@@ -7,7 +7,9 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from superlearner.errors import SuperlearnerError
 from superlearner.teaching.definition.check import Exercise, Observation, Question, Verdict
+from superlearner.teaching.grading.verdicts import not_judged
 from superlearner.teaching.questions import hints
 from superlearner.teaching.questions.context import LessonContext
 from superlearner.teaching.ui.choices import stacked, with_actions
@@ -15,9 +17,11 @@ from superlearner.teaching.ui.feedback import Shown, debugger_verdict, show_note
 from superlearner.teaching.ui.replay import ProtocolReplay, replace_widget, replay_of
 from superlearner.teaching.ui.stage_layers import layers_of
 from superlearner.views.stage.predictions import MARKS
+from superlearner.views.text.error_text import explain
 
 HINT = "q.hint() gives a hint."
 REPLAY = "q.replay() shows it."
+_HEAL = "cluster.chaos.heal() ends all faults, also those of other notebooks. Then run this cell again."
 
 
 def record(context: LessonContext, about: str, verdict: Verdict) -> str:
@@ -92,6 +96,21 @@ def show(
 
         widget = stacked([widget or HTML(clicked.html), stage])
     return replace(shown, widget=replace_widget(f"verdict {question.id}", widget))
+
+
+def offer_to_heal(cluster: Any, question: Question, faults: tuple[str, ...]) -> Shown:
+    """Show the faults because of which a run is not judged, with a button that heals them. Nothing is saved."""
+    shown = show_verdict(not_judged(question.id, faults), question, notes=[_HEAL])
+    widget = with_actions(shown.html, {"Heal all faults": partial(_heal, cluster)})
+    return replace(shown, widget=replace_widget(f"verdict {question.id}", widget))
+
+
+def _heal(cluster: Any) -> Shown:
+    try:
+        cluster.chaos.heal()
+    except SuperlearnerError as error:  # a button's exception would only reach the server's log
+        return show_note("Not healed", explain(error))
+    return show_note("Healed", "No fault is active now. Run this cell again.")
 
 
 def _hint_lines(context: LessonContext, about: str) -> list[tuple[str, str]]:

@@ -20,6 +20,7 @@ from superlearner.teaching.grading.kernel_history import interruptible
 from superlearner.teaching.grading.printed import printed_by_members
 from superlearner.teaching.grading.recorder import MAIN, ClusterRecorder
 from superlearner.teaching.grading.verdicts import RAISED_HINTS
+from superlearner.teaching.housekeeping.forgotten_faults import forgotten_faults
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.teaching.ui.feedback import Shown, show
 from superlearner.teaching.ui.replay import LiveStage
@@ -48,10 +49,12 @@ class Experiment(Observer):
         self._started = 0
         self._is_running = False
         self._other_nodes: str | None = None
+        self._faults: tuple[str, ...] = ()
         self._runs: list[Any] = []
 
     def __enter__(self) -> Self:
-        self._other_nodes = restore_nodes(self._cluster)
+        self._faults = forgotten_faults(self._cluster)
+        self._other_nodes = None if self._faults else restore_nodes(self._cluster)
         self._record.left_over = {info.id for info in self._cluster.sandboxes()}
         with ExitStack() as cleanup:
             cleanup.enter_context(cell_output.hidden("traced"))  # the verdict shows what they print
@@ -69,6 +72,11 @@ class Experiment(Observer):
         """Judge the prediction. A cluster error is a valid result: it is printed, not raised."""
         self._is_running = False
         expected = error is None or isinstance(error, SuperlearnerError)
+        if self._faults and not self._runs:  # a simulated protocol is not affected
+            # Also after an exception or an interrupt, which the faults may have caused.
+            self._cleanup.close()
+            show(self._compare(Observation(forgotten_faults=self._faults)))
+            return expected
         try:
             with interruptible():
                 if isinstance(error, KeyboardInterrupt):

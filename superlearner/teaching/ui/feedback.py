@@ -125,12 +125,14 @@ def show_verdict(
     remarks = list(notes)
     outcome = verdict.label or outcome_word(question, verdict.outcome)
 
+    leading = [(one.text, one.line) for one in verdict.findings] or [(verdict.message, verdict.line)]
+
     # The plain text.
-    lines = [f"[{outcome}] {title}", f"  {verdict.message}"]
+    lines = [f"[{outcome}] {title}"]
+    for said, line in leading:
+        lines += [f"  {said}", *([f"  {_LINE}", f"    {line}"] if line else [])]
     mismatch = _mismatch_rows(verdict)
     lines += [f"  {name}: {said}".replace("\n", "\n    ") for name, said in mismatch]
-    if verdict.line:
-        lines += [f"  {_LINE}", f"    {verdict.line}"]
     costs = [
         (label, f"{round(yours, 2):g}", f"{round(worked, 2):g}") for label, yours, worked in verdict.costs
     ]
@@ -156,14 +158,16 @@ def show_verdict(
     # The same as HTML.
     colour = _PLAIN if outcome == _PREDICTED["wrong"] else _COLOURS[verdict.outcome]
     badge = f'<span style="background:{colour};color:#fff;border-radius:3px;padding:1px 7px">{outcome}</span>'
-    body = f"<p style='margin:.5em 0'>{escape(verdict.message)}</p>"
+    body = ""
+    for said, line in leading:
+        body += f"<p style='margin:.5em 0'>{escape(said)}</p>"
+        if line:
+            body += f"<div style='opacity:.85'>{_LINE}</div><pre style='margin:.2em 0 .6em 1em'>{escape(line)}</pre>"
     body += "".join(
         f"<div style='display:flex'><b style='flex:0 0 6em'>{name}</b>"
         f"<span style='white-space:pre-wrap'>{escape(said)}</span></div>"
         for name, said in mismatch
     )
-    if verdict.line:
-        body += f"<div style='opacity:.85'>{_LINE}</div><pre>{escape(verdict.line)}</pre>"
     if costs:
         body += _html_lines(f"{_COSTS} ({origin(real)}):", [("", "yours", "worked solution"), *costs])
     body += _html_lines(heading, recorded)
@@ -189,7 +193,13 @@ def debugger_verdict(
         if verdict.outcome != "crashed":  # otherwise the rest only repeats that
             rows["Observed"] = message
         message = ""
-    if verdict.line:
+    leading = []
+    for finding in verdict.findings:
+        if finding.text != message and rows["Observed"] not in finding.text:
+            leading.append(("Also", finding.text))
+        if finding.line:
+            leading.append(("Your line", finding.line))
+    if verdict.line and not verdict.findings:
         rows["Your line"] = verdict.line
 
     length = count(len(verdict.output.splitlines()), "line")
@@ -202,7 +212,7 @@ def debugger_verdict(
         "title": exercise.title,
         "message": message,
         "written": written_for(lesson, exercise, trace.run.trace.sources),
-        "rows": list(rows.items()),
+        "rows": [*leading, *rows.items()],
         "notes": [f"{trace.heading}.", *notes],
         "extras": [(title, text) for title, text in extras.items() if text],
     }

@@ -62,6 +62,7 @@ SENTENCES: dict[str, Row] = {
         WARNING,
         "{who} keeps {on_self} outside its state; such data is reset on restore from a checkpoint.",
     ),
+    "misuse": (WARNING, "{who}: {text}"),
     "process_orphaned": (WARNING, "{who} could not be terminated and was abandoned."),
     # Sandboxes
     "sandbox_created": (STARTING, "{sandbox} was created{on}{in_epoch}."),

@@ -224,6 +224,7 @@ class Instance(_Loop, MemberGateway[Message]):
 
         self.kernel = self.create_kernel(self)
         self.kernel.aliases = world.addresses
+        self.kernel.misuse.warn = self._warn
         behaviour, *arguments = world.network.start(member.name, member.disk)
         spec = ChildSpec(id=member.name, start=behaviour, args=tuple(arguments))
         self.add_server(member.name, spec, self._process_crashed)
@@ -355,6 +356,10 @@ class Instance(_Loop, MemberGateway[Message]):
     def _task_done(self, task: asyncio.Task[Any]) -> None:
         if (error := task_error(task)) is not None:
             self.world.background_error(self.member.name, error)
+
+    def _warn(self, warning: str) -> None:
+        self.world.warn(warning)
+        self.world.note(self.member.name, "error", warning)
 
     def _process_crashed(self, traceback: str) -> None:
         # Ignore a stopped instance: `stop` closes the coroutines, which their processes mistake for a crash.

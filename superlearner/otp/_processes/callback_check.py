@@ -1,0 +1,170 @@
+"""Compares the methods of a GenServer's class with the callbacks that the runtime calls."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Iterator
+from difflib import get_close_matches
+from types import FunctionType
+from typing import Any
+from weakref import WeakKeyDictionary
+
+from superlearner._util.user_code import is_user_code
+from superlearner.otp._processes.misuse import Finding
+
+#: The arguments of each callback but ``init``, which gets those of its child spec.
+_ARGUMENTS = {
+    "handle_call": ("request", "sender", "state"),
+    "handle_cast": ("message", "state"),
+    "handle_info": ("message", "state"),
+    "handle_continue": ("value", "state"),
+    "terminate": ("reason", "state"),
+    "code_change": ("old_version", "state"),
+    "format_status": ("state",),
+    "restore": ("saved", "state"),
+}
+#: If one of these is misspelt, its default applies without any error.
+_SILENT_DEFAULTS = ("init", "terminate", "code_change", "trap_exit")
+#: A simulation starts the same class thousands of times.
+_found: WeakKeyDictionary[type, tuple[Finding, ...]] = WeakKeyDictionary()
+
+
+def class_findings(cls: type) -> tuple[Finding, ...]:
+    """Return what is wrong with the definitions of a GenServer's callbacks."""
+    if cls not in _found:
+        _found[cls] = tuple(_findings(cls))
+    return _found[cls]
+
+
+def missing_handler(cls: type, handler: str, consequence: str) -> Finding:
+    """Say that a class lacks a handler, and which of its methods may have been meant for it."""
+    text = f"{cls.__name__} has no {handler}, {consequence}."
+    members = _members(cls)
+    advice = f"Define {handler}(self, {', '.join(_ARGUMENTS[handler])}) in the class."
+    if "handle_cast" in members or handler == "handle_cast":
+        advice += " A call goes to handle_call, a cast to handle_cast, and any other message to handle_info."
+    return _near_miss(members, handler, text) or Finding(f"{text} {advice}")
+
+
+def _members(cls: type) -> dict[str, Any]:
+    """Return the attributes of a class, without the defaults of `GenServer`."""
+    own = [base for base in cls.__mro__ if base.__module__ not in ("builtins", "superlearner.otp.genserver")]
+    return {name: member for base in reversed(own) for name, member in vars(base).items()}
+
+
+def _used_names(members: dict[str, Any]) -> set[str]:
+    """Return the attributes and globals that a class's methods mention."""
+    codes = [member.__code__ for member in members.values() if isinstance(member, FunctionType)]
+    inner = [part for code in codes for part in code.co_consts if inspect.iscode(part)]
+    return {name for code in (*codes, *inner) for name in code.co_names}
+
+
+def _findings(cls: type) -> Iterator[Finding]:
+    members = _members(cls)
+    used = _used_names(members)
+    for name, member in members.items():
+        if not isinstance(member, FunctionType) or not is_user_code(member.__code__):
+            continue
+        if name in used and name in _ARGUMENTS and not name.startswith("handle_"):
+            continue  # a helper that happens to be called `restore`, for example
+        if name == "__init__" and "init" not in members:
+            yield Finding.at(
+                f"{cls.__name__} defines __init__, but no init. A GenServer receives its arguments in init, without "
+                "underscores, which returns the initial state.",
+                member.__code__,
+            )
+        elif problem := _parameter_problem(name, member):
+            yield Finding.at(f"{cls.__name__}.{name} {problem}", member.__code__)
+    for name in _SILENT_DEFAULTS:
+        if name not in members and (found := _near_miss(members, name, f"{cls.__name__} has no {name}.")):
+            yield found
+
+
+def _parameter_problem(name: str, method: FunctionType) -> str:
+    """Say why a method's parameters do not fit the arguments of the callback `name`; empty if they do."""
+    code = method.__code__
+    if code.co_flags & inspect.CO_VARARGS:
+        return ""
+    parameters = code.co_varnames[: code.co_argcount]
+    required = len(parameters) - len(method.__defaults__ or ())
+    has_self = parameters[:1] == ("self",)
+    if name == "init" and not has_self and (not required or "self" in code.co_names):
+        return _missing_self(method)
+    if name not in _ARGUMENTS:
+        return ""
+
+    expected = ("self", *_ARGUMENTS[name])
+    advice = f"Write {name}({', '.join(expected)})."
+    if not required <= len(expected) <= len(parameters):
+        problem = "has the wrong number of parameters" if has_self else "is missing self, its first parameter"
+        return f"{problem}. {advice}"
+    misplaced = [
+        one for one, due in zip(parameters, expected, strict=False) if one != due and one in expected
+    ]
+    return f"has its parameters in the wrong order. {advice}" if len(misplaced) > 1 else ""
+
+
+def _missing_self(method: FunctionType) -> str:
+    parameters = ("self", *method.__code__.co_varnames[: method.__code__.co_argcount])
+    return f"is missing self, its first parameter. Write {method.__name__}({', '.join(parameters)})."
+
+
+def explain_refusal(cls: type, error: BaseException, *, is_server: bool = True) -> Finding | None:
+    """If Python has refused the arguments for a method of `cls`, add the cause to its `TypeError`, and return it."""
+    if type(error) is not TypeError or len(error.args) != 1 or not isinstance(error.args[0], str):
+        return None
+    finding = _why_refused(cls, str(error), is_server=is_server)
+    if finding is not None and finding.text not in str(error):
+        error.args = (f"{error}. {finding.text}",)
+    return finding
+
+
+def _why_refused(cls: type, message: str, *, is_server: bool) -> Finding | None:
+    # The method never ran, so only the message says which one it was.
+    called, _, complaint = message.partition("() ")
+    members = _members(cls)
+    if (called, complaint) == (cls.__name__, "takes no arguments") and not is_server:
+        return Finding(f"{called} has no __init__, with two underscores on each side, to receive them.")
+    for name, method in members.items():
+        if not isinstance(method, FunctionType) or called not in (method.__qualname__, name):
+            continue
+        code = method.__code__
+        for finding in class_findings(cls) if is_server else ():
+            if finding.function == name:
+                return finding
+        if called != method.__qualname__:
+            continue
+        has_one_too_many = complaint.startswith("takes") and f" but {code.co_argcount + 1} w" in complaint
+        if has_one_too_many and "self" not in code.co_varnames[: code.co_argcount]:
+            return Finding.at(f"{cls.__name__}.{name} {_missing_self(method)}", code)
+        if is_server and name in ("init", "__init__"):
+            rule = "and __init__ gets none" if name == "__init__" else "so the two must match"
+            return Finding.at(
+                f"The arguments in child({cls.__name__}, ...) are passed to init, {rule}.", code
+            )
+    return None
+
+
+def _near_miss(members: dict[str, Any], wanted: str, text: str) -> Finding | None:
+    """Add to `text` the attribute whose name is nearly `wanted`, if there is one that the class itself never uses."""
+    codes = {name: member.__code__ for name, member in members.items() if isinstance(member, FunctionType)}
+    used = {"init", "__init__", *_ARGUMENTS, *_used_names(members)}
+    candidates = members if wanted == "trap_exit" else codes
+    unused = {_stem(name): name for name in candidates if name not in used}
+    near = get_close_matches(_stem(wanted), unused, n=1, cutoff=0.75)
+    # The misspelling may also be in the part that the stem leaves out.
+    near = near or [stem for stem in unused if get_close_matches(wanted, [unused[stem]], cutoff=0.9)]
+    if not near:
+        return None
+    name = unused[near[0]]
+    return Finding.at(f"{text} Should {name} be called {wanted}?", codes.get(name))
+
+
+def _stem(name: str) -> str:
+    """Return the part of a name that tells callbacks apart.
+
+    >>> _stem("handleInfo"), _stem("on_info"), _stem("initialize")
+    ('info', 'info', 'init')
+    """
+    stem = name.lower().removeprefix("on_").replace("_", "").removeprefix("handle")
+    return stem.removesuffix("ialize").removesuffix("ialise")
