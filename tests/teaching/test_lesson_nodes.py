@@ -65,4 +65,4 @@ def test_node_under_fault_is_named(cluster, capsys):
         cluster.wait(threading.Event(), 5.0)  # longer than its lease
         with q.experiment("node"):
             q.start(Hall)
-    assert "Not up: beta." in capsys.readouterr().out
+    assert "node beta is frozen" in capsys.readouterr().out

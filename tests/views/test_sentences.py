@@ -192,6 +192,10 @@ CASES = {
     ),
     "state_safe": (Event("state_safe", sandbox="shop"), "The state of shop is being saved again."),
     "sandbox_reset": (Event("sandbox_reset", sandbox="shop"), "shop was reset: its stored state is discarded."),
+    "misuse": (
+        Event("misuse", sandbox="shop", name="till", detail={"text": "Till has no init."}),
+        "shop/till: Till has no init.",
+    ),
     "state_on_self": (
         Event("state_on_self", sandbox="shop", name="till", detail={"attributes": ["total"]}),
         "shop/till keeps self.total outside its state; such data is reset on restore from a checkpoint.",

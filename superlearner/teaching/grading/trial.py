@@ -13,6 +13,7 @@ from collections.abc import Callable, Coroutine, Iterator, Mapping
 from typing import Any
 
 from superlearner._util.durations import Duration, in_seconds, optional_timeout
+from superlearner.cluster.client import cell_output
 from superlearner.core.checking.operations import Operation
 from superlearner.core.childspec import ChildSpec, SupervisorSpec
 from superlearner.core.history import Event
@@ -48,7 +49,6 @@ _BACKGROUND_EVENTS = (
 )
 #: The start of the reason for a start that timed out.
 _START_TIMED_OUT = "start timed out"
-_PDB_PROMPT = "(Pdb) "
 
 
 class CheckAborted(Exception):
@@ -293,8 +293,7 @@ class Trial:
         """Return what the learner's code has printed, after an explanation if it has reached a breakpoint."""
         from superlearner.testing.virtual.breakpoints import ADVICE
 
-        has_prompted = _PDB_PROMPT in output  # in a sandbox's own process, where pdb finds no input and quits
-        if (self._met_breakpoint or has_prompted) and ADVICE not in output:
+        if self._met_breakpoint and ADVICE not in output:
             return f"{ADVICE}\n{output}".rstrip()
         return output
 
@@ -431,6 +430,7 @@ def script_of(exercise: Exercise) -> Callable[[Trial], None]:
     return play
 
 
+@cell_output.hidden("all")
 def observe(
     script: Callable[[Trial], None],
     given: Any = None,
