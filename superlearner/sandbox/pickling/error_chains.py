@@ -14,7 +14,7 @@ from collections.abc import Callable
 from operator import itemgetter
 from typing import Any, TypedDict
 
-from superlearner._util.user_code import is_package_file, is_solution_file
+from superlearner._util.user_code import is_package_file
 from superlearner.errors import SuperlearnerError
 from superlearner.otp.messages import safe_repr
 from superlearner.sandbox.pickling.parcel import Deferred
@@ -81,11 +81,9 @@ def add_frames(error: BaseException, note: str) -> None:
 
 def _with_source(frame: re.Match[str]) -> str:
     file = frame[1]
-    line = (
-        linecache.getline(file, int(frame[2]))
-        if file in linecache.cache and not is_solution_file(file)
-        else ""
-    )
+    # "<string>" may be other code here, and the source of "<the worked Raft>" is never shown.
+    is_known = file in linecache.cache and not file.startswith("<")
+    line = linecache.getline(file, int(frame[2])) if is_known else ""
     return f"{frame[0]}\n    {line.strip()}".rstrip()
 
 
