@@ -1,4 +1,4 @@
-# Runs .ci/run for every change, and each part of the full run once a week.
+# Runs .ci/run for every change, and every suite once a week.
 name: CI
 
 on:
@@ -10,7 +10,7 @@ on:
   workflow_dispatch:
     inputs:
       full:
-        description: Also run every part of the full run
+        description: Also run every suite
         type: boolean
 
 permissions:
@@ -21,29 +21,15 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  plan:
-    runs-on: ubuntu-24.04
-    outputs:
-      parts: ${{ steps.list.outputs.parts }}
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          persist-credentials: false
-      - id: list
-        shell: bash
-        env:
-          FULL: ${{ github.event_name == 'schedule' || inputs.full }}
-        run: |
-          echo standard >parts
-          if [ "$FULL" = true ]; then .ci/run parts >>parts; fi
-          echo "parts=$(jq --raw-input --null-input --compact-output '[inputs]' parts)" >>"$GITHUB_OUTPUT"
-
   test:
-    needs: plan
     strategy:
       fail-fast: false
       matrix:
-        part: ${{ fromJSON(needs.plan.outputs.parts) }}
+        # A suite, and optionally its shard.
+        run: >-
+          ${{ fromJSON((github.event_name == 'schedule' || inputs.full)
+          && '["standard", "runtime", "interfaces", "course 1/2", "course 2/2", "corpus 1/2", "corpus 2/2", "compatibility", "deployments"]'
+          || '["standard"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
@@ -59,13 +45,11 @@ jobs:
       # For SeaweedFS and each supported Python.
       - uses: mamba-org/setup-micromamba@v3
       - env:
-          PART: ${{ matrix.part }}
+          RUN: ${{ matrix.run }}
         # As root, because some tests mount a file system or cut a link.
         run: |
-          case $PART in
-            standard) sudo env "PATH=$PATH" .ci/run ;;
-            *) sudo env "PATH=$PATH" .ci/run "$PART" ;;
-          esac
+          read -ra words <<<"${RUN#standard}"
+          sudo env "PATH=$PATH" "SUPERLEARNER_CI_SHARD=${words[1]-}" .ci/run "${words[@]:0:1}"
 
   other-systems:
     # These have never run, so a failure does not stop the publication of the site.

@@ -1,15 +1,14 @@
-"""CI fails when it should, and its parts leave no test out."""
+"""CI fails when it should."""
 
 from __future__ import annotations
 
-import os
+import re
 import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
-from parts import CORPUS, PARTS, part_of
 
 from tests.support.pace import scaled
 from tests.support.project.inner_pytest import run_pytest
@@ -19,8 +18,7 @@ ROOT = Path(__file__).parents[2]
 #: The start of a stage that knows `lane`, the shell that records its result.
 STAGE = f"""#!{sys.executable}
 import resource, sys, psutil
-ours = psutil.Process({os.getpid()}).children(recursive=True)
-lane = [shell for shell in psutil.Process().parents() if shell in ours][1]
+lane = psutil.Process().parent().parent()
 """
 
 
@@ -37,8 +35,6 @@ def project(tmp_path):
         pytest.skip("a source distribution has no CI scripts")
     shutil.copytree(ROOT / ".ci", tmp_path / ".ci")
     shutil.copy(ROOT / "pyproject.toml", tmp_path)
-    (tmp_path / "tests").mkdir()
-    shutil.copy(ROOT / "tests/parts.py", tmp_path / "tests")
     subprocess.run(["git", "init", "-q", tmp_path], check=True)
     return tmp_path
 
@@ -102,19 +98,22 @@ def test_only_a_listed_reason_may_skip_a_test(body, passes, tmp_path):
     assert ("Install what is missing" in done.stdout) != passes
 
 
-def test_a_test_belongs_to_the_part_with_its_longest_prefix():
-    assert part_of("tests/new_subject/test_new.py::test_new") == "interfaces"
-    assert part_of(f"{CORPUS}::test_new") == "corpus"
-    assert part_of(f"{CORPUS}::test_a_mutant_fails[01]") == "mutants"
+@pytest.mark.slow
+@pytest.mark.skipif(not (shutil.which("chromium") and shutil.which("npm")), reason="needs Chromium and npm")
+def test_a_misspelt_stage_fails(project, monkeypatch):
+    monkeypatch.delenv("SUPERLEARNER_CI_CACHE", raising=False)
+    done = run([".ci/run", "typos"], project)
+    assert done.returncode == 1
+    assert "there is no stage 'typos'" in done.stdout
 
 
-def test_each_part_names_existing_files():
-    paths = [prefix.partition("::")[0] for prefixes in PARTS.values() for prefix in prefixes]
-    assert [path for path in paths if not (ROOT / path).exists()] == []
-
-
-def test_the_full_run_has_every_part_and_the_manual_describes_it(project):
-    listed = run([".ci/run", "parts"], project).stdout.split()
-    assert {*PARTS, "python-3.12"} <= set(listed)
-    manual = (ROOT / "tests/README.md").read_text("utf-8")
-    assert [part for part in listed if f"| `{part.partition('-')[0]}" not in manual] == []
+@pytest.mark.slow
+def test_the_full_run_has_every_suite_and_the_readme_names_each_stage(project, monkeypatch):
+    monkeypatch.delenv("SUPERLEARNER_CI_CACHE", raising=False)
+    defined = set(re.findall(r"^stage_([\w-]+)\(", (project / ".ci/stage").read_text(), re.MULTILINE))
+    (project / ".ci/stage").write_text("#!/bin/sh\n")
+    summary = run([".ci/run", "full"], project).stdout
+    assert set(re.findall(r"^([a-z-]+?)(?:-3\.\d+)? +passed", summary, re.MULTILINE)) == defined
+    assert defined >= {path.name for path in (ROOT / "tests/suites").iterdir()}
+    readme = (ROOT / "tests/README.md").read_text("utf-8")
+    assert [stage for stage in defined - {"system"} if f"`{stage}" not in readme] == []

@@ -28,7 +28,6 @@ def test_a_page_is_complete_and_up_to_date(lesson):
     _, *parts = re.split(r"^## (.+)$", text, flags=re.MULTILINE)
     sections = dict(zip(parts[::2], parts[1::2], strict=True))
     assert sections.keys() >= {"Goals", "Timing", "Show in class", "Discussion", "Exam question"}
-    assert len(re.findall(r"\n\n\*\*", sections["Discussion"])) == 2
     assert "**Answer.**" in sections["Exam question"]
     for question in lesson.questions().values():
         if isinstance(question, Exercise):

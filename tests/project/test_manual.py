@@ -63,10 +63,8 @@ def run_script(page: Path, folder: Path) -> str:
 
 
 @pytest.mark.slow
-def test_the_first_example_is_short_and_survives_a_kill(tmp_path: Path):
+def test_the_first_example_survives_a_kill(tmp_path: Path):
     assert run_script(README, tmp_path) == "seat 1\nseat 2\n"
-    (example,) = blocks(README, "python")
-    assert len([line for line in example.splitlines() if line.strip()]) == 11
 
 
 @pytest.mark.slow

@@ -1,11 +1,14 @@
 """Learners keep their copies of the notebooks, so those of every release must run on the current version.
 
-Each version of a notebook's code runs once. Today's is left out: CI runs today's notebooks, as built and solved.
+The earlier versions of a lesson's code take turns, unless ``--lesson`` or ``SUPERLEARNER_TEST_ALL_RELEASES=1`` asks for
+all of them. Today's is left out: CI runs today's notebooks, as built and solved.
 """
 
 from __future__ import annotations
 
+import os
 import re
+from collections import defaultdict
 from pathlib import Path
 
 import nbformat
@@ -13,6 +16,7 @@ import pytest
 
 from tests.support.nbval_kit import run_nbval
 from tests.support.released.releases import RELEASED, RELEASES, read
+from tests.support.rotation import current_turn
 from tests.support.teaching.solved_lessons import COURSE, solutions
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
@@ -66,14 +70,32 @@ def outdated_solutions():
                 yield case(path, cells, sample="0.2.0-15_elect_a_leader")
 
 
-@pytest.mark.parametrize("path", list(outdated_notebooks()))
+def in_turn(cases, turn):
+    """Return the sample, and one other version of each lesson."""
+    versions = defaultdict(list)
+    for one in cases:
+        if one.marks:
+            versions[one.values[0].stem].append(one)
+        else:
+            yield one
+    for place, of_lesson in enumerate(versions.values(), turn):
+        yield of_lesson[place % len(of_lesson)]
+
+
+def pytest_generate_tests(metafunc):
+    solved = "cells" in metafunc.fixturenames
+    cases = outdated_solutions() if solved else outdated_notebooks()
+    if not (metafunc.config.option.lesson or os.environ.get("SUPERLEARNER_TEST_ALL_RELEASES")):
+        cases = in_turn(cases, current_turn())
+    metafunc.parametrize(("path", "cells") if solved else "path", list(cases))
+
+
 def test_released_notebook_runs(path, tmp_path):
     (tmp_path / path.name).write_bytes(path.read_bytes())
     done = run_nbval("--nbval-lax", tmp_path)
     assert done.returncode == 0, done.stdout
 
 
-@pytest.mark.parametrize(("path", "cells"), list(outdated_solutions()))
 def test_released_notebook_passes_every_check_with_its_solutions(path, cells, tmp_path):
     notebook = nbformat.read(path, as_version=4)
     for cell in notebook.cells:

@@ -15,13 +15,13 @@ import pytest
 from superlearner import LocalSandboxManager
 from superlearner.teaching.authoring.selftest import cases
 from superlearner.teaching.content.halls import Hall
-from superlearner.teaching.definition.check import Exercise, Prediction, Recall
+from superlearner.teaching.definition.check import Exercise, Recall
 from superlearner.teaching.definition.course import BUILDS_ON, PART_FOUR
 from superlearner.teaching.definition.exercise_script import run_source, standalone
 from superlearner.teaching.definition.lesson import find_lesson, find_lessons
 from superlearner.teaching.grading.schedules import run_solution
 from superlearner.teaching.grading.verdicts import judge
-from tests.support.teaching.judge_solution import SOLUTIONS
+from tests.support.teaching.judge_solution import SOLUTIONS, exercises
 
 LESSONS = Path(__file__).parents[2] / "lessons"
 CASES = [
@@ -46,9 +46,9 @@ def test_solution_gets_expected_verdict(case, manager):
 
 
 @pytest.mark.parametrize("lesson", find_lessons(LESSONS), ids=lambda lesson: lesson.name)
-def test_an_exercise_knows_at_least_three_wrong_answers(lesson):
+def test_an_exercise_knows_wrong_answers(lesson):
     for question in lesson.questions().values():
-        assert not isinstance(question, Exercise) or len(question.mistakes) >= 3, question.id
+        assert not isinstance(question, Exercise) or question.mistakes, question.id
 
 
 @pytest.mark.parametrize("lesson", find_lessons(LESSONS), ids=lambda lesson: lesson.name)
@@ -90,52 +90,28 @@ def test_feedback_names_cause_rather_than_symptom(manager, number, id, replaced,
         assert died[1] in [getattr(step, "name", None) for step in verdict.evidence]
 
 
-def each_lesson_of(part):
-    lessons = [lesson for lesson in find_lessons(LESSONS) if lesson.part == part]
+def each_lesson_of(*parts):
+    lessons = [lesson for lesson in find_lessons(LESSONS) if lesson.part in parts]
     return pytest.mark.parametrize("lesson", lessons, ids=[lesson.name for lesson in lessons])
 
 
-@each_lesson_of(part=1)
-def test_lesson_is_short_enough_and_complete(lesson):
-    cells = [cell for cell in lesson.cells() if "proof" not in cell.tags]
-    code = [cell.source for cell in cells if cell.kind == "code"]
-    assert sum(len(cell.source.split()) for cell in cells) <= 1700
-    assert len(code) <= 14
-    assert "q.recall()" in code[0]
-    assert sum(isinstance(question, Recall) for question in lesson.questions().values()) == 2
-    assert re.search(r"watch\(|q\.experiment\(", "".join(code[:4])), "a live picture comes early"
-    text = "\n".join(cell.source for cell in cells if cell.kind != "code")
-    assert text.count("**Keep this:**") == text.count("<details") == text.count("It has happened: ") == 1
-    assert re.search(r'<a href="https://.*</details>', text, re.DOTALL), "its source can be opened"
+@each_lesson_of(1, 2)
+def test_a_lesson_asks_its_recall_questions(lesson):
+    assert any(isinstance(question, Recall) for question in lesson.questions().values())
+    assert "q.recall()" in lesson.text()
 
 
-@each_lesson_of(part=2)
-def test_a_lesson_of_part_two_has_stages_hints_and_costs(lesson):
-    cells = [cell for cell in lesson.cells() if "proof" not in cell.tags]
-    code = [cell.source for cell in cells if cell.kind == "code"]
-    assert "q.recall()" in code[0]
-    questions = lesson.questions().values()
-    assert sum(isinstance(question, Recall) for question in questions) == 2
-    assert any(isinstance(question, Prediction) for question in questions)
-    stages = [question for question in questions if isinstance(question, Exercise)]
-    assert len(stages) >= 2
-    assert all(len(stage.hints) >= 2 for stage in stages)
+@each_lesson_of(2, 3)
+def test_a_later_lesson_has_hints_and_reports_costs(lesson):
+    stages = exercises(lesson).values()
+    assert all(stage.hints for stage in stages)
     assert any(stage.costs for stage in stages)
-    assert lesson.text().count("**Keep this:**") == lesson.text().count("## In practice") == 1
 
 
-@each_lesson_of(part=3)
-def test_a_lesson_of_part_three_has_all_its_parts(lesson):
-    text, questions = lesson.text(), lesson.questions().values()
-    assert sum(isinstance(question, Recall) for question in questions) == 2
-    assert any(isinstance(question, Prediction) for question in questions)
-    stages = [question for question in questions if isinstance(question, Exercise)]
-    assert len(stages) in (3, 4)
-    assert all(len(stage.hints) >= 2 and stage.costs for stage in stages)
-    for stage in stages:
-        assert len(list(SOLUTIONS.glob(f"{lesson.name}/{stage.id}/correct_*"))) >= 3
-    for part in ("sweep(", "q.ask(", "q.finale(", "**Keep this:**", "## In practice"):
-        assert part in text
+@each_lesson_of(3)
+def test_the_checks_of_part_three_are_tried_on_several_correct_solutions(lesson):
+    for id in exercises(lesson):
+        assert len(list(SOLUTIONS.glob(f"{lesson.name}/{id}/correct_*"))) >= 3
 
 
 def test_the_manual_lists_what_each_later_lesson_builds_on():

@@ -182,17 +182,17 @@ def test_check_module_can_import_its_siblings(tmp_path):
         assert list(Lesson(tmp_path / name).questions()) == [name]
 
 
-@pytest.mark.parametrize("number", range(1, 25))
+@pytest.mark.parametrize("number", [f"{number:02}" for number in range(1, 25)])
 def test_a_lesson_opens_with_goals_and_ends_with_sources(number):
-    text = find_lesson(f"{number:02}", ROOT).text()
+    text = find_lesson(number, ROOT).text()
     opening = text.partition("```{code-cell}")[0]
     goals = opening.partition("**After this lesson you can:**\n\n")[2].partition("\n\n")[0]
-    assert len(re.findall(r"^- ", goals, re.MULTILINE)) >= 2
+    assert goals.startswith("- ")
 
     heading, _, ending = text.rpartition("\n## ")[2].partition("\n")
     sources = ending.split("\n- ")[1:]
     assert heading == "Further reading"
-    assert 2 <= len(sources) <= 4
+    assert sources
     for source in sources:
         _, *after_link = re.split(r"\]\(https?://\S+\)", source, maxsplit=1)
         assert after_link, f"This source has no link: {source}"

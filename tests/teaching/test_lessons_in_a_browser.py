@@ -51,6 +51,7 @@ def cluster():
         yield cluster
 
 
+@pytest.mark.corpus
 @pytest.mark.parametrize("case", CASES)
 def test_solution_gets_expected_verdict(case, cluster):
     unshrunk = replace(case.exercise, simpler=lambda _steps: ())  # it takes longer; the corpus is shrunk

@@ -30,7 +30,7 @@ from tests.support.teaching.judge_solution import (
 )
 from tests.support.teaching.mutants import equivalent, mutants, mutants_of
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.corpus]
 
 COURSE = {lesson.name: lesson for lesson in find_lessons(LESSONS)}
 FILES = corpus()

@@ -10,7 +10,7 @@ from superlearner.teaching.definition.lesson import find_lessons
 from tests.support.teaching.judge_solution import LESSONS
 from tests.support.teaching.stated_rules import RULES, checked, examples, rules_of
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.corpus]
 
 LISTED = {one: list(rules_of(one)) for one in find_lessons(LESSONS) if (RULES / f"{one.name}.toml").exists()}
 each_lesson = pytest.mark.parametrize("lesson", LISTED, ids=lambda lesson: lesson.name)

@@ -131,8 +131,7 @@ def count_by_ssh(options):
             client.shutdown()  # Dask would leave its processes alone for some seconds
 
 
-@pytest.mark.slow
-@pytest.mark.full
+@pytest.mark.network
 @pytest.mark.skipif(
     not (shutil.which("sshd", path="/usr/sbin") and _SEPARATION.is_dir()), reason="there is no SSH server"
 )

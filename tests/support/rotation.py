@@ -1,0 +1,51 @@
+"""Deals the lessons across Pythons, start methods and releases, so that one run does not try every combination.
+
+The deal changes each week, by the date of the commit: a run of the same commit repeats it.
+``SUPERLEARNER_TEST_TURN=N`` chooses another. ``python -m tests.support.rotation PYTHON ALL_PYTHONS...`` prints how one
+Python runs its notebooks.
+"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from collections.abc import Iterator, Sequence
+from functools import cache
+from pathlib import Path
+
+ROOT = Path(__file__).parents[2]
+WEEK = 7 * 24 * 3600
+#: ``spawn`` is slower, so it gets a third of the lessons.
+START_METHODS = ("fork", "fork", "spawn")
+#: The tour, the playground, and the lessons that need Dask's tasks or the REST API.
+ON_A_REAL_CLUSTER = ("00_", "17_", "18_", "playground")
+
+
+@cache
+def current_turn() -> int:
+    if chosen := os.environ.get("SUPERLEARNER_TEST_TURN"):
+        return int(chosen)
+    try:
+        date = subprocess.check_output(["git", "log", "-1", "--format=%ct"], cwd=ROOT, stderr=subprocess.PIPE)
+    except (OSError, subprocess.CalledProcessError):  # a source distribution has no commits
+        return 0
+    return int(date) // WEEK
+
+
+def deal(pythons: Sequence[str], turn: int) -> Iterator[tuple[str, str, str]]:
+    """Yield the Python, the way and the name of each run: every notebook once untouched, and once solved."""
+    for place, path in enumerate(sorted(ROOT.glob("notebooks/*.ipynb")), turn):
+        cluster = "real" if path.name.startswith(ON_A_REAL_CLUSTER) else "simulated"
+        yield pythons[place % len(pythons)], cluster, path.stem
+    for place, path in enumerate(sorted(ROOT.glob("tests/teaching/outputs/*.txt")), turn + 2):
+        lap, seat = divmod(place, len(pythons))
+        yield pythons[seat], START_METHODS[lap % len(START_METHODS)], path.stem
+
+
+if __name__ == "__main__":
+    own, *pythons = sys.argv[1:]
+    print("turn", current_turn())  # noqa: T201
+    for python, way, name in deal(pythons, current_turn()):
+        if python == own:
+            print(way, name)  # noqa: T201
