@@ -53,6 +53,7 @@ from superlearner.core.scheduling.placement import Domain
 from superlearner.core.supervision.restart import RETIRED
 from superlearner.errors import InvalidSpec, Unsupported
 from superlearner.sandbox.host.actor import UNNAMED_ACTOR
+from superlearner.sandbox.host.held_actors import CREATOR
 
 PLUGIN_NAME = "superlearner"
 #: Control plane starts in progress in this process, by a preload.
@@ -267,10 +268,20 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
                 ):
                     await self.wait_change()
 
-    def restore(self) -> None:
-        """Restore the sandboxes of an earlier run, once the nodes have joined, and accept client requests."""
+    def restore(self, *, clients_are_gone: bool = False) -> None:
+        """Restore the sandboxes of an earlier run, once the nodes have joined, and accept client requests.
+
+        If that run's `clients_are_gone`, their unnamed actors are deleted instead.
+        """
         if self._directory is not None:
-            self.restore_sandboxes(self._directory.load_sandboxes(), self._directory.load_groups())
+            kept = []
+            for saved in self._directory.load_sandboxes():
+                labels = saved.spec.labels
+                if clients_are_gone and UNNAMED_ACTOR in labels and CREATOR not in labels:
+                    self._directory.forget(saved.spec.id, None)
+                else:
+                    kept.append(saved)
+            self.restore_sandboxes(kept, self._directory.load_groups())
             self.report_unreadable(self._directory)
             records = self.state.sandboxes.values()
             self.unnamed_actors.expire(one.id for one in records if UNNAMED_ACTOR in one.spec.labels)

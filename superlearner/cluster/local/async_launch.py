@@ -7,6 +7,7 @@ import socket
 from collections.abc import Mapping, Sequence
 from contextvars import copy_context
 from functools import partial
+from pathlib import Path
 
 from superlearner.cluster.client.actor_future import register_with_dask
 from superlearner.cluster.local.hub_servers import server_of_kernel
@@ -20,6 +21,7 @@ async def start(
     detached: bool,
     dashboard: bool | int | None = None,
     labels: Mapping[str, Mapping[str, str]] | None = None,
+    state: Path | None = None,
 ) -> ConnectionInfo:
     """Run `start_daemon` in a thread; when cancelled, abort the start and wait until its processes are gone.
 
@@ -33,6 +35,7 @@ async def start(
         server=server_of_kernel() if detached else None,
         dashboard=dashboard,
         labels=labels,
+        state=state,
         abort=readable.fileno(),
         meanwhile=_prepare_connection,
     )

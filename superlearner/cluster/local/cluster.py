@@ -24,6 +24,7 @@ from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.local import async_launch
 from superlearner.cluster.local.launch import stop_daemon
+from superlearner.cluster.local.persistent_session import PersistentSession
 from superlearner.cluster.storage.connection_file import SchedulerAddress, find_connection
 from superlearner.cluster.wire.addresses import is_gateway
 from superlearner.cluster.wire.names import NodesWanted, node_labels, node_names
@@ -33,6 +34,8 @@ from superlearner.otp.lowlevel import refuse_simulated_connection
 if TYPE_CHECKING:
     from distributed import Client, Security
     from distributed.deploy.cluster import Cluster as DaskCluster
+
+    from superlearner.cluster.client.actor import Actor
 
 
 class Cluster(Manager[Mode]):
@@ -57,6 +60,15 @@ class Cluster(Manager[Mode]):
         Whether to serve Dask's dashboard on loopback, or its port; by default the setting ``superlearner.dashboard``.
     n_workers
         An alias of `nodes`, for compatibility with Dask.
+    state_dir
+        A directory in which the named actors, the other sandboxes and the groups are kept when the cluster stops. The
+        next cluster with this directory restores them before it is returned, waiting up to the setting
+        ``start-timeout``, and logs a warning for each one that it cannot run. By default they are deleted.
+
+    Raises
+    ------
+    InvalidSpec
+        An argument is invalid, or `state_dir` is in use or cannot be used; nothing was started.
 
     Examples
     --------
@@ -82,12 +94,16 @@ class Cluster(Manager[Mode]):
         asynchronous: Mode = False,  # type: ignore[assignment]
         dashboard: bool | int | None = None,
         n_workers: int | None = None,
+        state_dir: str | os.PathLike[str] | None = None,
     ) -> None:
         if nodes is not None and n_workers is not None:
             raise InvalidSpec("nodes= and n_workers= are aliases; nothing was started. Pass only one.")
         names, labels = _names_and_labels(n_workers if nodes is None else nodes)
         start = partial(async_launch.start, names, detached=False, dashboard=dashboard, labels=labels)
-        self._begin(Session(start, asynchronous=asynchronous, stop=stop_daemon))
+        if state_dir is None:
+            self._begin(Session(start, asynchronous=asynchronous, stop=stop_daemon))
+        else:
+            self._begin(PersistentSession(start, state_dir, asynchronous=asynchronous))
 
     if TYPE_CHECKING:
 
@@ -212,6 +228,12 @@ class Cluster(Manager[Mode]):
         from superlearner.cluster.control.install import uninstall
 
         return self._session.run(uninstall(self.address, self.security))
+
+    async def _find_actor(self, name: str) -> Actor:
+        actor = await super()._find_actor(name)
+        if isinstance(self._session, PersistentSession):  # a notebook defines its classes after the start
+            await self._session.check_code(name)
+        return actor
 
     async def _scale(self, n: int) -> None:
         ask = self._session.transport.ask
@@ -347,7 +369,7 @@ def _connect_here(
     if state_dir is not None:
         raise InvalidSpec(
             "state_dir= is only for an existing Dask cluster; nothing was started. The local cluster has "
-            "its own: set SUPERLEARNER_STATE_DIR to move it."
+            "its own: set SUPERLEARNER_STATE_DIR to move it. For a cluster of your own, use Cluster(state_dir=...)."
         )
     if (worker := this_worker()) is not None:
         from superlearner.cluster.control import install as foreign

@@ -276,6 +276,11 @@ def _nodes_file(directory: str) -> Path:
     return Path(directory) / "nodes.json"
 
 
+def _has_own_state_dir(settings: dict[str, Any]) -> bool:
+    """Return whether this is the cluster of one program, started with ``Cluster(state_dir=...)``."""
+    return bool(settings["state"]) and not settings["path"]
+
+
 def _stop_event(settings: dict[str, Any]) -> asyncio.Event:
     """Return an event that is set on SIGTERM, SIGINT, or when the guardian closes the pipe."""
     stop = asyncio.Event()
@@ -328,6 +333,7 @@ async def run(settings: dict[str, Any]) -> None:
         journal = settings["journal"] or str(Path(directory) / "journal.sqlite")
         state = settings["state"] or str(Path(directory) / "state")
         plane = nodes.plane = ControlPlane(journal, nodes, state, takes_over=settings["takes_over"])
+        plane.must_save = _has_own_state_dir(settings)
         await plane.start(scheduler)
         scheduler.add_plugin(plane)
         serving = asyncio.create_task(_serve(settings, scheduler, plane, nodes, served=served))
@@ -356,7 +362,7 @@ async def _serve(
     patience = setting.get("start-timeout")
     await asyncio.gather(*(nodes.add(name, labels.get(name), patience) for name in settings["nodes"]))
     await plane.wait_for_nodes(settings["nodes"])
-    plane.restore()
+    plane.restore(clients_are_gone=_has_own_state_dir(settings) and not settings["takes_over"])
     # Only the cluster with a connection file is known to other programs.
     async with snapshot_socket.served(plane.snapshots.now) if settings["path"] else contextlib.nullcontext():
         _report_ready(settings, scheduler, served=served)

@@ -29,6 +29,7 @@ from superlearner.cluster.local.base_guardian import STOP_FILE, STOP_TIMEOUT, re
 from superlearner.cluster.local.locks import STARTING, locked
 from superlearner.cluster.storage.connection_file import (
     GUARDIAN,
+    JOURNAL,
     ConnectionInfo,
     connection_path,
     daemon_process,
@@ -93,6 +94,7 @@ def start_daemon(
     server: int | None = None,
     dashboard: bool | int | None = None,
     labels: Mapping[str, Mapping[str, str]] | None = None,
+    state: Path | None = None,
     timeout: float | None = None,
     abort: int | None = None,
     meanwhile: Callable[[], object] = lambda: None,
@@ -101,7 +103,8 @@ def start_daemon(
 
     A `detached` cluster is the shared one, which has a connection file and runs until it is stopped; any other exits
     with this process. The shared one also stops, keeping its state, with this process if it is `owned`, or once the
-    Jupyter server with the pid `server` and the user's other servers have exited.
+    Jupyter server with the pid `server` and the user's other servers have exited. Any other cluster keeps its sandboxes
+    only if it has a `state` directory.
 
     `nodes`, `dashboard`, `timeout` (``start-timeout``) and each node's `labels` default to the settings.
     The start is aborted if the socket `abort` becomes readable, and `meanwhile` is called during it.
@@ -109,6 +112,11 @@ def start_daemon(
     On failure no process is left, and the message of `DaemonFailed` ends with the daemon's output.
     """
     owned = owned or not detached
+    if detached:
+        state = state_path()
+        journal: Path | None = journal_path()
+    else:
+        journal = None if state is None else state / JOURNAL
     with (
         _starting_shared(abort) if detached else contextlib.nullcontext(),
         tempfile.TemporaryFile() as log,  # the daemon's stderr, for its lifetime
@@ -120,8 +128,8 @@ def start_daemon(
             "owned": owned,
             "server": server,
             "dashboard": dashboard,
-            "journal": str(journal_path()) if detached else None,
-            "state": str(state_path()) if detached else None,
+            "journal": None if journal is None else str(journal),
+            "state": None if state is None else str(state),
             # If they are not loaded, the daemon reads them itself; loading them first would delay its start.
             "config": setting.everything() if setting.is_loaded() else None,
         }
@@ -195,7 +203,7 @@ def stop_daemon(connection: ConnectionInfo, timeout: float = 20.0, *, keep: bool
     """Stop a local cluster and wait until all its processes are gone; idempotent.
 
     Its sandboxes and checkpoints are deleted. With `keep` they stay on disk, as after a crash, and the next start of
-    the shared cluster restores them.
+    the shared cluster restores them. A `state` directory that was passed to `start_daemon` is always kept.
     """
     daemon = _daemons.pop(connection.pid, None)
     process = daemon_process(connection)
@@ -206,7 +214,7 @@ def stop_daemon(connection: ConnectionInfo, timeout: float = 20.0, *, keep: bool
         if daemon.stdin:
             daemon.stdin.close()
         daemon.wait()
-    if connection.state is None:
+    if connection.state is None or connection.path is None:
         connection.forget()
         return
     folder = Path(connection.state).parent

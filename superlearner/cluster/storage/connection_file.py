@@ -24,6 +24,8 @@ if TYPE_CHECKING:
     import psutil
     from distributed import Security
 
+#: The name of the event log's file.
+JOURNAL = "journal.sqlite"
 #: Appended to a corrupt journal's name, followed by the Unix time of the rename.
 DAMAGED = ".damaged-"
 #: The module that a local cluster's first process runs, and the file in its directory that it keeps locked.
@@ -138,7 +140,7 @@ def connection_path() -> Path:
 
 def journal_path() -> Path:
     """Return the path of the shared local cluster's event log, which outlives the cluster."""
-    return state_dir() / "journal.sqlite"
+    return state_dir() / JOURNAL
 
 
 def state_path() -> Path:

@@ -43,6 +43,7 @@ from superlearner.core.info import CheckpointInfo
 from superlearner.core.spec import validate_id
 from superlearner.errors import InvalidSpec, SuperlearnerError
 
+LOCK = "lock"
 SANDBOXES = "sandboxes"
 SPEC = "spec"
 STORED = "stored"
@@ -85,7 +86,7 @@ class StateDirectory:
             self._sandboxes.mkdir(mode=0o700, parents=True, exist_ok=True)
             self._groups.mkdir(mode=0o700, exist_ok=True)
             self.path.chmod(0o700)
-            lock = FileLock(self.path / "lock")
+            lock = FileLock(self.path / LOCK)
         except OSError as error:
             raise InvalidSpec(f"state_dir={str(self.path)!r} cannot be used: {error}.") from error
         try:
