@@ -21,6 +21,7 @@ __protocol_version__ = PROTOCOL_VERSION
 sys.meta_path.insert(0, MovedModules())
 
 if TYPE_CHECKING:
+    from superlearner.cluster.client.actor import Actor
     from superlearner.cluster.client.history import open_history
     from superlearner.cluster.client.manager import Sandbox
     from superlearner.cluster.local.cluster import Cluster, connect
@@ -58,6 +59,7 @@ if TYPE_CHECKING:
     from superlearner.views.widgets.stage import dashboard
 
 _WHERE = {
+    "Actor": "cluster.client.actor",
     "CallTimeout": "errors",
     "Checkpoint": "core.spec",
     "Cluster": "cluster.local.cluster",
@@ -103,6 +105,7 @@ if simulated_mode():
     _WHERE |= {"Cluster": "testing.virtual.browser", "connect": "testing.virtual.browser"}
 
 __all__ = [
+    "Actor",
     "CallTimeout",
     "Checkpoint",
     "Cluster",
