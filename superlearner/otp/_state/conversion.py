@@ -29,8 +29,10 @@ from superlearner.otp._classes.models import is_pydantic
 from superlearner.otp._classes.reloads import current_reload
 from superlearner.otp._classes.successors import NewCode, Successors, has_arrived, has_name, name_of
 from superlearner.otp._state.closures import Globals
-from superlearner.otp._state.copier import Copier, has_setstate
+from superlearner.otp._state.copier import Copier, KeysCollide, has_setstate
+from superlearner.otp._state.doubtful_edits import possible_renames, removed_hooks
 from superlearner.otp._state.durable_dict import DurableDict, any_exist
+from superlearner.otp._state.key_collisions import collision
 from superlearner.otp._state.model_upgrade import Mismatch, is_outdated
 from superlearner.otp._state.pinning import Pins, restorer
 from superlearner.otp._state.running_work import functions_holding
@@ -105,6 +107,9 @@ class Conversion:
             affected |= _data_in(survey.state, _is_data, survey, pins, affected)
         if draft is not None and id(draft) in survey.objects:
             affected |= _data_in(draft, lambda cls: cls is not object, survey, pins, affected)
+        doubts = list(removed_hooks(survey))  # before pinned objects get their new classes
+        if draft is None:
+            doubts += possible_renames(survey)
 
         try:
             state = self._copy_or_rewrite(survey, pins, affected) if affected else survey.state
@@ -118,6 +123,7 @@ class Conversion:
             ) from error
         if draft is None:  # otherwise `code_change` may replace them
             self._orphans.update(map(name_of, survey.orphans))
+        self._warnings += doubts
         self._renamed |= {name_of(old): name_of(new) for old, new in survey.classes.items()}
         return state
 
@@ -140,6 +146,9 @@ class Conversion:
         restore = restorer([objects[key] for key in rewritten])
         try:
             state = Copier(survey, affected, rewritten, flat=flat).run()
+        except KeysCollide as error:
+            restore()
+            raise collision(survey, objects[error.container_id], error.remaining) from None
         except BaseException:
             restore()
             raise
@@ -171,7 +180,7 @@ class Conversion:
             )
 
     def warnings(self) -> list[str]:
-        """Return what has kept its old code, each with the remedy."""
+        """Return what has kept its old code or may be misread, each with the remedy."""
         orphans = [
             f"the new code has no successor for {module}.{name}, so the state keeps its old definition. "
             + _remedy_for_orphan(name)

@@ -26,6 +26,15 @@ _DEFINITIONS = (type, *FUNCTIONS)
 _KEYED = (dict, set, frozenset, DurableDict)
 
 
+class KeysCollide(Exception):
+    """The copy of `container` has only `remaining` keys."""
+
+    def __init__(self, container: Any, remaining: int) -> None:
+        super().__init__()
+        self.container_id = id(container)  # an error must not keep the state alive
+        self.remaining = remaining
+
+
 class _Rewrite:
     """Pickles as a pinned object, which gets its new class and contents when it is loaded."""
 
@@ -94,7 +103,7 @@ class Copier(pickle.Pickler):
         }
 
     def run(self) -> Any:
-        """Return the converted state; raise `Mismatch` if data would be lost."""
+        """Return the converted state; raise `Mismatch` or `KeysCollide` if data would be lost."""
         self.dump((self._survey.state, list(self._rewrites.values())))
         originals = [*self._copied.values(), *(self._survey.objects[key] for key in self._rewrites)]
         self.dump(originals)  # only references to the first pickle, which pair each original with its copy
@@ -106,9 +115,9 @@ class Copier(pickle.Pickler):
         copies = loader.load()
         for old, new in zip(originals, copies, strict=True):
             self._finish(old, new)
-        for new, size in zip(copies, sizes, strict=True):
+        for old, new, size in zip(originals, copies, sizes, strict=True):
             if size is not None:
-                _check_keys(new, size)
+                _check_keys(old, new, size)
         return state
 
     def persistent_id(self, obj: Any) -> int | _Rewrite | None:
@@ -192,10 +201,10 @@ def _member(old: enum.Enum, cls: Any) -> Any:
     return cls(old._value_)  # made by `_missing_`
 
 
-def _check_keys(container: Any, size: int) -> None:
+def _check_keys(original: Any, container: Any, size: int) -> None:
     kind = type(container).__name__
     if len(container) < size:
-        raise Mismatch(f"{size} keys of a {kind} would become {len(container)}")
+        raise KeysCollide(original, len(container))
     if type(container) in _KEYED and not all(map(container.__contains__, container)):
         raise Mismatch(
             f"a {kind} would not find its keys, which a reference cycle hashes before they are loaded"

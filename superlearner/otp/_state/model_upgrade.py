@@ -250,6 +250,13 @@ def _set_field(obj: Any, name: str, value: Any) -> None:
 # -- The fields and defaults of each library
 
 
+def field_names(cls: type) -> list[str]:
+    """Return the fields that a model or a named tuple declares; other classes have none."""
+    if issubclass(cls, tuple):
+        return list(getattr(cls, "_fields", ()))
+    return [field.name for field in _fields(cls)]
+
+
 def _fields(cls: Any) -> Iterator[_Field]:
     if is_attrs(cls):
         for attribute in cls.__attrs_attrs__:
