@@ -28,6 +28,7 @@ from superlearner.otp._classes.fingerprints import (
     is_single_dispatch,
     module_of,
 )
+from superlearner.otp._classes.graph_hash import graph_hash
 from superlearner.otp._classes.identity import ClassRecord, identify
 from superlearner.otp._classes.versions import CHANGED, COMPUTED, INITIAL, RELOADED, Version
 
@@ -130,7 +131,10 @@ def _refer(obj: Any) -> Any:
 
 def content_hash(value: Any) -> bytes:
     """Return a hash that is the same for equal values in every process, however their classes were pickled."""
-    return fingerprint(value, _refer, portable=True)
+    sets: list[Any] = []
+    outline = fingerprint(value, _refer, portable=True, sets=sets)
+    # Appended rather than combined, so that `released_hash` can recover what checkpoints contain.
+    return outline + graph_hash(sets, _refer) if sets else outline
 
 
 def find_variables(cls: type, by_name: Callable[[Any], bool] = is_library_code) -> dict[str, Variable]:

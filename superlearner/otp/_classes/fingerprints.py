@@ -31,7 +31,7 @@ _MAINTAINED = frozenset({
     "__static_attributes__", "__annotations__", "__annotate_func__", "__annotations_cache__",
 })  # fmt: skip
 _CACHED_CODES = 4096
-_HASH_BYTES = 12
+HASH_BYTES = 12
 #: Distinguish a tuple from a set where a hash represents both as lists.
 _TUPLE, _SET = range(2)
 CACHED = type(functools.cache(len))
@@ -211,31 +211,47 @@ def _name(obj: Any) -> str:
 
 
 def fingerprint(
-    value: Any, refer: Callable[[Any], Any], *, portable: bool = False, as_released: bool = False
+    value: Any,
+    refer: Callable[[Any], Any],
+    *,
+    portable: bool = False,
+    as_released: bool = False,
+    sets: list[Any] | None = None,
 ) -> bytes:
     """Return a hash of a value; ``refer(obj)`` returns what stands for a class or function in it.
 
-    A `portable` hash is slower, but equal values have the same one in every process.
+    A `portable` hash is slower, but equal values have the same one in every process. Of a set, it covers only the
+    size and the constants, and stored class ids depend on that. The sets with more than scalars are added to `sets`.
     """
     digest = hashlib.sha256()
     if type(value) in SCALARS and type(value) is not int:
         digest.update(repr(value).encode())
     else:
-        hasher_class = _PortableHasher if portable else _Hasher
+        hasher_class = _PortableHasher if portable else Hasher
         hasher = hasher_class(SimpleNamespace(write=digest.update), protocol=5)
         hasher.refer = refer
         hasher.as_released = as_released
+        hasher.sets = [] if sets is None else sets
         try:
             hasher.dump(value)
         except Exception:  # it cannot be sent either, or only by name
+            hasher.sets.clear()
             return type(value).__name__.encode()
-    return digest.digest()[:_HASH_BYTES]
+    return digest.digest()[:HASH_BYTES]
 
 
-class _Hasher(pickle.Pickler):
+def released_hash(content_hash: bytes) -> bytes:
+    """Return what releases up to 0.5.0 have for a content hash: they ignored most objects in sets."""
+    return content_hash[:HASH_BYTES]
+
+
+class Hasher(pickle.Pickler):
+    """Writes a pickle that is only hashed, never loaded."""
+
     dispatch_table = cloudpickle.Pickler.dispatch_table
     refer: Callable[[Any], Any]
     as_released: bool
+    sets: list[Any]
 
     def reducer_override(self, obj: Any) -> Any:
         kind = type(obj)  # the pickle is never loaded, so any built-in function can stand for a constructor
@@ -248,7 +264,7 @@ class _Hasher(pickle.Pickler):
         return (id, functions_in(obj)) if functions_in(obj) else reduce_global_generator(obj)
 
 
-class _PortableHasher(_Hasher):
+class _PortableHasher(Hasher):
     def persistent_id(self, obj: Any) -> Any:
         """Hide the order of sets, and which equal strings and tuples are the same object."""
         kind = type(obj)
@@ -257,6 +273,8 @@ class _PortableHasher(_Hasher):
         if kind is tuple:
             return [_TUPLE, *obj]
         if kind in (set, frozenset):
+            if not SCALARS.issuperset(map(type, obj)):
+                self.sets.append(obj)
             # Other items may be the nodes of a graph, which would be hashed once for each path through it.
             items = filter(_is_constant, obj)
             return [_SET, len(obj), *sorted(fingerprint(item, _name, portable=True) for item in items)]

@@ -23,7 +23,7 @@ from superlearner.otp._classes.class_state import (
 )
 from superlearner.otp._classes.fingerprints import attributes
 from superlearner.otp._classes.identity import identify
-from superlearner.otp._classes.versions import CHANGED, RELOADED, Version
+from superlearner.otp._classes.versions import CHANGED, RELOADED, Version, same_origin
 
 #: How many earlier origins a variable remembers; some values differ with every reload.
 _MAX_SUPERSEDED = 16
@@ -74,7 +74,7 @@ def _reloaded_versions(cls: type, values: Values) -> Values:
     reloaded = {}
     for path, ((origin, *_), value) in values.items():
         earlier = _earlier_origins(before[path]) if path in before else []
-        replaced = [old for old in dict.fromkeys(earlier) if old and old != origin]
+        replaced = [old for old in dict.fromkeys(earlier) if old and not same_origin(old, origin)]
         superseded = tuple(replaced[-_MAX_SUPERSEDED:])
         reloaded[path] = Version(origin, RELOADED, time.time_ns(), superseded).packed(), value
     return reloaded

@@ -25,7 +25,7 @@ from superlearner.otp._classes.fingerprints import is_library_code, special_meth
 from superlearner.otp._classes.identity import ClassId, ClassRecord, identify, thread
 from superlearner.otp._classes.merging import merge
 from superlearner.otp._classes.reloads import Reload
-from superlearner.otp._classes.versions import CHANGED, COMPUTED, INITIAL, RELOADED
+from superlearner.otp._classes.versions import CHANGED, COMPUTED, INITIAL, RELOADED, same_origin
 
 #: The key of `ClassRecord.released_id` in the ``extra`` argument of cloudpickle's constructors, which ignore it.
 _RELEASED_ID = "released_id"
@@ -122,7 +122,7 @@ def _load_constant(id: tuple[Any, ...], path: str, origin: bytes, kind: type) ->
     cls = identity.find(ClassId(*id))
     if cls is not None and identity.records[cls].complete:
         own = versioned_variables(cls, only=[path]).get(path)
-        if own is not None and type(own.value) is kind and own.version.origin == origin:
+        if own is not None and type(own.value) is kind and same_origin(own.version.origin, origin):
             return own.value
     return object.__new__(kind)
 

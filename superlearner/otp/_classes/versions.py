@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
+from superlearner.otp._classes.fingerprints import released_hash
+
 # Where a value comes from. Checkpoints contain these numbers.
 INITIAL = 0  # a program's first use of the class
 RELOADED = 1  # a reload
@@ -27,6 +29,13 @@ class Version(NamedTuple):
         return tuple(self) if self.superseded else self[:3]
 
 
+def same_origin(one: bytes | None, other: bytes | None) -> bool:
+    """Return whether two origins are the same; either may come from the checkpoint of an earlier release."""
+    if one is None or other is None:
+        return one is other
+    return one in (other, released_hash(other)) or other == released_hash(one)
+
+
 def accepts(new: Version, own: Version, *, edited: bool, in_program: bool) -> bool:
     """Return whether a receiver takes the value of a variable.
 
@@ -35,8 +44,11 @@ def accepts(new: Version, own: Version, *, edited: bool, in_program: bool) -> bo
     """
     untouched = own.source == INITIAL and not edited
     if in_program:  # a client takes only what a sandbox has computed
-        return new.source == COMPUTED and (new.since > own.since or (untouched and new.origin == own.origin))
+        return new.source == COMPUTED and (
+            new.since > own.since or (untouched and same_origin(new.origin, own.origin))
+        )
     sender_changed_it = new.source in (CHANGED, COMPUTED)
-    if not sender_changed_it and (own.origin in (new.origin, None) or new.origin in own.superseded):
+    is_known = any(same_origin(new.origin, origin) for origin in (own.origin, *own.superseded))
+    if not sender_changed_it and (own.origin is None or is_known):
         return False  # an initial value that is not known to be new
     return new.since > own.since or untouched
