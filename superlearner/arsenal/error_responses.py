@@ -68,6 +68,7 @@ _STATUSES: Mapping[type[SuperlearnerError], int] = {
     e.DrainFailed: 409,
     e.CheckpointFailed: 409,
     e.RequestIdTaken: 409,
+    e.ClassMismatch: 409,
     e.ReplyEvicted: 409,
     e.RequestExpired: 409,
     e.CallsItself: 409,

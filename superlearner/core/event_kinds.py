@@ -32,6 +32,7 @@ KINDS = frozenset(
         *("checkpoint_stored", "checkpoint_written", "checkpoint_complete", "checkpoint_incomplete"),
         *("checkpoint_failed", "checkpoint_delayed", "checkpoint_refused", "checkpoint_downloading"),
         *("stale_checkpoint", "state_on_self", "state_at_risk", "state_safe", "state_lost", "sandbox_reset"),
+        "class_mismatch",
         # Processes
         *("process_started", "process_exited", "process_restarted", "process_orphaned", "misuse"),
         *("name_registered", "name_freed", "application_reloaded", "decision_postponed"),

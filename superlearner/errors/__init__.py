@@ -78,7 +78,7 @@ from superlearner.errors.sandboxes import (
     is_state_lost,
     sandbox_failure,
 )
-from superlearner.errors.serialization import MessageTooLarge, NotSerializable
+from superlearner.errors.serialization import ClassMismatch, MessageTooLarge, NotSerializable
 from superlearner.errors.supervisors import (
     AlreadyPresent,
     AlreadyStarted,
@@ -98,6 +98,7 @@ __all__ = [
     "CheckpointFailed",
     "ChildNotFound",
     "ChildRunning",
+    "ClassMismatch",
     "ClusterClosed",
     "ClusterNotFound",
     "ClusterSilent",

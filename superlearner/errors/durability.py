@@ -84,12 +84,14 @@ class NotDurable(SuperlearnerError):
 
 @with_fields
 class RequestIdTaken(SuperlearnerError):
-    """The request id was already used for a different request; nothing was done."""
+    """The request id was already used for a different request, which may have taken effect; this one has not."""
 
     code = "request_id_taken"
     template = "The request id {request_id!r} was already used for another request to this sandbox; nothing was done."
-    advice = "Use a unique id for each request, such as str(uuid.uuid4()), and reuse it only to retry that request."
-    plain_advice = "Use a unique id for each request, and reuse it only to retry that request."
+    advice = (
+        "The earlier request may have taken effect. If this was meant as its retry, check the state before you send it "
+        "with a new id. Otherwise, use a unique id for each request."
+    )
 
     #: The id.
     request_id: Any = None

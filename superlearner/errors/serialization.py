@@ -75,3 +75,20 @@ class MessageTooLarge(NotSerializable):
             f"{str(self.what_is).capitalize()} of {self.size / 2**20:,.1f} MiB exceeds the limit of "
             f"{self.limit / 2**20:,.1f} MiB{setting}{self._happened()}."
         )
+
+
+@with_fields
+class ClassMismatch(SuperlearnerError):
+    """A call has another version of a class than the sandbox, and the setting ``class-mismatch`` is ``refuse``."""
+
+    code = "class_mismatch"
+    template = "Sandbox {sandbox!r} has another version of the class {class_name}; the call was not executed."
+    advice = (
+        "If the sandbox has the newer version, update the calling program. Otherwise, reload the sandbox. "
+        "The setting class-mismatch decides whether such calls are refused."
+    )
+
+    #: The sandbox that was called.
+    sandbox: Any = None
+    #: The name of the class.
+    class_name: Any = None

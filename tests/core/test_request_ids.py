@@ -219,3 +219,16 @@ def test_a_checkpoint_from_before_the_budget_is_restored_within_it():
 def test_id_must_be_a_string_of_valid_length(id):
     with pytest.raises(InvalidSpec, match="nothing was sent"):
         validate_request_id(id)
+
+
+def test_a_request_can_be_withdrawn_until_it_has_a_reply():
+    memory = RequestMemory(limit=10, age=60.0)
+    ids = "running", "deferred", "complete"
+    for id in ids:
+        memory.classify(id, id.encode(), now=0.0)
+    memory.defer("deferred", now=0.0)
+    memory.complete("complete", 0, b"1", now=0.0)
+    for id in ids:
+        assert memory.digest_of(id) == id.encode()
+        memory.withdraw_deferred(id)
+    assert [memory.classify(id, b"other", now=1.0) for id in ids] == ["new", "new", "another"]

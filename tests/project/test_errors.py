@@ -407,7 +407,18 @@ ERRORS = [
         True,
         "The request id 'r1' was already used for another request to this sandbox; nothing was done.",
         (
-            "Use a unique id for each request, such as str(uuid.uuid4()), and reuse it only to retry that request."
+            "The earlier request may have taken effect. If this was meant as its retry, check the state before you "
+            "send it with a new id. Otherwise, use a unique id for each request."
+        ),
+    ),
+    (
+        errors.ClassMismatch("shop", "Sku"),
+        "class_mismatch",
+        True,
+        "Sandbox 'shop' has another version of the class Sku; the call was not executed.",
+        (
+            "If the sandbox has the newer version, update the calling program. Otherwise, reload the sandbox. "
+            "The setting class-mismatch decides whether such calls are refused."
         ),
     ),
     (

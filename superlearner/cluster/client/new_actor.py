@@ -27,6 +27,7 @@ from superlearner.errors import InvalidSpec, no_such_node
 from superlearner.otp.messages import safe_repr
 from superlearner.otp.supervisor import is_behaviour
 from superlearner.sandbox.host.actor import ActorClass, actor_application
+from superlearner.sandbox.host.actor_class import why_code_change_is_unused
 
 logger = logging.getLogger(__name__)
 
@@ -129,6 +130,8 @@ class NewActor:
             options["worker_resources"] = options.pop("resources") | (options.get("worker_resources") or {})
         max_concurrency = options.pop("max_concurrency", 1)
         _check_concurrency(factory, max_concurrency, options.get("checkpoint"))
+        if (unused := why_code_change_is_unused(factory)) is not None:
+            warnings.warn(unused, UserWarning, stacklevel=3)
 
         return cls(
             factory,

@@ -7,6 +7,7 @@ import io
 import pickle
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from functools import partial
+from itertools import chain
 from typing import TYPE_CHECKING, Any, NoReturn, NotRequired, TypedDict
 
 from superlearner import setting
@@ -48,6 +49,7 @@ from superlearner.sandbox.host.actor import with_class
 from superlearner.sandbox.host.actor_class import is_private
 from superlearner.sandbox.host.actor_messages import PROCESS, Invoke
 from superlearner.sandbox.pickling import payload
+from superlearner.sandbox.pickling.changed_classes import warn_once
 from superlearner.sandbox.protocol.responses import unpack
 from superlearner.sandbox.protocol.statuses import was_executed
 
@@ -153,7 +155,9 @@ class SandboxHandle(HasMode[Mode]):
         NotDurable
             The sandbox has ``durability="reply"``, and the effect could not be stored.
         RequestIdTaken
-            The id was used for a different request; nothing was done.
+            The id was used for a different request, which may have taken effect; this one was not executed.
+        ClassMismatch
+            The request has another version of a class, and ``superlearner.class-mismatch`` is ``refuse``.
         RequestExpired
             The id was forgotten before a retry arrived; the request may have taken effect.
         ReplyEvicted
@@ -527,6 +531,9 @@ class SandboxHandle(HasMode[Mode]):
 
         A reload succeeds with a warning, which is also in the ``application_reloaded`` event, if:
 
+        - a stored class both loses and gains fields, and no hook converts its objects;
+        - a stored class, or the actor's, loses its ``__setstate__``;
+        - an actor's class defines ``code_change``, which is called only for a GenServer;
         - a stored class, function or method has no successor, or different ones have one name;
         - a class that a function has defined extends a changed class;
         - a base or a validator of a class still refers to an earlier definition;
@@ -799,8 +806,11 @@ class SandboxHandle(HasMode[Mode]):
             raise InvalidSpec(
                 f"{self.id!r} is not an actor; nothing was called. Send a message to one of its processes instead."
             ) from None
-        kind, body, *_ = reply
-        result = payload.loads(body, "the result")
+        kind, body, *in_arguments = reply
+        result, in_result = payload.loads_comparing(body, "the result")
+        warn_once(self.id, chain(*in_arguments, in_result))
+        if kind == "refused":
+            raise result
         if kind == "error":
             summary = f"{type(result).__name__}: {safe_repr(result, str)}".removesuffix(": ")
             raise MethodRaised(request.method, summary) from result
@@ -885,7 +895,7 @@ def _pickled_arguments(arguments: Any) -> bytes:
     try:
         _LiteralPickler(file).dump(arguments)
     except (pickle.PicklingError, ValueError, RecursionError):  # not literals, or they contain themselves
-        return payload.dumps(arguments, "the arguments")
+        return payload.dumps(arguments, "the arguments", cached=False)
     return file.getvalue()
 
 

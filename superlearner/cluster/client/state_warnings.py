@@ -84,6 +84,11 @@ class StateWarnings:
             self._log(str(event.reason))  # the loss came just before the first use
         elif event.kind == "alert_firing" and event.detail["rule"] == "overload":
             self._log(str(event.reason))
+        elif event.kind == "class_mismatch" and event.detail["outcome"] == "dropped":
+            self._log(
+                f"Sandbox {event.sandbox} dropped a cast or send with another version of the class "
+                f"{event.detail['class']}, as superlearner.class-mismatch is set to refuse. Update its sender."
+            )
         elif event.kind == "messages_dropped" and event.kind not in logged:
             logged.add(event.kind)
             self._log(

@@ -58,9 +58,11 @@ from superlearner.errors import (
 )
 from superlearner.sandbox.pickling import payload
 from superlearner.sandbox.pickling.parcel import Payload
-from superlearner.sandbox.protocol.responses import outcome, unpack
+from superlearner.sandbox.protocol.responses import outcome, unpack, unpack_reply
 from superlearner.sandbox.protocol.statuses import OK
 
+#: The verbs of the requests that a program sends to a process, as opposed to commands.
+_CALLS = frozenset({"call", "once"})
 logger = CellLogger(__name__)
 #: Initial and maximum seconds between reconnects; the delay doubles while the scheduler has no control plane.
 _RETRY = 0.05
@@ -566,7 +568,7 @@ class ClusterTransport:
                         raise
                     raise CallTimeout(_named(sandbox, target), timeout) from None
                 if status == OK:
-                    return payload.loads(answer, "the reply")
+                    return unpack_reply(OK, answer, sandbox) if verb in _CALLS else unpack(OK, answer)
                 ended = outcome(status, answer)
                 position.failed(ended)
                 doubt = doubt or is_ambiguous(ended)
@@ -577,6 +579,8 @@ class ClusterTransport:
                         stale = place
                     case "again":  # the node holds the request until the new OS process runs
                         stale = None
+                    case _ if verb in _CALLS:
+                        return unpack_reply(status, answer, sandbox, _named(sandbox, target))
                     case _:
                         return unpack(status, answer, _named(sandbox, target))
                 if is_ambiguous(ended):

@@ -34,6 +34,7 @@ from superlearner.core.health.alert_rules import (
 )
 from superlearner.core.health.alerts import Alert, AlertManager, Condition
 from superlearner.core.health.bottlenecks import Bottlenecks, Resource, bottlenecks, of_node, of_sandbox
+from superlearner.core.health.class_mismatch import RecentMismatches
 from superlearner.core.health.node_losses import NodeLosses
 from superlearner.core.health.overload import Overloads
 from superlearner.core.health.scores import SAMPLES, ClusterScore, cluster_score, node_score, sandbox_score
@@ -107,10 +108,12 @@ class AlertMonitor:
         window = float(setting.get("alerts.flapping-window"))
         self._flaps = FlapDetector(most, window)
         self._lost = LostStates()
+        self._mismatches = RecentMismatches()
         self._delayed = DelayedCheckpoints()
         for event in plane.log:
             plane.snapshots.unsaved.note(event)
             self._lost.note(event)
+            self._mismatches.note(event)
             self._delayed.note(event)
         #: Worker shutdowns that were requested.
         self.planned = PlannedShutdowns()
@@ -132,6 +135,7 @@ class AlertMonitor:
         self.planned.note(event)
         failed = self._flaps.note(event, self.planned)
         failed |= self._lost.note(event)
+        failed |= self._mismatches.note(event)
         failed |= self.overloads.note(event)
         if self.losses.note(event, self.planned):
             self._evaluate_within(self._delay)
@@ -150,6 +154,7 @@ class AlertMonitor:
         now = self._plane.now()
         unwritten = self._plane.save_unwritten()
         recent = [*self._flaps.conditions(now), *self._lost.conditions(now), *unwritten]
+        recent += self._mismatches.conditions(now)
         recent += self.overloads.conditions(now)
         recent += of_failed_nodes(self._plane.failed)
         disk = self.disk()

@@ -136,6 +136,10 @@ class RequestMemory:
             return "running"
         return "evicted" if record.status == EVICTED else record
 
+    def digest_of(self, id: str) -> bytes:
+        """Return the digest of the request that has taken an id."""
+        return self._records[id][0] if id in self._records else self._running[id]
+
     def _add_stamp(self, id: str, stamp: Stamp) -> None:
         """Record a request's stamp; a duplicate may be a separate call with retries of its own."""
         earlier = self._stamps.setdefault(id, stamp)
@@ -208,6 +212,13 @@ class RequestMemory:
         """Record that a request in flight certainly had no effect, so that its id counts as new again."""
         if self._running.pop(id, None) is not None:
             del self._stamps[id]
+
+    def withdraw_deferred(self, id: str) -> None:
+        """Like `withdraw`, but also for a request whose reply was deferred."""
+        if id in self._records and RequestRecord(*self._records[id]).status is None:
+            del self._records[id]
+            self._stamps.pop(id, None)
+        self.withdraw(id)
 
     def _expire(self, now: float) -> None:
         while self._records:

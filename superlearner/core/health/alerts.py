@@ -25,6 +25,7 @@ Rule = Literal[
     "unsaved_state",
     "lost_state",
     "overload",
+    "class_mismatch",
 ]
 Severity = Literal["warning", "critical"]
 AlertState = Literal["pending", "firing", "resolved"]

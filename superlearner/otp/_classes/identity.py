@@ -325,9 +325,20 @@ def resolve(id: ClassId, new_class: Callable[[], type], released_id: ClassId | N
                 cls = empty
                 _adopt(cls, _present_id(id), program)
                 _set_ids(cls, id, released_id or id)
+    if not id.number and thread.purpose == "restore":
+        own.current.setdefault(id.name, cls)  # see `forget_current`
     if not id.number and thread.conflicts is not None:
         _compare_with_current(own, _present_id(id), cls, thread.conflicts)
     return cls
+
+
+def forget_current() -> dict[Name, type]:
+    """Let the next checkpoint decide which version of each named class is current; return the present ones."""
+    own = registry()
+    named = {name: cls for name, cls in own.current.items() if not records[cls].id.number}
+    for name in named:
+        del own.current[name]
+    return named
 
 
 def _adopt(copy: type, id: ClassId, program: str | None) -> None:

@@ -31,10 +31,12 @@ from superlearner.otp.lowlevel import (
     CALL,
     TRACED,
     ClassHost,
+    Conflict,
     Conversion,
     Sender,
     ServerProcess,
     check_hooks,
+    class_identity,
     converted_object,
     current,
     is_read_only,
@@ -43,8 +45,9 @@ from superlearner.otp.lowlevel import (
 )
 from superlearner.otp.messages import exit_reason, one_line
 from superlearner.sandbox.host import background_work, state_losses
-from superlearner.sandbox.host.actor_class import ActorClass, members_of
+from superlearner.sandbox.host.actor_class import ActorClass, members_of, why_code_change_is_unused
 from superlearner.sandbox.host.actor_messages import PROCESS, Describe, Invoke, MethodResult, Read
+from superlearner.sandbox.host.class_mismatches import ClassMismatches
 from superlearner.sandbox.host.concurrent_calls import ConcurrentCalls
 from superlearner.sandbox.host.dask_client import dask_clients
 from superlearner.sandbox.host.deduplication import OnceSender
@@ -148,11 +151,13 @@ class ActorServer(ClassHost):
         #: Called for each exception from the object's code that the actor survives.
         self.on_raised: Callable[[], None] = lambda: None
         self._reads = ReadOnlyCalls(self._process)
-        self._invoke: Callable[..., Any] = invoke
+        #: Set by the host before the first call from outside.
+        self.mismatches: ClassMismatches | None = None
+        self._invoke: Callable[..., Any] = functools.partial(invoke, self._admit)
         self._read: Callable[..., MethodResult] = read
         checked = getattr(self._process.loop, "check_read_only", None)  # set by `explore`
         if checked is not None:
-            self._invoke = checked(invoke, self.saved)
+            self._invoke = checked(self._invoke, self.saved)
             self._read = checked(read, self.saved)
 
     @property
@@ -241,8 +246,11 @@ class ActorServer(ClassHost):
 
     async def load(self, unpickle: Callable[[], Any], state: Any) -> Any:
         """Restore the object from a checkpoint, without calling ``__init__``."""
+        # The application has the arguments of ``__init__``, whose classes a reload may have replaced since.
+        of_application = class_identity.forget_current()
         saved = self.timers.restore(await self._rebuild(unpickle))
         if isinstance(saved, _Unmade):
+            class_identity.registry().current.update(of_application)
             return NoReply(state, continue_="__init__")
         check_hooks(type(saved))  # earlier releases saved objects that load without their attributes
         self._adopt(type(saved))
@@ -270,6 +278,8 @@ class ActorServer(ClassHost):
         if self._concurrent is not None and not await self._concurrent.drained(_DRAIN_TIMEOUT):
             raise TimeoutError(f"calls of {self._concurrent.describe()} are still running; retry after them")
         check_hooks(cls)
+        if (unused := why_code_change_is_unused(cls)) is not None:
+            conversion.warn(unused)
         self._adopt(cls)
         self._quick.forget()
         new = await self._rebuild(converted_object, state, cls, conversion)
@@ -417,7 +427,7 @@ class ActorServer(ClassHost):
             self._reads.note(request, sender, state)
         outcome = self._quick.take(request, sender)
         if type(outcome) is tuple:
-            return Reply(self._noted(request, outcome), state)
+            return Reply(self._noted(request, sender, outcome), state)
         return self._handle_call(request, sender, state, outcome)
 
     async def _handle_call(self, request: Any, sender: Sender, state: Any, begun: Any) -> Any:
@@ -447,14 +457,20 @@ class ActorServer(ClassHost):
             outcome = await self._answer(request, state, begun)
         except Exception as error:
             outcome = failure(error, state)
-        return Reply(self._noted(request, outcome), state)
+        return Reply(self._noted(request, sender, outcome), state)
 
-    def _noted(self, request: Any, outcome: MethodResult) -> MethodResult:
+    def _admit(self, conflicts: list[Conflict]) -> None:
+        if self.mismatches is not None:
+            self.mismatches.admit(conflicts)
+
+    def _noted(self, request: Any, sender: Sender, outcome: MethodResult) -> MethodResult:
         """Return the reply to a request, and count and remember it if it is an exception."""
         if outcome[0] == "error" and not self._process.dead:  # the exit of the process cancels its methods
             self.on_raised()
             if type(request) is Invoke:
                 self.last_error = unix_time(), outcome[1]
+        elif outcome[0] == "refused" and type(sender) is OnceSender:
+            sender.read_only = True  # so its id stays free for the updated caller
         return outcome
 
     def _start(self, calls: ConcurrentCalls, request: Invoke | Read, sender: Sender, state: Any) -> None:
@@ -486,7 +502,7 @@ class ActorServer(ClassHost):
             outcome = task.result() if error is None else failure(error, state)
             if arrived and task in calls.began:
                 kernel.slow_calls.note(self._process, name, arrived, calls.began[task])
-            kernel.reply(sender, self._noted(request, outcome))
+            kernel.reply(sender, self._noted(request, sender, outcome))
 
         interruptible = on_loop and getattr(type(state), CHECKPOINT_AT_AWAIT, False)
         ordered = calls.in_order(request.ticket >> _TICKET_BITS, call, on_loop=on_loop)

@@ -128,3 +128,13 @@ def _signature(member: Callable[..., Any], *, bound: bool) -> inspect.Signature 
 
 def _shown(default: Any) -> Any:
     return default if default is inspect.Parameter.empty or isinstance(default, _PLAIN) else ...
+
+
+def why_code_change_is_unused(cls: Any) -> str | None:
+    """Return a warning if an actor's class defines the conversion hook of a GenServer."""
+    if not callable(getattr(cls, "code_change", None)):
+        return None
+    return (
+        f"{cls.__name__}.code_change converts nothing: only a GenServer has that hook, and {cls.__name__} is an actor. "
+        "Convert its state in __setstate__ instead."
+    )

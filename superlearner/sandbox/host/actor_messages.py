@@ -49,7 +49,8 @@ class Describe:
     """Return the `ActorClass`."""
 
 
-#: The reply to a request: a serialised ``value`` or ``error``, ``method`` if the attribute is a method, or
-#: ``cancelled``. A third item lists the classes in the arguments that the actor has a different version of.
-_Kind = Literal["value", "error", "method", "cancelled"]
+#: The reply to a request: a serialised ``value`` or ``error``, ``method`` if the attribute is a method,
+#: ``cancelled``, or ``refused`` with the error of a call that has not run.
+#: A third item lists the classes in the arguments that the actor has a different version of.
+_Kind = Literal["value", "error", "method", "cancelled", "refused"]
 MethodResult = tuple[_Kind, Payload] | tuple[_Kind, Payload, list[Conflict]]

@@ -12,8 +12,8 @@ from itertools import takewhile
 from typing import Any
 
 from superlearner.errors import CallTimeout
-from superlearner.otp.lowlevel import Kernel, Pid, Process, Sender
-from superlearner.sandbox.pickling.payload import loads
+from superlearner.otp.lowlevel import Conflict, Kernel, Pid, Process, Sender
+from superlearner.sandbox.pickling.payload import loads_comparing
 from superlearner.sandbox.protocol.batch_policy import Turn
 from superlearner.sandbox.protocol.frames import FrameStream, response_frame
 from superlearner.sandbox.protocol.statuses import OK
@@ -125,7 +125,10 @@ class BatchedCall(Sender):
 
 
 class BatchedCalls:
-    """The pending batched calls with the same timeout; `reply` and `fail` get a call's number and outcome."""
+    """The pending batched calls with the same timeout; `reply` and `fail` get a call's number and outcome.
+
+    A call with conflicting classes leaves the batch: `divert` gets its number, target, request, conflicts and arrival.
+    """
 
     def __init__(
         self,
@@ -133,12 +136,14 @@ class BatchedCalls:
         timeout: float | None,
         reply: Callable[[int, Any], None],
         fail: Callable[[int, BaseException], None],
+        divert: Callable[[int, Any, Any, list[Conflict], float], None],
     ) -> None:
         self._kernel = kernel
         self._loop = kernel.loop
         self._timeout = timeout
         self.reply = reply
         self.fail = fail
+        self._divert = divert
         #: By number. All have the same timeout, so they are in the order of their deadlines.
         self.waiting: dict[int, BatchedCall] = {}
         self._timer: asyncio.TimerHandle | None = None
@@ -153,7 +158,10 @@ class BatchedCalls:
         due = float("inf") if self._timeout is None else self._loop.time() + self._timeout
         for number, payload in enumerate(payloads, first):
             try:
-                request = loads(payload, "the request")
+                request, conflicts = loads_comparing(payload, "the request")
+                if conflicts:
+                    self._divert(number, target, request, conflicts, arrived)
+                    continue
                 call = BatchedCall(self, number, target, due, caller, callee, request, arrived)
                 waiting[number] = call
                 kernel.deliver_call(call)

@@ -10,13 +10,15 @@ from typing import Any, NoReturn
 from superlearner._util.clocks import monotonic
 from superlearner.core.durability.stamps import Stamp
 from superlearner.errors import CallTimeout, ProcessDied
-from superlearner.otp.lowlevel import Deadline, Deadlines, Kernel, PrivateCaller
+from superlearner.otp.lowlevel import Conflict, Deadline, Deadlines, Kernel, Pid, PrivateCaller
 from superlearner.sandbox.host.actor import Invoke, Read
 from superlearner.sandbox.host.batched_calls import BatchedCalls, ResponseBatcher
 from superlearner.sandbox.host.checkpointed_responses import CheckpointedResponses, post_deferred
+from superlearner.sandbox.host.class_mismatches import ClassMismatches
 from superlearner.sandbox.host.deduplication import CoveredResponse, OnceCalls, Response
 from superlearner.sandbox.host.response_encoder import ResponseEncoder, Write
-from superlearner.sandbox.pickling.payload import loads
+from superlearner.sandbox.pickling.changed_classes import with_conflicts
+from superlearner.sandbox.pickling.payload import loads_comparing
 from superlearner.sandbox.spawn.limits import EXIT_MEMORY
 
 #: Maximum number of different timeouts with a shared timer; calls with other timeouts get a timer each.
@@ -37,6 +39,7 @@ class CallDispatcher:
         encoder: ResponseEncoder,
         batcher: ResponseBatcher,
         *,
+        mismatches: ClassMismatches,
         checkpointed: CheckpointedResponses | None,
         flush_events: Callable[[], None],
         exit: Callable[[int], NoReturn],
@@ -44,6 +47,7 @@ class CallDispatcher:
         self._kernel = kernel
         self._once_calls = once_calls
         self._encoder = encoder
+        self._mismatches = mismatches
         self._flush_events = flush_events
         self._exit = exit
         self._loop = kernel.loop
@@ -61,15 +65,28 @@ class CallDispatcher:
         self._batches: dict[float | None, BatchedCalls] = {}
 
     def _call(self, number: int, target: Any, payload: bytes, timeout: float | None, arrived: float) -> None:
-        # A callback on the reply's future is cheaper than a task per call.
         try:
-            answer = self._post_call(
-                target, loads(payload, "the request"), self._kernel.outside, None, arrived
-            )
+            request, conflicts = loads_comparing(payload, "the request")
+            self._deliver(self._kernel.outside, timeout, number, target, request, conflicts, arrived)
         except BaseException as error:
             self._encoder.fail(self._write, number, error)
-        else:
-            self._await(number, target, answer, timeout, self._on_reply)
+
+    def _deliver(
+        self,
+        caller: Pid,
+        timeout: float | None,
+        number: int,
+        target: Any,
+        request: Any,
+        conflicts: list[Conflict],
+        arrived: float,
+    ) -> None:
+        """Deliver a call without a request id; it has had no effect if this raises."""
+        if conflicts:
+            self._mismatches.admit(conflicts)
+        # A callback on the reply's future is cheaper than a task per call.
+        answer = self._post_call(target, request, caller, None, arrived)
+        self._await(number, target, answer, timeout, conflicts, self._on_reply)
 
     def calls(
         self, first: int, target: Any, payloads: list[bytes], timeout: float | None, arrived: float
@@ -77,7 +94,8 @@ class CallDispatcher:
         """Dispatch one or more calls; as `BatchedCalls` if the target is a registered name."""
         batch = self._batches.get(timeout)
         if batch is None and len(self._batches) < _MAX_SHARED_TIMERS:
-            batch = BatchedCalls(self._kernel, timeout, self._reply_batched, self._fail_batched)
+            divert = functools.partial(self._deliver, self._kernel.outside, timeout)
+            batch = BatchedCalls(self._kernel, timeout, self._reply_batched, self._fail_batched, divert)
             self._batches[timeout] = batch
         # Partitions, pids, unknown names and durable responses need a separate call each.
         plain = isinstance(target, str) and not self._durable
@@ -103,13 +121,11 @@ class CallDispatcher:
     def ask(self, number: int, target: Any, payload: bytes, timeout: float | None, arrived: float) -> None:
         """Handle a call from a process of another sandbox, or (without a caller) a client's private call."""
         try:
-            caller, request = loads(payload, "the request")
+            (caller, request), conflicts = loads_comparing(payload, "the request")
             caller = PrivateCaller(self._kernel.outside) if caller is None else caller
-            answer = self._post_call(target, request, caller, None, arrived)
+            self._deliver(caller, timeout, number, target, request, conflicts, arrived)
         except BaseException as error:
             self._encoder.fail(self._write, number, error)
-        else:
-            self._await(number, target, answer, timeout, self._on_reply)
 
     def once(
         self,
@@ -124,18 +140,28 @@ class CallDispatcher:
     ) -> None:
         """Handle a call with a request id, from a client (without a caller) or from another sandbox."""
         try:
-            caller, id, request = loads(payload, "the request")
+            (caller, id, request), conflicts = loads_comparing(payload, "the request")
             caller = self._kernel.outside if caller is None else caller
             if type(request) is Invoke and request.acknowledged:
                 self._once_calls.memory.acknowledge(id.rpartition(".")[0], request.acknowledged, monotonic())
             retry = retry and type(request) is not Read  # repeating a read is harmless
+            admit = functools.partial(self._mismatches.admit, conflicts) if conflicts else None
             answer = self._once_calls.call(
-                self._kernel, id, target, request, caller, stamp, retry=retry, arrived=arrived
+                self._kernel,
+                id,
+                target,
+                request,
+                caller,
+                stamp,
+                received=payload,
+                admit=admit,
+                retry=retry,
+                arrived=arrived,
             )
         except BaseException as error:
             self._encoder.fail(self._write, number, error)
         else:
-            self._await(number, target, answer, timeout, self._on_once_response)
+            self._await(number, target, answer, timeout, conflicts, self._on_once_response)
 
     def _await(
         self,
@@ -143,7 +169,8 @@ class CallDispatcher:
         target: Any,
         answer: asyncio.Future[Any],
         timeout: float | None,
-        then: Callable[[int, asyncio.TimerHandle | Deadline | None, asyncio.Future[Any]], None],
+        conflicts: list[Conflict],
+        then: Callable[[Write, int, asyncio.TimerHandle | Deadline | None, asyncio.Future[Any]], None],
     ) -> None:
         timer: asyncio.TimerHandle | Deadline | None = None
         if timeout is not None:
@@ -154,31 +181,44 @@ class CallDispatcher:
                 timer = limits.add(answer, target)
             else:
                 timer = self._loop.call_later(timeout, _expire, answer, target, timeout)
-        answer.add_done_callback(functools.partial(then, number, timer))
+        write = functools.partial(self._write_with_conflicts, conflicts) if conflicts else self._write
+        answer.add_done_callback(functools.partial(then, write, number, timer))
+
+    def _write_with_conflicts(self, conflicts: list[Conflict], response: list[Any]) -> None:
+        number, status, body = response
+        self._write([number, status, with_conflicts(body, conflicts)])
 
     def _on_reply(
-        self, number: int, timer: asyncio.TimerHandle | Deadline | None, answer: asyncio.Future[Any]
+        self,
+        write: Write,
+        number: int,
+        timer: asyncio.TimerHandle | Deadline | None,
+        answer: asyncio.Future[Any],
     ) -> None:
         if timer is not None:
             timer.cancel()
         if answer.cancelled():
-            self._encoder.fail(self._write, number, ProcessDied("the call was cancelled"))
+            self._encoder.fail(write, number, ProcessDied("the call was cancelled"))
         elif (error := answer.exception()) is not None:
-            self._encoder.fail(self._write, number, error)
+            self._encoder.fail(write, number, error)
         else:
-            self._encoder.reply(self._write, number, answer.result())
+            self._encoder.reply(write, number, answer.result())
             self._after_handlers()
 
     def _on_once_response(
-        self, number: int, timer: asyncio.TimerHandle | Deadline | None, answer: asyncio.Future[Response]
+        self,
+        write: Write,
+        number: int,
+        timer: asyncio.TimerHandle | Deadline | None,
+        answer: asyncio.Future[Response],
     ) -> None:
         if timer is not None:
             timer.cancel()
         if (error := answer.exception()) is not None:
-            self._encoder.fail(self._write, number, error)
+            self._encoder.fail(write, number, error)
         else:
             response = answer.result()
-            write = self._write_covered if type(response) is CoveredResponse else self._write
+            write = self._write_covered if type(response) is CoveredResponse else write
             self._encoder.send(write, number, response)
 
 

@@ -19,7 +19,7 @@ from superlearner.sandbox.host.actor_messages import Invoke
 from superlearner.sandbox.pickling.parcel import Payload
 from superlearner.sandbox.pickling.payload import cut, dumps, dumps_message, loads
 from superlearner.sandbox.protocol.frames import FrameError
-from superlearner.sandbox.protocol.responses import unpack
+from superlearner.sandbox.protocol.responses import unpack, unpack_reply
 from superlearner.sandbox.protocol.statuses import OK
 
 #: Receives the status and the body of a response.
@@ -144,7 +144,7 @@ def _set_result(future: asyncio.Future[Any], to: SandboxAddress, status: int, bo
     if future.done():
         return
     try:
-        future.set_result(unpack(status, body, str(to)))
+        future.set_result(unpack_reply(status, body, to.sandbox, str(to)))
     except (NoProcess, CallTimeout) as error:
         # The callee's sandbox reports the target without the sandbox's name.
         own = type(error) in (NoProcess, CallTimeout) and error.target == to.target

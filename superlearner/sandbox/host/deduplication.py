@@ -7,9 +7,6 @@ checkpoint can fall between the two, so stored states and stored request ids alw
 from __future__ import annotations
 
 import asyncio
-import hashlib
-import io
-import pickle
 from collections.abc import Callable, Mapping
 from typing import Any
 from weakref import WeakValueDictionary
@@ -18,9 +15,10 @@ from superlearner._util.clocks import monotonic
 from superlearner.core.durability.request_ids import EVICTED, RequestMemory, RequestRecord
 from superlearner.core.durability.stamps import Stamp
 from superlearner.errors import ReplyEvicted, RequestExpired, RequestIdTaken
-from superlearner.otp.lowlevel import Kernel, Pid, Sender, content_hash
+from superlearner.otp.lowlevel import Kernel, Pid, Sender
 from superlearner.sandbox.host.checkpointed_responses import running_handler
-from superlearner.sandbox.pickling.parcel import HoldsParcel, Parcel, Payload
+from superlearner.sandbox.host.request_digests import is_same_request, request_digest
+from superlearner.sandbox.pickling.parcel import Payload
 
 #: Status and body of a response.
 Response = tuple[int, Payload]
@@ -116,17 +114,29 @@ class OnceCalls:
         caller: Pid,
         stamp: Stamp,
         *,
+        received: Payload,
+        admit: Callable[[], None] | None,
         retry: bool,
         arrived: float,
     ) -> asyncio.Future[Response]:
         """Start a call, wait for a running one with this id, or return a recorded response.
 
+        `request` was unpickled from `received`. `admit` is called only for a new request, and may refuse it by raising.
+
         Raises `RequestIdTaken` or `NoProcess` without any effect, `ReplyEvicted` if an earlier request with this id
         was executed, and `RequestExpired` if that is no longer known.
         """
         future: asyncio.Future[Response] = kernel.loop.create_future()
-        match self.memory.classify(id, _digest(target, request), monotonic(), stamp, retry=retry):
+        now = monotonic()
+        verdict = self.memory.classify(id, request_digest(target, request, received), now, stamp, retry=retry)
+        if verdict == "another" and is_same_request(
+            stored := self.memory.digest_of(id), target, request, received
+        ):
+            verdict = self.memory.classify(id, stored, now, stamp, retry=retry)
+        match verdict:
             case "new":
+                if admit is not None:
+                    self._admit(id, admit)
                 self._start(kernel, id, target, request, caller, arrived, retry)
             case RequestRecord(status=int(status), body=answer):
                 if kernel.tracer is not None:
@@ -142,6 +152,13 @@ class OnceCalls:
         others = [waiting for waiting in self._waiting.get(id, ()) if not waiting.done()]
         self._waiting[id] = [*others, future]
         return future
+
+    def _admit(self, id: str, admit: Callable[[], None]) -> None:
+        try:
+            admit()
+        except BaseException:
+            self.memory.withdraw(id)
+            raise
 
     def _start(
         self, kernel: Kernel, id: str, target: Any, request: Any, caller: Pid, arrived: float, retry: bool
@@ -167,7 +184,7 @@ class OnceCalls:
 
     def answered_read(self, id: str, value: Any, *, covered: bool) -> None:
         """Send a reply without recording it: a repeated request runs again."""
-        self.memory.withdraw(id)
+        self.memory.withdraw_deferred(id)
         outcome = self._encode(value, None)
         self._resolve(id, CoveredResponse(outcome) if covered else outcome)
 
@@ -211,18 +228,3 @@ class OnceCalls:
             self.memory.restore(snapshot["answers"], monotonic())
         if "stamps" in snapshot:
             self.memory.restore_stamps(snapshot["stamps"])
-
-
-def _digest(target: Any, request: Any) -> bytes:
-    """Return a hash that is equal for equal requests, even if they share objects in different ways."""
-    written = io.BytesIO()
-    try:
-        pickler = pickle.Pickler(written, 5)
-        pickler.fast = True
-        pickler.dump((target, request))
-        data = written.getvalue()
-    except HoldsParcel:  # the large arguments of an actor, whose proxy never reuses an id: do not read them
-        data = Parcel.around((target, request)).header().data
-    except Exception:  # the value contains itself, or its class is pickled by value
-        data = content_hash((target, request))
-    return hashlib.blake2b(data, digest_size=16).digest()

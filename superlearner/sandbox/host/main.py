@@ -78,6 +78,7 @@ from superlearner.sandbox.host.batched_calls import ResponseBatcher
 from superlearner.sandbox.host.call_dispatcher import CallDispatcher
 from superlearner.sandbox.host.checkpointed_responses import CheckpointedResponses
 from superlearner.sandbox.host.checkpointer import Checkpointer
+from superlearner.sandbox.host.class_mismatches import ClassMismatches
 from superlearner.sandbox.host.cluster_gateway import ClusterGateway
 from superlearner.sandbox.host.commands import CommandRunner
 from superlearner.sandbox.host.dask_client import dask_clients
@@ -89,7 +90,7 @@ from superlearner.sandbox.host.message_reporter import MessageReporter
 from superlearner.sandbox.host.response_encoder import ResponseEncoder
 from superlearner.sandbox.host.state_losses import actor_of, check_restore, report_dropped, report_reset
 from superlearner.sandbox.host.tree_reports import TreeReports
-from superlearner.sandbox.pickling.payload import cut, loads
+from superlearner.sandbox.pickling.payload import cut, loads, loads_comparing
 from superlearner.sandbox.protocol import inspection_files
 from superlearner.sandbox.protocol.frames import FrameStream
 from superlearner.sandbox.protocol.statuses import OK
@@ -231,6 +232,7 @@ class Host:
         self._answers: ResponseBatcher
         self._checkpointed: CheckpointedResponses | None = None
         self._calls: CallDispatcher
+        self._mismatches: ClassMismatches
         self._commands: CommandRunner
         self.inspector: Inspector
         self._gateway = ClusterGateway(self._loop, self.write)
@@ -388,10 +390,12 @@ class Host:
 
     def _post(self, verb: str, target: Any, payload: bytes) -> None:
         try:
-            message = loads(payload, "the message")
+            message, conflicts = loads_comparing(payload, "the message")
         except NotSerializable:
             # There is no caller, so the error goes to the sandbox's output.
             self._log(traceback.format_exc())
+            return
+        if conflicts and not self._mismatches.admits_message(conflicts):
             return
         if verb == "cast":
             self._kernel.cast(target, message)
@@ -487,10 +491,12 @@ class Host:
         kernel.on_change = self._trees.schedule
         kernel.on_dropped = report_dropped
         kernel.save_then = self._checkpointer.save_then
+        self._mismatches = ClassMismatches(kernel, refuse=config.get("class_mismatch") == "refuse")
 
         actor = actor_of(kernel)
         if isinstance(actor, ActorServer):
             actor.on_raised = lambda: self.write(["raised"])
+            actor.mismatches = self._mismatches
             actor.timers.report = self._report_timer
             actor.timers.deaths = config["timer_deaths"]
             self._checkpointer.watch_timers(actor.timers)
@@ -512,6 +518,7 @@ class Host:
             once_calls,
             encoder,
             self._answers,
+            mismatches=self._mismatches,
             checkpointed=self._checkpointed,
             flush_events=self._event_sender.flush_first,
             exit=self._exit,

@@ -11,7 +11,7 @@ import types
 from collections.abc import Awaitable, Callable, Coroutine, Generator
 from typing import Any
 
-from superlearner.errors import NotSerializable
+from superlearner.errors import ClassMismatch, NotSerializable
 from superlearner.otp.lowlevel import (
     Conflict,
     explain_refusal,
@@ -123,8 +123,17 @@ def _is_method(state: Any, name: str, value: Any) -> bool:
     return member is not value and inspect.ismethoddescriptor(member)
 
 
-def invoke(state: Any, name: str, arguments: Payload, begins: Callable[[], object] | None = None) -> Any:
-    """Run a method and return its `MethodResult`; for an async method, a coroutine that returns it."""
+def invoke(
+    admit: Callable[[list[Conflict]], None],
+    state: Any,
+    name: str,
+    arguments: Payload,
+    begins: Callable[[], object] | None = None,
+) -> Any:
+    """Run a method and return its `MethodResult`; for an async method, a coroutine that returns it.
+
+    `admit` gets the conflicting classes in the arguments, if there are any, and may raise `ClassMismatch`.
+    """
     if type(arguments) is TimerCall:  # type: ignore[comparison-overlap]
         rest = arguments.run(state)
         return ("value", b"") if rest is None else _awaited(rest)
@@ -136,6 +145,10 @@ def invoke(state: Any, name: str, arguments: Payload, begins: Callable[[], objec
         begins()
     if not conflicts:
         return _call(state, name, args, kwargs)
+    try:
+        admit(conflicts)
+    except ClassMismatch as error:
+        return "refused", dumps_error(error)
     try:
         outcome = _call(state, name, args, kwargs)
     except BaseException as error:

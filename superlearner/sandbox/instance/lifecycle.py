@@ -300,6 +300,7 @@ class Instance:
             "durable": self._checkpoints.durable,
             "request_ids": [setting.get(f"request-ids.{key}") for key in ("limit", "age", "reply-bytes")],
             "limit": setting.get("message-limit"),
+            "class_mismatch": setting.get("class-mismatch"),
             "dirty": dirty,
             "strict": strict,
             "timer_deaths": self._requests.timer_deaths,

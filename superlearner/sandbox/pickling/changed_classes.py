@@ -1,29 +1,44 @@
-"""Warns a caller whose version of a class differs from the one in an actor."""
+"""Warns a caller whose version of a class differs from the one in a sandbox."""
 
 from __future__ import annotations
 
+import pickle
 import warnings
 from collections.abc import Iterable
+from typing import Any
 
-from superlearner.otp.lowlevel import Conflict
+from superlearner.otp.lowlevel import Conflict, class_identity
+from superlearner.sandbox.pickling.parcel import Deferred, Parcel, Payload
+from superlearner.sandbox.pickling.payload import dumps_message
 
 _warned: set[tuple[str, frozenset[object]]] = set()
 
 
-def warn_once(actor: str, conflicts: Iterable[Conflict]) -> None:
-    """Warn once per actor about each pair of conflicting definitions; they do not show which is the newer one."""
+def with_conflicts(body: Payload, conflicts: list[Conflict]) -> Payload:
+    """Return a response that loads as `body` does, and also gives the caller the conflicts of its request."""
+    return dumps_message(Deferred(_load_with_conflicts, body, conflicts), "the reply")
+
+
+def _load_with_conflicts(body: Payload, conflicts: list[Conflict]) -> Any:
+    if class_identity.thread.conflicts is not None:
+        class_identity.thread.conflicts += conflicts
+    return body.load() if isinstance(body, Parcel) else pickle.loads(body)
+
+
+def warn_once(sandbox: str, conflicts: Iterable[Conflict], noun: str = "actor") -> None:
+    """Warn once per sandbox about each pair of conflicting definitions; they do not show which is the newer one."""
     for conflict in conflicts:
-        if (key := (actor, frozenset(conflict))) not in _warned:
+        if (key := (sandbox, frozenset(conflict))) not in _warned:
             _warned.add(key)
             if conflict[0] == conflict[1]:
                 effect = "each side keeps its own defaults and validators"
             else:
                 effect = "==, isinstance and except treat the versions as different classes"
             message = (
-                f"The actor {actor!r} has another version of the class {conflict[0].qualname} than this program. The "
-                f"call was executed, but {effect}. If the actor has the newer version, update this program: a reload "
-                "from here would downgrade the actor. If this program has the newer version, upgrade the actor and "
-                f"its objects with cluster.sandbox({actor!r}).reload(...)."
+                f"The {noun} {sandbox!r} has another version of the class {conflict[0].qualname} than this program. "
+                f"The call was executed, but {effect}. If the {noun} has the newer version, update this program: a "
+                f"reload from here would downgrade the {noun}. If this program has the newer version, upgrade the "
+                f"{noun} and its objects with cluster.sandbox({sandbox!r}).reload(...)."
             )
             # This may run on the connection's thread, where the caller's stack is unavailable.
             warnings.warn_explicit(message, UserWarning, "<superlearner>", 0)

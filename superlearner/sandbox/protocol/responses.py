@@ -16,7 +16,9 @@ from superlearner.errors import (
     StaleEpoch,
     SuperlearnerError,
 )
+from superlearner.otp.lowlevel import Conflict, class_identity
 from superlearner.sandbox.pickling import payload
+from superlearner.sandbox.pickling.changed_classes import warn_once
 from superlearner.sandbox.protocol.statuses import BYSTANDER, ERROR, OK, OVERTAKING, REFUSED, Refusal
 
 
@@ -49,6 +51,19 @@ def unpack(status: int, body: Any, target: str | None = None) -> Any:
         f"The node refused the request for a reason that this version does not recognise: {body!r}. "
         "Run the same version of superlearner on the client and the cluster."
     )
+
+
+def unpack_reply(status: int, body: Any, sandbox: str, target: str | None = None) -> Any:
+    """Unpack the response to a call; warn if the sandbox has another version of a class in it, or in the request."""
+    thread = class_identity.thread
+    conflicts: list[Conflict] = []
+    thread.conflicts = conflicts
+    try:
+        return payload.loads(body, "the reply") if status == OK else unpack(status, body, target)
+    finally:
+        thread.conflicts = None
+        if conflicts:
+            warn_once(sandbox, conflicts, "sandbox")
 
 
 def _cause_of_exit(pickled: bytes) -> BaseException | None:

@@ -1,0 +1,52 @@
+"""Handles the calls and messages that bring another version of a class than the sandbox has.
+
+Nothing is converted. They raise an alert, and are delivered or refused as the setting ``class-mismatch`` says.
+"""
+
+from __future__ import annotations
+
+import math
+from functools import partial
+
+from superlearner._util.clocks import monotonic
+from superlearner.core.health.class_mismatch import Outcome, describe
+from superlearner.errors import ClassMismatch
+from superlearner.otp.lowlevel import Conflict, Kernel
+
+#: Minimum seconds between two equal events.
+_REPORT_INTERVAL = 60.0
+
+
+class ClassMismatches:
+    """The mismatches of one sandbox. An actor's thread may call the methods too."""
+
+    def __init__(self, kernel: Kernel, *, refuse: bool) -> None:
+        self._kernel = kernel
+        self._refuse = refuse
+        #: By reason: when it was last reported.
+        self._reported: dict[str, float] = {}
+
+    def admit(self, conflicts: list[Conflict]) -> None:
+        """Report a call that is about to run; raise `ClassMismatch` if it must not."""
+        names = self._report(conflicts, "refused" if self._refuse else "accepted")
+        if names and self._refuse:
+            raise ClassMismatch(self._kernel.sandbox, names[0])
+
+    def admits_message(self, conflicts: list[Conflict]) -> bool:
+        """Report a cast or send, and return whether it is delivered."""
+        names = self._report(conflicts, "dropped" if self._refuse else "accepted")
+        return not (names and self._refuse)
+
+    def _report(self, conflicts: list[Conflict], outcome: Outcome) -> list[str]:
+        """Record the events behind the alert, and return the names of the classes."""
+        # A model that only has other defaults is still one class, so its objects can be mixed.
+        names = [sent.qualname for sent, own in conflicts if sent != own]
+        now = monotonic()
+        for name in names:
+            reason = describe(outcome, name)
+            if now - self._reported.get(reason, -math.inf) >= _REPORT_INTERVAL:
+                self._reported[reason] = now
+                detail = {"class": name, "outcome": outcome}
+                record = partial(self._kernel.record, "class_mismatch", reason=reason, detail=detail)
+                self._kernel.loop.call_soon_threadsafe(record)
+        return names

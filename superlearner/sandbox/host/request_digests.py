@@ -1,0 +1,81 @@
+"""Tells a retry from another request with the same id.
+
+A digest has two halves, and a retry must match one of them:
+
+- a hash of the unpickled request, which is the same from every client, however the request shares its objects;
+- a hash of the received bytes, which is the same on every worker, whatever order its hash seed gives to sets.
+
+Releases up to 0.5.0 stored one hash of twice the length, of which the first half is compared.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import io
+import pickle
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any
+
+from superlearner.otp.lowlevel import content_hash, released_hash
+from superlearner.sandbox.host.actor_messages import Invoke
+from superlearner.sandbox.pickling.parcel import HoldsParcel, Parcel, Payload
+from superlearner.sandbox.pickling.payload import loads
+
+_SIZE = 16
+_HALF = _SIZE // 2
+#: What `content_hash` returns for any tuple that it cannot pickle, such as one that is nested too deeply.
+_UNHASHABLE = b"tuple"
+
+
+def request_digest(target: Any, request: Any, received: Payload) -> bytes:
+    """Return the digest of a request that was unpickled from `received`."""
+    content = _content(target, request)
+    if type(request) is Invoke:  # its arguments are still the received bytes
+        return _hash(content)
+
+    of_bytes = hashlib.blake2b(repr(target).encode(), digest_size=_HALF)
+    if isinstance(received, Parcel):
+        for span in received.spans:
+            of_bytes.update(received.blob.copy(*span))
+    else:
+        of_bytes.update(received)
+    first_half = of_bytes.digest() if content == _UNHASHABLE else _hash(content)[:_HALF]
+    return first_half + of_bytes.digest()
+
+
+def is_same_request(stored: bytes, target: Any, request: Any, received: Payload) -> bool:
+    """Return whether a request is the one whose digest is `stored`."""
+    digest = request_digest(target, request, received)
+    if stored[:_HALF] == digest[:_HALF] or stored[_HALF:] == digest[_HALF:]:
+        return True
+    return stored in map(_hash, _released_contents(target, request, received))
+
+
+def _content(target: Any, request: Any) -> bytes:
+    written = io.BytesIO()
+    try:
+        pickler = pickle.Pickler(written, 5)
+        pickler.fast = True
+        pickler.dump((target, request))
+    except HoldsParcel:  # the large arguments of an actor, whose proxy never reuses an id: do not read them
+        return bytes(Parcel.around((target, request)).header().data)
+    except Exception:  # the value contains itself, or its class is pickled by value
+        return content_hash((target, request))
+    return written.getvalue()
+
+
+def _released_contents(target: Any, request: Any, received: Payload) -> Iterator[bytes]:
+    """Yield what earlier releases may have hashed instead of `_content`."""
+    if type(request) is Invoke:
+        with suppress(Exception):  # up to 0.5.0, clients sent enum members and fields without their names
+            arguments = pickle.dumps(loads(request.arguments), 5)
+            yield _content(target, replace(request, arguments=arguments))
+    else:
+        yield released_hash(content_hash((target, request)))  # 0.3.0 to 0.5.0
+        yield bytes(received)  # up to 0.2.0
+
+
+def _hash(data: bytes) -> bytes:
+    return hashlib.blake2b(data, digest_size=_SIZE).digest()
