@@ -199,22 +199,32 @@ class Replicator:
         Nodes on one machine share the file; otherwise only the blocks that differ from the newest local version are
         sent. Raises OSError or TimeoutError if the state is unavailable, or the copy is corrupt or cannot be written.
         """
-        states = self._states()
-        if (shared := states.link(head["payload"], head["size"], head["checksum"])) is not None:
+        if (shared := self._states().link(head["payload"], head["size"], head["checksum"])) is not None:
             return shared
-        sandbox = head["sandbox"]
-        held = next((version for version in self._node.checkpoints.newest(sandbox) if version.large), None)
+        held = next((one for one in self._node.checkpoints.newest(head["sandbox"]) if one.large), None)
+        try:
+            return await self._copy_changes(head, address, held)
+        except OSError as error:
+            if held is None or isinstance(error, TimeoutError):
+                raise
+        # The file of that version may be missing or damaged on either node, although the wanted one is intact.
+        return await self._copy_changes(head, address, None)
+
+    async def _copy_changes(
+        self, head: Mapping[str, Any], address: str, held: CheckpointVersion | None
+    ) -> StateFile:
+        """Copy a large state, and take the blocks that have not changed from `held`."""
         known = None if held is None else (*held.version, held.checksum)
         before = None if held is None else state_of([held], held.version)
 
         async def read(offset: int) -> bytes:
-            which = sandbox, (head["epoch"], head["seq"])
+            which = head["sandbox"], (head["epoch"], head["seq"])
             block: bytes | None = await self._peers.ask(address, "read", *which, offset, known)
             if block is not None:
                 return block
             assert before is not None
             return await asyncio.to_thread(before.read, offset)
 
-        with states.new() as writer:
+        with self._states().new() as writer:
             await copy_blocks(head["size"], read, writer)
             return writer.finish(head["size"], head["checksum"])

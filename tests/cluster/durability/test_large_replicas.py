@@ -7,73 +7,28 @@ import errno
 import gc
 from functools import partial
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
-from distributed.core import Server
 
 from superlearner.cluster.control.held_states import hold_copy, hold_here
 from superlearner.cluster.node import commands
-from superlearner.cluster.node.agent import PEER_TIMEOUT, NodeAgent
 from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
-from superlearner.cluster.node.commands import NODE_OP, ChannelNodeClient, Commands
-from superlearner.cluster.node.peers import Peers
-from superlearner.cluster.node.replicator import Replicator
 from superlearner.cluster.node.state_copies import changed_block
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.core.control.saved_registry import SavedSandbox
-from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion
+from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.replies import why_not_durable
 from superlearner.core.durability.segments import identify
 from superlearner.core.spec import SandboxSpec
 from superlearner.sandbox.state_files import BLOCK, LARGE, StateFolder, StateWriter
 from tests.support.cluster.cluster_kit import run
+from tests.support.cluster.replica_kit import CONTENT, Node, state_of
 from tests.support.pace import scaled
-
-CONTENT = bytes(range(256)) * (4 * BLOCK // 256) + b"the end"
-
-
-def state_of(folder, content=CONTENT):
-    with folder.new() as writer:
-        writer.write(content)
-        return writer.finish(writer.size, writer.checksum)
 
 
 def files(folder):
     return list(Path(folder.path).iterdir())
-
-
-class Node(NodeAgent):
-    """The minimum that two node agents need to replicate states, without Dask's workers and hosts."""
-
-    def __init__(self, folder):
-        super().__init__()
-        self.prepare()
-        self.checkpoints = CheckpointStore()
-        self.states = StateFolder(str(folder))
-        self.fork_server = SimpleNamespace(adjust_spares=lambda: None)
-        self.lease = SimpleNamespace(holds=True)
-        self.client = ChannelNodeClient({})
-        self.server = Server({NODE_OP: Commands(self).serve})
-
-    async def _not_confirmed(self, *_, **__):
-        """There is no control plane that would keep a state."""
-        return False
-
-    async def __aenter__(self):
-        await self.server.listen("tcp://127.0.0.1:0")
-        peers = Peers(self.client, PEER_TIMEOUT, self._spawn)
-        self._replicator = Replicator(
-            self, self.server.address, self.lease, peers, SimpleNamespace(send=self._not_confirmed)
-        )
-        return self
-
-    async def __aexit__(self, *_):
-        if self.writer is not None:
-            await self.writer.close()
-        await self.client.close()
-        await self.server.close()
 
 
 @pytest.fixture
@@ -214,7 +169,6 @@ def test_a_replica_whose_source_has_gone_is_not_stored(tmp_path, far_apart):
 
 
 @pytest.mark.slow
-@pytest.mark.full
 @pytest.mark.parametrize("trouble", ["lost", "full", "source"])
 def test_the_file_of_a_dropped_state_is_deleted_immediately_after_an_error(
     tmp_path, far_apart, no_collections, monkeypatch, trouble
@@ -248,7 +202,6 @@ def test_dropped_state_is_deleted_after_a_failed_write(tmp_path, no_collections,
 
     async def work():
         async with Node(tmp_path) as alpha:
-            alpha.node, alpha.report = "alpha", lambda *_, **__: None
             alpha.writer = CheckpointWriter(alpha, CheckpointFiles(tmp_path), retry=60)
             monkeypatch.setattr(alpha.writer.files, "put", full)
             alpha.checkpoints.put(CheckpointVersion.of("shop", 1, 1, state_of(alpha.states)))
@@ -264,7 +217,6 @@ def test_dropped_state_is_deleted_after_a_failed_write(tmp_path, no_collections,
 
 
 @pytest.mark.slow
-@pytest.mark.full
 @pytest.mark.parametrize("reachable", [True, False])
 def test_state_directory_stores_unreplicated_state(tmp_path, reachable):
     async def work():
