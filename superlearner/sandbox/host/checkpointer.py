@@ -225,7 +225,7 @@ class Checkpointer:
         return snapshots.falling(self._kernel) or snapshots.ended(self._kernel)
 
     def save_soon(self, number: int = 0, settle: float = 0) -> None:
-        """Take a checkpoint when all mailboxes are empty and no call is being handled, or after `settle` seconds.
+        """Take a checkpoint when all mailboxes are empty and no handler is running, or after `settle` seconds.
 
         Wait while supervisors are handling exits: the whole tree may be about to exit.
         """
@@ -255,8 +255,7 @@ class Checkpointer:
 
     def _has_work(self) -> bool:
         return any(
-            process.mailbox
-            or (isinstance(process, ServerProcess) and process.unanswered and not process.idle)
+            process.mailbox or (isinstance(process, ServerProcess) and _is_handling(process))
             for process in self._kernel.processes.values()
         )
 
@@ -416,6 +415,11 @@ class Checkpointer:
             return ["saved", number, payload, self._saved_at, snapshot["next_serial"], skipped, *values]
         except BaseException as error:  # pickling a value may raise SystemExit
             return ["not_saved", number, cut(f"{type(error).__name__}: {error}")]
+
+
+def _is_handling(server: ServerProcess) -> bool:
+    """Return whether a message has left the mailbox, and its effect is not in the state yet."""
+    return server.task is not None or (bool(server.unanswered) and not server.idle)
 
 
 def _values(kernel: Kernel, saved: Container[Any]) -> dict[str, str]:

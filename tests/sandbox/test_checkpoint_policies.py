@@ -1,0 +1,227 @@
+"""What a crash, a migration or a restore leaves of a sandbox, under each checkpoint policy."""
+
+import asyncio
+import threading
+
+import pytest
+
+import superlearner as sl
+from superlearner import setting
+from superlearner.errors import CheckpointFailed, ReplyEvicted
+from superlearner.otp import GenServer, Reply, child, supervisor
+from superlearner.testing import VirtualCluster
+
+BY_HAND = sl.Checkpoint(every=None)
+DURABLE = sl.Checkpoint(every=None, durability="reply")
+
+
+class Tally(GenServer):
+    def init(self):
+        return 0
+
+    def handle_call(self, request, sender, count):
+        match request:
+            case "add":
+                return Reply(count + 1, count + 1)
+            case "spoil":
+                return Reply(None, threading.Lock())
+            case "large reply":
+                return Reply(bytes(2000), count + 1)
+
+    async def handle_cast(self, seconds, count):
+        await asyncio.sleep(seconds)
+        return count + 1
+
+    handle_info = handle_cast
+
+
+class Tenfold(Tally):
+    version = 2
+
+    def code_change(self, _old_version, count):
+        return 10 * count
+
+
+def application(server=Tally):
+    return supervisor([child(server, id="tally", name="tally")], name="top")
+
+
+def start(cluster, policy, count=0):
+    shop = cluster.create_sandbox("shop", application(), checkpoint=policy, node="alpha")
+    cluster.sleep(1)
+    for _ in range(count):
+        shop.call("tally", "add")
+    return shop
+
+
+def after_a_crash(cluster, shop):
+    cluster.chaos.kill_sandbox("shop")
+    return shop.get_state("tally")
+
+
+def after_node_loss(cluster, shop):
+    cluster.chaos.kill_node(shop.info().node)
+    cluster.sleep(2)
+    return shop.get_state("tally")
+
+
+@pytest.mark.parametrize(("calls", "saved"), [(2, 0), (3, 3), (5, 3), (6, 6)])
+def test_a_checkpoint_follows_every_third_call(cluster, calls, saved):
+    shop = start(cluster, sl.Checkpoint(every=None, messages=3), calls)
+    assert after_a_crash(cluster, shop) == saved
+
+
+def test_casts_count_as_messages(cluster):
+    shop = start(cluster, sl.Checkpoint(every=None, messages=1))
+    shop.cast("tally", 0)
+    cluster.sleep(0.1)
+    assert after_node_loss(cluster, shop) == 1
+
+
+@pytest.mark.parametrize("every", [0.2, 3])
+def test_each_change_is_saved_within_the_interval_and_an_idle_state_never(cluster, every):
+    shop = start(cluster, sl.Checkpoint(every=every))
+
+    for idle in (0, 0, 3 * every, 0):
+        before = shop.checkpoints().found[:1]
+        cluster.sleep(idle)
+        assert shop.checkpoints().found[:1] == before
+        shop.call("tally", "add")
+        cluster.sleep(1.1 * every)
+        assert shop.checkpoints().found[:1] != before
+    assert after_node_loss(cluster, shop) == 4
+
+
+@pytest.mark.parametrize("verb", ["cast", "send"])
+def test_a_migration_waits_for_queued_messages_and_for_the_handler_of_the_last(cluster, verb):
+    shop = start(cluster, BY_HAND, 1)
+    for _ in range(3):
+        getattr(shop, verb)("tally", 0.05)
+    shop.migrate("beta")
+    assert shop.get_state("tally") == 4
+
+
+@pytest.mark.parametrize("policy", [BY_HAND, DURABLE])
+def test_a_state_survives_the_loss_of_each_node_in_turn_without_a_call(cluster, policy):
+    shop = start(cluster, policy, 2)
+    shop.checkpoint()
+    for node in ("alpha", "beta", "gamma", "alpha"):
+        cluster.chaos.kill_node(node)
+        cluster.sleep(3)
+    assert shop.get_state("tally") == 2
+
+
+def test_a_durable_state_survives_its_only_node_again_and_again():
+    with VirtualCluster(nodes=1) as cluster:
+        shop = start(cluster, DURABLE)
+        for count in (2, 4):
+            shop.call("tally", "add")
+            shop.call("tally", "add")
+            cluster.sleep(2)
+            assert after_node_loss(cluster, shop) == count
+        cluster.destroy_sandbox("shop")
+        assert start(cluster, DURABLE).get_state("tally") == 0
+
+
+@pytest.mark.parametrize("behind", ["beta", "gamma"])
+def test_a_peer_that_has_missed_checkpoints_restores_the_newest(cluster, behind):
+    shop = start(cluster, DURABLE, 1)
+    cluster.chaos.drop("alpha", behind, 1.0)
+    shop.call("tally", "add")
+    shop.call("tally", "add")
+    assert after_node_loss(cluster, shop) == 3
+
+
+def test_a_durable_sandbox_stores_each_command_before_it_responds(cluster):
+    shop = start(cluster, DURABLE, 1)
+
+    def children_after_node_loss():
+        after_node_loss(cluster, shop)
+        return {one.id for one in shop.which_children("top")}
+
+    shop.replace_state("tally", 7)
+    assert after_node_loss(cluster, shop) == 7
+    shop.start_child("top", child(Tally, id="extra"))
+    assert children_after_node_loss() == {"tally", "extra"}
+    shop.terminate_child("top", "extra")
+    shop.delete_child("top", "extra")
+    assert children_after_node_loss() == {"tally"}
+
+
+@pytest.mark.parametrize(
+    ("policy", "restored"),
+    [
+        (sl.Checkpoint(every=600), 20),
+        (sl.Checkpoint(every=None, messages=99), 20),
+        (DURABLE, 20),
+        (BY_HAND, 10),
+    ],
+)
+def test_a_reload_takes_a_checkpoint_unless_they_are_manual(cluster, policy, restored):
+    shop = start(cluster, policy, 1)
+    shop.checkpoint()
+    shop.call("tally", "add")
+    shop.reload(application(Tenfold))
+    cluster.sleep(0.1)
+    assert after_node_loss(cluster, shop) == restored
+
+
+def test_a_restored_state_outlasts_checkpoints_that_cannot_save_its_successor(cluster):
+    shop = start(cluster, sl.Checkpoint(every=0.2, keep=1), 2)
+    shop.checkpoint()
+    assert after_a_crash(cluster, shop) == 2
+    for _ in range(3):
+        shop.call("tally", "spoil")
+        cluster.sleep(0.5)
+    assert after_node_loss(cluster, shop) == 2
+    assert "restarted from an older state" in cluster.events(kind="state_lost")[-1].reason
+
+
+@pytest.mark.parametrize("durability", ["interval", "reply"])
+def test_any_kept_checkpoint_can_be_restored_for_good(cluster, durability):
+    shop = start(cluster, sl.Checkpoint(every=None, keep=5, durability=durability), 1)
+    evicted, oldest, *_ = (shop.checkpoint() for _ in range(5))
+    shop.call("tally", "add", request_id="undone")
+    if durability == "interval":
+        shop.checkpoint()
+    with pytest.raises(CheckpointFailed):
+        shop.restore(evicted["epoch"], evicted["seq"])
+    shop.restore(oldest["epoch"], oldest["seq"])
+    assert after_node_loss(cluster, shop) == 1
+    assert shop.call("tally", "add", request_id="undone") == shop.get_state("tally") == 2
+
+
+def test_no_pid_is_used_again_after_a_restore(cluster):
+    shop = start(cluster, BY_HAND)
+    shop.checkpoint()
+    pids = [shop.process("tally").pid]
+    for fault in (after_a_crash, after_a_crash, after_node_loss):
+        fault(cluster, shop)
+        pids.append(shop.process("tally").pid)
+    assert len(set(pids)) == 4
+
+
+def test_a_new_sandbox_does_not_inherit_the_replica_of_a_destroyed_one(cluster):
+    start(cluster, DURABLE, 3)
+    cluster.chaos.partition([["gamma"]])
+    cluster.sleep(2 * setting.get("lease"))
+    cluster.destroy_sandbox("shop")
+    cluster.chaos.heal()
+    cluster.sleep(5)
+    shop = cluster.create_sandbox("shop", application(), checkpoint=DURABLE, node="gamma")
+    assert shop.call("tally", "add") == 1
+
+
+def test_request_ids_are_kept_as_the_settings_say():
+    limits = {"request-ids.limit": 2, "request-ids.age": 10, "request-ids.reply-bytes": 1500}
+    with setting.overridden(limits), VirtualCluster() as cluster:
+        shop = start(cluster, DURABLE)
+        assert [shop.call("tally", "add", request_id=id) for id in "abcba"] == [1, 2, 3, 2, 4]
+        cluster.sleep(8)
+        shop.migrate("beta")
+        assert shop.call("tally", "add", request_id="a") == 4
+        cluster.sleep(3)
+        assert shop.call("tally", "add", request_id="a") == 5
+        shop.call("tally", "large reply", request_id="large")
+        with pytest.raises(ReplyEvicted):
+            shop.call("tally", "large reply", request_id="large")
