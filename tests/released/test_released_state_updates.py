@@ -11,10 +11,11 @@ from tests.support.released.record import PYTHON
 from tests.support.released.releases import RELEASES, read
 from tests.support.released.stored import kill_everything, running
 
-pytestmark = [pytest.mark.full, pytest.mark.slow, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda folder: folder.name)
+@pytest.mark.full_after(1)
 def test_changes_to_old_state_survive_another_crash(release: Path, tmp_path: Path):
     state = shutil.copytree(release / "state", tmp_path / "state")
     # Code that was stored runs on the Python that stored it.

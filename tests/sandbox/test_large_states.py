@@ -83,7 +83,6 @@ async def test_a_large_state_is_a_file_and_survives_its_host(node):
     assert await box.call("value") == {"seats": b"x" * 2 * LARGE}
 
 
-@pytest.mark.full
 @with_files
 async def test_small_state_in_a_file_keeps_all_versions(node):
     box = await node.start(checkpoint=BY_HAND)
@@ -105,7 +104,6 @@ async def test_a_damaged_file_falls_back_to_the_version_before(node):
     assert "checksum" in node.told("checkpoint_refused")[0]["reason"]
 
 
-@pytest.mark.full
 @with_files
 async def test_host_sends_state_if_it_cannot_write_the_file(node):
     box = await node.start(checkpoint=BY_HAND, resources=Resources(disk=LARGE // 2))
@@ -114,7 +112,6 @@ async def test_host_sends_state_if_it_cannot_write_the_file(node):
     assert isinstance(node.checkpoints.newest("shop")[0].payload, bytes)
 
 
-@pytest.mark.full
 @with_files
 async def test_missing_file_is_fetched_from_replica(node):
     box = await node.start(checkpoint=BY_HAND)
@@ -131,7 +128,6 @@ async def test_missing_file_is_fetched_from_replica(node):
     node.elsewhere.clear()
 
 
-@pytest.mark.full
 @with_files
 async def test_very_large_state_is_not_stored_without_disk_space(node):
     box = await node.start(checkpoint=BY_HAND, resources=Resources(disk=LARGE))
@@ -144,7 +140,6 @@ async def test_very_large_state_is_not_stored_without_disk_space(node):
     assert await box.call("value") == 1
 
 
-@pytest.mark.full
 @with_files
 async def test_partial_file_is_deleted_when_host_exits(node):
     box = await node.start(checkpoint=BY_HAND)
@@ -154,7 +149,6 @@ async def test_partial_file_is_deleted_when_host_exits(node):
     assert await box.call("value") == 0
 
 
-@pytest.mark.full
 def test_file_version_equals_in_memory_version(tmp_path):
     folder = StateFolder(str(tmp_path))
     with folder.new() as writer:
@@ -167,7 +161,6 @@ def test_file_version_equals_in_memory_version(tmp_path):
     assert not as_bytes.large
 
 
-@pytest.mark.full
 def test_corrupt_replica_is_deleted(tmp_path):
     folder = StateFolder(str(tmp_path))
     with folder.new() as writer:
@@ -252,7 +245,6 @@ def resting():
     checkpoint_pace.DELAY_FACTOR = checkpoint_pace.MAX_DELAY = math.inf
 
 
-@pytest.mark.full
 @with_files
 async def test_slow_small_state_follows_its_checkpoint_policy(node):
     box = await node.start(checkpoint=Checkpoint(every=0.02))
@@ -263,7 +255,6 @@ async def test_slow_small_state_follows_its_checkpoint_policy(node):
         assert not (await saved_after_a_call(node, box, seq + later)).large
 
 
-@pytest.mark.full
 @with_files
 async def test_a_child_that_hangs_is_killed_and_the_host_takes_the_checkpoint(node):
     box = await node.start(checkpoint=Checkpoint(every=0.02))
@@ -275,7 +266,6 @@ async def test_a_child_that_hangs_is_killed_and_the_host_takes_the_checkpoint(no
     assert pickled_by(version) == pid
 
 
-@pytest.mark.full
 @with_files
 async def test_requested_checkpoint_supersedes_forked_one(node):
     box = await node.start(checkpoint=Checkpoint(every=None, messages=1))
@@ -288,7 +278,6 @@ async def test_requested_checkpoint_supersedes_forked_one(node):
     assert (await box.instance.checkpoint())["seq"] == before + 1
 
 
-@pytest.mark.full
 @with_files
 async def test_stalled_child_is_noticed_early_and_remembered(node):
     box = await node.start(checkpoint=Checkpoint(every=0.02))

@@ -595,7 +595,6 @@ def test_a_real_interrupt_stops_the_children_and_the_next_run_continues():
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_the_same_file_gets_the_same_feedback(monkeypatch):
     monkeypatch.delenv("PYTHONHASHSEED", raising=False)
     write({"work.py": "import random\nprint(set('abcdefghij'), random.random())"})

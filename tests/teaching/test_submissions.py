@@ -218,7 +218,6 @@ def test_a_solved_notebook_passes_and_counts_as_progress(tmp_path: Path):
     assert Progress().entry(lesson.name, "counter").outcome == "passed"
 
 
-@pytest.mark.full
 def test_a_broken_exercise_does_not_affect_the_others(graded):
     source = solved_file(find_lesson("13")).replace("def rest_for_one(", "def rest_for_one((")
     source = source.replace("def graceful(parent, children):", "def graceful(parent, children):\n    input()")
@@ -240,7 +239,6 @@ def test_failed_stage_borrows_the_solution_as_the_notebook_does(tmp_path, monkey
     assert "the worked solution stands in" in capsys.readouterr().out
 
 
-@pytest.mark.full
 @pytest.mark.parametrize(
     ("code", "said", "seconds"),
     [

@@ -17,7 +17,7 @@ import pytest
 import superlearner as sl
 from superlearner.testing import explore
 
-pytestmark = [pytest.mark.slow, pytest.mark.full]
+pytestmark = [pytest.mark.slow, pytest.mark.full_after(3)]
 
 
 class Colour(enum.Enum):

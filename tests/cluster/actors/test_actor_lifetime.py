@@ -132,7 +132,6 @@ def test_all_actors_of_a_client_that_vanishes_are_destroyed():
             cluster.actor(writers[1]._sandbox)
 
 
-@pytest.mark.full
 def test_children_live_exactly_as_long_as_their_parent_holds_them(cluster, fresh):
     parent = cluster.actor(Parent, cluster.address, cluster.security, name=fresh, durable=True)
     first, second = parent.children["first"], parent.create("second").result()
@@ -152,7 +151,6 @@ def test_children_live_exactly_as_long_as_their_parent_holds_them(cluster, fresh
         first.add().result()
 
 
-@pytest.mark.full
 def test_after_a_crash_the_parent_holds_the_children_of_its_checkpoint(cluster, fresh):
     manual = sl.Checkpoint(every=None)
     parent = cluster.actor(Parent, cluster.address, cluster.security, name=fresh, checkpoint=manual)

@@ -198,7 +198,6 @@ class Till(GenServer):
         return Reply(total + amount, total + amount)
 
 
-@pytest.mark.full
 def test_a_recovering_child_keeps_what_it_has_acknowledged(cluster, fresh):
     app = child(Till, name="till", recover=True)
     shop = cluster.create_sandbox(fresh, app, checkpoint=sl.Checkpoint(durability="reply"))

@@ -270,7 +270,6 @@ def test_an_actor_without_timers_stores_its_bare_object(simulated, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_the_effect_of_a_durable_timer_happens_once_under_faults():
     def scenario(cluster):
         clock = cluster.actor(Clock, name="it", durable=True)
@@ -285,8 +284,8 @@ def test_the_effect_of_a_durable_timer_happens_once_under_faults():
 
 
 @pytest.mark.slow
-@pytest.mark.full
 @pytest.mark.parametrize("bug", [None, "forgets", "repeats"])
+@pytest.mark.full_after(1)
 def test_the_nemesis_counts_the_effects_of_timers(monkeypatch, bug):
     if bug == "forgets":
         monkeypatch.setattr(Timers, "saved", lambda _, state: state)
@@ -307,7 +306,6 @@ def until(condition):
 
 
 @pytest.mark.slow
-@pytest.mark.full
 @pytest.mark.parametrize("durable", [True, False])
 def test_a_timer_that_kills_the_process_three_times_is_consumed(cluster, fresh, durable):
     clock, sandbox = cluster.actor(Clock, name=fresh, durable=durable), cluster.sandbox(fresh)

@@ -408,7 +408,6 @@ def test_a_broken_call_raises_and_is_not_repeated(cluster, fresh, pipe):
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_unsaveable_state_is_reported_immediately_and_until_fixed(cluster, fresh, caplog):
     class Till:
         def __init__(self):

@@ -317,7 +317,6 @@ manager.promote({id!r})
 """
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("arrives", [True, False])
 def test_crash_during_promotion_leaves_one_sandbox(cluster, fresh, tmp_path, arrives):
     keys = ("tls_ca_file", "tls_client_key", "tls_client_cert")
@@ -343,7 +342,6 @@ def test_crash_during_promotion_leaves_one_sandbox(cluster, fresh, tmp_path, arr
     assert (tmp_path / "sandboxes" / fresh).exists() is not arrives
 
 
-@pytest.mark.full
 def test_cluster_loss_affects_only_remote_sandboxes():
     with sl.Cluster(nodes=1) as own, sl.DualSandboxManager(own) as manager:
         away = manager.create_sandbox("away", shop())

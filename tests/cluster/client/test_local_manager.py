@@ -116,7 +116,6 @@ time.sleep(60)
 """
 
 
-@pytest.mark.full
 def test_killed_program_leaves_state_but_no_process(tmp_path):
     code = OWNER.format(path=str(tmp_path / "state"))
     with subprocess.Popen([sys.executable, "-c", code], stdout=subprocess.PIPE, text=True) as owner:
@@ -215,7 +214,6 @@ class TestStateDirectory:
         assert (broken / "spec").exists()
         assert not (broken / ".new-left").exists()
 
-    @pytest.mark.full
     @pytest.mark.parametrize("damage", [Path.unlink, lambda spec: spec.write_bytes(b"half a fi")])
     def test_keeps_a_new_sandbox_apart_from_the_state_of_an_unreadable_one(self, tmp_path, damage):
         counted(tmp_path, 1)
@@ -256,7 +254,6 @@ class TestStateDirectory:
             if not manager.alerts("firing"):
                 firing()
 
-    @pytest.mark.full
     def test_keeps_the_state_of_a_sandbox_that_cannot_start_for_now(self, tmp_path, monkeypatch):
         modules = tmp_path / "modules"
         modules.mkdir()

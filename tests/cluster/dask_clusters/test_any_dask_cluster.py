@@ -85,7 +85,6 @@ class SlowToSave(Counter):
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_a_retired_worker_keeps_its_lease_until_all_is_saved(tmp_path):
     with (
         dask_by_hand(tmp_path, ["a", "b"]) as address,
@@ -103,7 +102,6 @@ def test_a_retired_worker_keeps_its_lease_until_all_is_saved(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_large_acknowledged_state_survives_the_only_worker(tmp_path):
     with dask_by_hand(tmp_path, ["a"]) as address, sl.connect(address) as cluster:
         wait_for_nodes(cluster, 1)
@@ -185,7 +183,6 @@ class Stream:
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_busy_worker_restarts_lose_no_acknowledged_call(tmp_path):
     with (
         dask_by_hand(tmp_path, ["a", "b", "c"]) as address,

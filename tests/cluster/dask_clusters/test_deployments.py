@@ -43,7 +43,6 @@ def test_client_scheduler_and_worker_run_on_uvloop(tmp_path):
             assert {client.run_on_scheduler(loop_module), *client.run(loop_module).values()} == {"uvloop"}
 
 
-@pytest.mark.full
 def test_sigterm_saves_sandboxes_whichever_process_of_the_worker_gets_it(tmp_path):
     def own_group(_name):
         return "127.0.0.1", ["setsid"]

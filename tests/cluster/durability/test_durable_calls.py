@@ -176,7 +176,6 @@ async def kill_under_a_stream(cluster, connect):
 
 
 @pytest.mark.slow
-@pytest.mark.full
 @ALL_ROUNDS
 def test_acknowledged_state_survives_node_loss():
     async def work():
@@ -191,7 +190,7 @@ def test_acknowledged_state_survives_node_loss():
 @pytest.mark.slow
 @ALL_ROUNDS
 @pytest.mark.parametrize("names", [["left", "middle", "right"], ["only"]], ids=len)
-@pytest.mark.full
+@pytest.mark.full_after(1)
 def test_acknowledged_state_survives_without_state_directory(tmp_path, names, request):
     if len(names) > 1:
         request.getfixturevalue("no_unix_socket")

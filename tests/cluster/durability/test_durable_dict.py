@@ -150,8 +150,8 @@ def test_a_node_that_loses_its_files_gets_the_segments_again(cluster, fresh):
 
 
 @pytest.mark.slow
-@pytest.mark.full
 @pytest.mark.parametrize("nodes", [1, 3])
+@pytest.mark.full_after(1)
 def test_no_crash_while_a_base_is_written_loses_a_change(nodes):
     """With one node, only the control plane has a replica."""
 

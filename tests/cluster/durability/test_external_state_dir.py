@@ -24,7 +24,6 @@ class Counter:
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_backup_recipe(tmp_path):
     state = tmp_path / "state"
     backup = tmp_path / "backup"

@@ -135,7 +135,6 @@ def test_each_nanny_and_each_cluster_has_its_own_folder(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_dask_deletes_the_folder_only_after_its_nanny_is_killed(folder):
     code = (
         "import sys; from superlearner.cluster.storage.nanny_folder import ReplicaFolder; "
@@ -153,7 +152,6 @@ def test_dask_deletes_the_folder_only_after_its_nanny_is_killed(folder):
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_replies_survive_a_restart_of_all_workers(tmp_path):
     def files():
         return list(tmp_path.glob("*/superlearner-replicas-*/*"))

@@ -15,7 +15,7 @@ from superlearner.cluster.local.launch import stop_daemon
 from superlearner.cluster.storage.connection_file import find_connection
 from superlearner.otp import GenServer, Reply, child
 
-pytestmark = [pytest.mark.slow, pytest.mark.full]
+pytestmark = pytest.mark.slow
 #: Events of a node that did not respond in time, or was replaced.
 TROUBLE = {"node_lost", "node_fenced", "node_down", "sandbox_lost", "checkpoint_failed", "checkpoint_refused"}
 
@@ -35,6 +35,7 @@ class Large(GenServer):
 
 
 @pytest.mark.parametrize(("kind", "size"), [("bytes", 300), ("objects", 10**6)])
+@pytest.mark.full_after(1)
 def test_large_state_keeps_lease_and_survives_its_node(cluster, fresh, kind, size):
     shop = cluster.create_sandbox(fresh, child(Large, kind, size, name="shop"), start_timeout=120)
     calls, before = itertools.count(1), cluster.events()[-1].seq

@@ -224,7 +224,6 @@ def test_replies_share_a_sync_that_does_not_block_the_event_loop(disk):
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_a_stalled_or_failed_sync_is_reported(disk, monkeypatch):
     monkeypatch.setattr(checkpoint_writer, "SYNC_OVERDUE", 0.05)
     with sl.LocalSandboxManager(disk.state) as manager:
@@ -244,7 +243,6 @@ def test_a_stalled_or_failed_sync_is_reported(disk, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_a_reboot_during_a_run_is_reported_even_if_no_file_is_damaged(tmp_path, monkeypatch):
     def warned():
         with sl.LocalSandboxManager(tmp_path) as manager:
@@ -302,7 +300,6 @@ def own_cluster(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_start_reports_what_it_really_restored(own_cluster):
     with sl.connect(nodes=1) as cluster:
         for id in ("intact", "older", "empty"):
@@ -330,8 +327,8 @@ def kill_cluster():
 
 
 @pytest.mark.slow
-@pytest.mark.full
 @pytest.mark.parametrize("unsynced", ["torn", "missing"])
+@pytest.mark.full_after(1)
 def test_start_and_an_alert_report_the_state_lost_in_a_power_cut(own_cluster, unsynced):
     policies, files = {"reply": REPLY, "fsync": FSYNC}, CheckpointFiles(own_cluster)
     with sl.connect(nodes=1) as cluster:
@@ -362,7 +359,6 @@ def test_start_and_an_alert_report_the_state_lost_in_a_power_cut(own_cluster, un
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_a_power_cut_on_ext4(tmp_path, own_cluster):
     image, mount = tmp_path / "disk", tmp_path / "mount"
     mount.mkdir()

@@ -61,7 +61,6 @@ def test_killed_scheduler_restores_sandboxes_and_history():
         assert [info.id for info in cluster.sandboxes()] == [f"shop-{n}" for n in range(5)]
 
 
-@pytest.mark.full
 def test_added_nodes_have_their_labels_also_after_the_scheduler_was_killed():
     with sl.Cluster(nodes=["alpha"]) as cluster:
         cluster.add_node("delta", labels={"zone": "b"})
@@ -75,7 +74,6 @@ def test_added_nodes_have_their_labels_also_after_the_scheduler_was_killed():
         }
 
 
-@pytest.mark.full
 def test_the_pages_of_a_killed_scheduler_are_served_at_the_same_address():
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
@@ -99,7 +97,6 @@ def grouped(cluster, group, *ids, **options):
     return [cluster.sandbox(id) for id in ids]
 
 
-@pytest.mark.full
 def test_groups_recover_with_scheduler():
     ids = ("web", "db", "cache")  # not in alphabetical order
     with sl.Cluster(nodes=2) as cluster:
@@ -169,7 +166,6 @@ def test_groups_survive_death_of_all_processes():
     assert not Path(state_path() / "groups").exists(), "stopping a cluster destroys its groups"
 
 
-@pytest.mark.full
 def test_stored_state_survives_death_of_all_processes():
     with sl.connect(nodes=2) as cluster:
         sandbox = cluster.create_sandbox("shop", shop())
@@ -186,7 +182,6 @@ def test_stored_state_survives_death_of_all_processes():
     assert not Path(state_path() / "sandboxes").exists(), "stopping a cluster destroys its sandboxes"
 
 
-@pytest.mark.full
 def test_crash_looping_cluster_gives_up_and_reports_it():
     with sl.Cluster(nodes=1) as cluster:
         connection = cluster._session.connection_info

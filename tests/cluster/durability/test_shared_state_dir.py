@@ -47,7 +47,6 @@ def test_a_path_may_contain_a_colon(path):
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_scheduler_never_runs_without_its_configured_bucket(tmp_path):
     options, env = (
         ["--preload", "superlearner.cluster.preload"],
@@ -62,7 +61,6 @@ def test_scheduler_never_runs_without_its_configured_bucket(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_every_worker_proves_that_it_shares_the_directory(tmp_path):
     elsewhere, workers = tmp_path / "another machine", []
     (elsewhere / "state").mkdir(parents=True)

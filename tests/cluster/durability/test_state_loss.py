@@ -23,7 +23,7 @@ from tests.support.cluster.cluster_kit import (
     wait_for_nodes,
 )
 
-pytestmark = [pytest.mark.slow, pytest.mark.full]
+pytestmark = pytest.mark.slow
 
 
 class Counter:

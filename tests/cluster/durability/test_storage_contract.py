@@ -322,7 +322,6 @@ def test_an_option_that_cannot_be_honoured_is_refused_by_name(given, name):
     assert (repr(name) in why, SECRET in why) == (True, False)
 
 
-@pytest.mark.full
 @slow
 @pytest.mark.parametrize("allow_http", [True, False])
 def test_http_options_apply_without_a_panic_in_obstore(s3_endpoint, allow_http):
@@ -330,7 +329,6 @@ def test_http_options_apply_without_a_panic_in_obstore(s3_endpoint, allow_http):
     assert (bucket.why_unusable() is None) == allow_http
 
 
-@pytest.mark.full
 @slow
 def test_the_environment_does_not_alter_an_explicit_endpoint_or_keys(store, s3_endpoint, proxy, monkeypatch):
     monkeypatch.setenv("AWS_ENDPOINT_URL_S3", proxy.endpoint)
@@ -338,7 +336,6 @@ def test_the_environment_does_not_alter_an_explicit_endpoint_or_keys(store, s3_e
     assert (Bucket(store.location.url, options(s3_endpoint)).why_unusable(), proxy.requests) == (None, [])
 
 
-@pytest.mark.full
 @slow
 @pytest.mark.parametrize(
     ("status", "cause"),
@@ -349,7 +346,6 @@ def test_a_wrong_region_or_server_is_not_reported_as_unreachable(store, proxy, s
     assert cause in store.location.why_unusable()
 
 
-@pytest.mark.full
 @slow
 @pytest.mark.parametrize("upload", ["slow", "rejected"])
 def test_one_upload_neither_stops_renewals_nor_outlives_its_sandbox(store, proxy, upload):
@@ -376,7 +372,6 @@ def test_one_upload_neither_stops_renewals_nor_outlives_its_sandbox(store, proxy
     wait_until(lambda: store.names() == [])
 
 
-@pytest.mark.full
 @slow
 def test_a_failed_deletion_is_retried(store, proxy):
     registry = store.registry()
@@ -396,7 +391,6 @@ def test_the_fence_stops_the_former_owner_before_its_successor_has_written(store
         old.put(store.version(1, 2), 3)
 
 
-@pytest.mark.full
 @slow
 def test_a_commit_survives_each_fault_and_takes_effect_once(store, proxy, short_timeouts):
     files = store.start(store.registry(), 1)
@@ -413,7 +407,6 @@ def test_a_commit_survives_each_fault_and_takes_effect_once(store, proxy, short_
         assert (left, [version.seq for version in files.others("shop", ())]) == ([], [*range(seq, 0, -1)])
 
 
-@pytest.mark.full
 @slow
 def test_throttling_is_retried_for_half_of_the_lease(store, proxy):
     proxy.fault = lambda *_: "throttle"
@@ -425,7 +418,6 @@ def test_throttling_is_retried_for_half_of_the_lease(store, proxy):
     assert 1 < len(proxy.requests) < 7
 
 
-@pytest.mark.full
 @slow
 @pytest.mark.parametrize("page", ["no route", "maintenance page"])
 def test_a_page_of_a_proxy_is_neither_a_missing_object_nor_a_takeover(store, proxy, short_timeouts, page):
@@ -446,7 +438,6 @@ def test_a_page_of_a_proxy_is_neither_a_missing_object_nor_a_takeover(store, pro
     assert contents(files.others("shop", ())) == contents([version])
 
 
-@pytest.mark.full
 @slow
 def test_a_download_resumes_by_range_and_outlasts_an_outage(store, proxy, short_timeouts):
     files, version, progress = store.start(store.registry(), 1), store.version(1, 1, 4 * 2**20), []
@@ -458,7 +449,6 @@ def test_a_download_resumes_by_range_and_outlasts_an_outage(store, proxy, short_
     assert len(set(proxy.ranges)) >= 2
 
 
-@pytest.mark.full
 @slow
 def test_a_store_that_takes_one_write_per_key_at_a_time_passes_the_probe(store, proxy):
     written, lock = {}, threading.Lock()
@@ -474,7 +464,6 @@ def test_a_store_that_takes_one_write_per_key_at_a_time_passes_the_probe(store, 
     assert store.location.why_unusable(race=True) is None
 
 
-@pytest.mark.full
 @slow
 @pytest.mark.parametrize(
     ("size", "request_part"), [(200_000, ".checkpoint"), (9 * 2**20, "partNumber=2"), (9 * 2**20, "POST")]
@@ -486,7 +475,6 @@ def test_an_upload_survives_conflicts(store, proxy, size, request_part):
     assert (left, contents(files.others("shop", ()))) == ([], contents([version]))
 
 
-@pytest.mark.full
 @slow
 def test_an_upload_retries_a_silent_part_after_the_short_timeout(store, proxy, monkeypatch):
     monkeypatch.setattr("superlearner.cluster.storage.bucket._MULTIPART", (scaled(3), 3600))
@@ -496,7 +484,6 @@ def test_an_upload_retries_a_silent_part_after_the_short_timeout(store, proxy, m
     assert (left, contents(files.others("shop", ()))) == ([], contents([version]))
 
 
-@pytest.mark.full
 @slow
 def test_slow_upload_is_retried_with_the_long_timeout(store, proxy, monkeypatch):
     monkeypatch.setattr("superlearner.cluster.storage.bucket._MULTIPART", (0.2, 3600))
@@ -506,7 +493,6 @@ def test_slow_upload_is_retried_with_the_long_timeout(store, proxy, monkeypatch)
     assert contents(files.others("shop", ())) == contents([version])
 
 
-@pytest.mark.full
 @slow
 def test_a_failed_upload_commits_nothing_and_old_objects_are_deleted(store, proxy):
     registry = store.registry()
@@ -525,7 +511,6 @@ def test_a_failed_upload_commits_nothing_and_old_objects_are_deleted(store, prox
     wait_until(lambda: store.names() == [])
 
 
-@pytest.mark.full
 @slow
 def test_a_takeover_deletes_more_than_a_page_of_orphans_and_nothing_else(store, s3_endpoint):
     first, direct = store.registry(), Bucket(store.location.url, options(s3_endpoint))
@@ -538,7 +523,6 @@ def test_a_takeover_deletes_more_than_a_page_of_orphans_and_nothing_else(store, 
     wait_until(lambda: store.names() == ["head", "notes.txt", "spec"])
 
 
-@pytest.mark.full
 @slow
 def test_missing_objects_are_reported_and_never_pass_for_an_empty_state(store):
     first, bucket = store.registry(), store.location
@@ -560,7 +544,6 @@ def test_missing_objects_are_reported_and_never_pass_for_an_empty_state(store):
         store.registry()
 
 
-@pytest.mark.full
 @slow
 def test_a_scheduler_that_was_cut_off_is_waited_out_and_can_commit_nothing(store, proxy, s3_endpoint):
     old = store.registry()
@@ -582,7 +565,6 @@ def test_a_scheduler_that_was_cut_off_is_waited_out_and_can_commit_nothing(store
     assert (store.registry().ids(), store.names()) == (["shop"], ["head", "spec"])
 
 
-@pytest.mark.full
 @slow
 def test_probe_refuses_a_store_that_ignores_conditions(store, proxy):
     proxy.fault = lambda *_: "ignore conditions"
@@ -590,7 +572,6 @@ def test_probe_refuses_a_store_that_ignores_conditions(store, proxy):
     assert store.location.keys("probes") == []
 
 
-@pytest.mark.full
 @slow
 def test_a_probe_deletes_only_the_objects_of_abandoned_probes(store, monkeypatch):
     other, foreign = f"probes/{'0' * 32}/access", "probes/readings.csv"

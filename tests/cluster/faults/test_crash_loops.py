@@ -103,7 +103,6 @@ def on_the_scheduler(sandbox):
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_owner_checkpoints_count_after_aborted_migration(cluster, fresh):
     sandbox = cluster.create_sandbox(fresh, shop(), node="alpha", checkpoint=sl.Checkpoint(every=None))
     sandbox.call("counter", "increment")

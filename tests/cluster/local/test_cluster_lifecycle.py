@@ -206,7 +206,6 @@ def test_manually_started_dask_cluster_runs_sandboxes(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_stop_for_restart_saves_latest_state(monkeypatch, tmp_path):
     monkeypatch.setenv("SUPERLEARNER_STATE_DIR", str(tmp_path))
     cluster = sl.connect(nodes=1)

@@ -104,7 +104,6 @@ def test_dask_stream_batches_unless_callers_wait():
     assert stream.next_deadline is None
 
 
-@pytest.mark.full
 def test_clock_step_loses_no_lease_or_state():
     clock = SteppedClock()
     with clock.in_use(), sl.Cluster(nodes=3) as cluster:
