@@ -10,11 +10,12 @@ from typing import Any
 
 import click
 
+from superlearner._util.durations import as_seconds
 from superlearner.arsenal.access import Caller
 from superlearner.arsenal.arguments import from_texts
 from superlearner.arsenal.errors import NoOperation
 from superlearner.arsenal.json_output import to_json
-from superlearner.arsenal.operation import Operation
+from superlearner.arsenal.operation import DURATION, Operation
 from superlearner.arsenal.ops import user
 from superlearner.arsenal.pipeline import run_operation
 from superlearner.arsenal.reference.examples import as_command, example
@@ -250,7 +251,11 @@ def from_words(operation: Operation, words: dict[str, Any]) -> dict[str, Any]:
             beside[name] = list(value)
         elif isinstance(value, str):
             beside[name] = [value]
-    return from_texts(operation, path, beside)
+    fields = operation.params.model_fields
+    return {
+        name: as_seconds(value) if DURATION in fields[name].metadata else value
+        for name, value in from_texts(operation, path, beside).items()
+    }
 
 
 @click.command()

@@ -9,7 +9,7 @@ import pytest
 from superlearner.errors import CallTimeout, InvalidSpec, NoProcess, ProcessDied
 from superlearner.otp import GenServer, NoReply, Reply, Runtime, child, receive, self_, send_after, spawn
 
-BAD = [math.nan, -1, "5", True]
+BAD = [math.nan, -1, "soon", True]
 
 
 class Timed(GenServer):
@@ -44,7 +44,7 @@ def rt():
 @pytest.mark.parametrize("bad", BAD, ids=repr)
 def test_invalid_call_timeout(rt, bad):
     for ask in (lambda: rt.call("timed", "x", timeout=bad), lambda: rt.get_state("timed", timeout=bad)):
-        with pytest.raises(InvalidSpec, match="must be a number of seconds, 0 or more; nothing was done"):
+        with pytest.raises(InvalidSpec, match=r"(seconds, 0 or more|not a valid duration); nothing was done"):
             ask()
     with pytest.raises(CallTimeout):  # the timers still run
         rt.call("timed", "never", timeout=0.01)
@@ -62,7 +62,7 @@ def test_invalid_timer_delay(rt, bad):
 
 @pytest.mark.parametrize("bad", BAD, ids=repr)
 def test_invalid_timeout_returned_by_handler(rt, bad):
-    with pytest.raises(ProcessDied, match="return a timeout of 0 or more seconds, as an int or a float"):
+    with pytest.raises(ProcessDied, match="return a timeout of 0 or more seconds, or a string"):
         rt.call("timed", ("wait", bad))
 
 

@@ -10,59 +10,10 @@ import re
 import sys
 import typing
 from collections.abc import Iterator
-from types import ModuleType
 from typing import Any
 
 from superlearner.testing import Network
-from tests.support.manual_kit import ROOT
-
-REFERENCE = "".join(
-    page.read_text(encoding="utf-8") for page in sorted((ROOT / "docs" / "api").glob("*.rst"))
-)
-
-
-#: Classes that the reference describes without their methods, which are internal.
-OPAQUE = [pkgutil.resolve_name(name) for name in re.findall(r"autoclass:: (\S+)\n +:no-members:", REFERENCE)]
-
-
-def is_ours(value: Any) -> bool:
-    return (getattr(value, "__module__", None) or "").partition(".")[0] == "superlearner"
-
-
-def exported(module: ModuleType) -> list[Any]:
-    """Return what ``automodule`` documents."""
-    if hasattr(module, "__all__"):
-        return [getattr(module, name) for name in module.__all__]
-    public = [value for name, value in vars(module).items() if not name.startswith("_")]
-    return [value for value in public if getattr(value, "__module__", None) == module.__name__]
-
-
-def documented() -> list[Any]:
-    """Return the classes and functions in the reference."""
-    found = []
-    for directive, name in re.findall(r"^\.\. auto(module|class|function):: (\S+)$", REFERENCE, re.MULTILINE):
-        value = pkgutil.resolve_name(name)
-        found += exported(value) if directive == "module" else [value]
-    return [value for value in found if is_ours(value)]
-
-
-def functions_of(value: Any) -> Iterator[Any]:
-    """Yield a function itself, or the public methods and property getters of a class, including inherited ones."""
-    if not inspect.isclass(value):
-        yield value
-        return
-    for name in dir(value):
-        if name.startswith("_") and name not in {"__call__", "__enter__", "__aenter__"}:
-            continue
-        member = inspect.getattr_static(value, name, None)
-        if isinstance(member, property):
-            member = member.fget
-        elif isinstance(member, functools.cached_property):
-            member = member.func
-        elif isinstance(member, classmethod | staticmethod):
-            member = member.__func__
-        if inspect.isfunction(member) and is_ours(member):
-            yield member
+from tests.support.project.api_reference import OPAQUE, documented, functions_of, is_ours
 
 
 @functools.cache

@@ -74,7 +74,8 @@ UNLAYERED = {"superlearner.core", "superlearner.sandbox"}
 
 #: The helpers that `core` may use.
 PURE_UTILITIES = tuple(
-    f"superlearner._util.{name}" for name in ("fast_dataclass", "immutable", "signatures", "stderr_tail")
+    f"superlearner._util.{name}"
+    for name in ("durations", "fast_dataclass", "immutable", "signatures", "stderr_tail")
 )
 
 MODULES = sorted(PACKAGE.rglob("*.py"))

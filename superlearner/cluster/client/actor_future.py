@@ -12,14 +12,13 @@ import math
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Generator
 from concurrent.futures import CancelledError, Future, InvalidStateError
-from datetime import timedelta
 from functools import partial
 from operator import methodcaller
 from typing import Any, NoReturn, Protocol, TypeVar
 
 from superlearner._util.cpython_compat.event_loops import running_loop
 from superlearner._util.cpython_compat.stdlib import lock_of, replace_result, replace_waiting, result_of
-from superlearner._util.durations import in_seconds
+from superlearner._util.durations import Duration, in_seconds
 from superlearner._util.running_cell import in_running_cell
 from superlearner.cluster.client.cancelled_calls import Withdrawn, stop_sending
 from superlearner.cluster.client.unread_errors import UnreadError
@@ -131,7 +130,7 @@ class ActorFuture(Future[T]):
     def __await__(self) -> Generator[Any, None, T]:
         return self._wait().__await__()
 
-    def result(self, timeout: str | timedelta | float | None = None) -> T:
+    def result(self, timeout: Duration | None = None) -> T:
         """Wait for the method and return its result, or raise its exception.
 
         `timeout` limits the wait, not the method: seconds, or a Dask duration such as ``"5s"``. When it expires,
@@ -151,7 +150,7 @@ class ActorFuture(Future[T]):
                     warn_once(self._proxy._sandbox, conflicts)  # noqa: SLF001
             return result_of(self)
 
-    def exception(self, timeout: str | timedelta | float | None = None) -> BaseException | None:
+    def exception(self, timeout: Duration | None = None) -> BaseException | None:
         """Wait for the method as `result` does, and return its exception, or None."""
         if running_loop() is self._loop and not self.done():
             raise SuperlearnerError(
@@ -356,7 +355,7 @@ def _call_on(loop: asyncio.AbstractEventLoop, callback: Callable[[], object]) ->
             loop.call_soon_threadsafe(callback)
 
 
-def _seconds(timeout: str | timedelta | float | None) -> float | None:
+def _seconds(timeout: Duration | None) -> float | None:
     """Convert a timeout to seconds; None means no limit, as does a value above a lock's maximum."""
     if timeout is None:
         return None

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from functools import partialmethod
 from typing import Any
 
+from superlearner._util.durations import Duration, in_seconds
 from superlearner.core.checking.linearizability import Register
 from superlearner.errors import InvalidSpec
 from superlearner.otp import GenServer
@@ -190,6 +191,7 @@ def latencies(client: type, *, slow: int, delay: float) -> dict[str, float]:
     return took
 
 
-def time_operations(cluster: Any, client: type, *, slow: int, delay: float) -> dict[str, float]:
+def time_operations(cluster: Any, client: type, *, slow: int, delay: Duration) -> dict[str, float]:
     """Call `latencies`, as the notebooks of release 0.2.0 do. The cluster is not used."""
+    delay = in_seconds(delay, "delay")
     return latencies(client, slow=slow, delay=delay)

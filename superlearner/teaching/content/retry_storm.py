@@ -16,6 +16,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
+from superlearner._util.durations import Seconds, convert_fields
 from superlearner._util.immutable import immutable
 from superlearner.otp import Down, GenServer, Reply, child, self_, send, spawn
 
@@ -47,7 +48,7 @@ class Request:
 class Scenario:
     """The load and the faults of one run. Times are seconds from its start."""
 
-    seconds: float = 25
+    seconds: Seconds = 25
     #: Customers per second; they arrive at random, however slow the bank is.
     rate: float = 12
     #: The interval in which the ledger does no work, but still queues requests.
@@ -67,6 +68,9 @@ class Scenario:
     seed: int = 1
     #: Every nth order fails on every attempt; 0: none.
     hopeless: int = 0
+
+    def __post_init__(self) -> None:
+        convert_fields(self, "seconds")
 
     def __str__(self) -> str:
         parts = [f"{self.rate:g} customers per second for {self.seconds:g} s"]

@@ -6,6 +6,7 @@ import asyncio
 import threading
 from typing import Any, Self
 
+from superlearner._util.durations import Duration, in_seconds
 from superlearner.errors import SuperlearnerError
 from superlearner.examples.cards import Bank
 from superlearner.examples.hall import PROGRAMME, Hall
@@ -47,8 +48,9 @@ class Customers:
     def __str__(self) -> str:
         return f"Tickets: {self.tickets}, errors: {self.errors}, longest wait: {self.longest:.2f} s."
 
-    def wait_for(self, tickets: int, timeout: float = 30.0) -> None:
+    def wait_for(self, tickets: int, timeout: Duration = 30.0) -> None:
         """Wait until this many tickets have been sold."""
+        timeout = in_seconds(timeout, "timeout")
         wait_for(self._cluster, self._served, lambda: self.tickets >= tickets, bool, timeout)
 
     async def _begin(self) -> asyncio.Task[None]:

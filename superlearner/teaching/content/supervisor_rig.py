@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
+from superlearner._util.durations import Seconds, as_seconds, convert_fields
 from superlearner._util.immutable import immutable
 from superlearner.core.childspec import Strategy
 from superlearner.core.supervision.restart import Restart
@@ -49,8 +50,12 @@ class Worker:
     name: str
     restart: Restart = "permanent"
     #: Seconds that it needs to exit after an exit signal; 0: it does not trap exits.
-    cleanup: float = 0
-    shutdown: float = 5.0
+    cleanup: Seconds = 0
+    shutdown: Seconds = 5.0
+
+    def __post_init__(self) -> None:
+        convert_fields(self, "cleanup")
+        object.__setattr__(self, "shutdown", as_seconds(self.shutdown))
 
     def __str__(self) -> str:
         stops = f", cleans up in {self.cleanup:g} s, shutdown={self.shutdown:g}" if self.cleanup else ""
@@ -66,7 +71,10 @@ class Start:
     #: ``max_restarts`` and ``max_seconds``; empty for a supervisor without a limit.
     limit: tuple[Any, ...] = ()
     #: Seconds until the next step.
-    wait: float = 0.5
+    wait: Seconds = 0.5
+
+    def __post_init__(self) -> None:
+        convert_fields(self, "wait")
 
     def __str__(self) -> str:
         limit = " with max_restarts={}, max_seconds={}".format(*self.limit) if self.limit else ""
@@ -82,9 +90,12 @@ class Exits:
     #: ``"crash"``, ``"kill"`` or an exit reason.
     how: Any = "crash"
     #: Seconds until the next step.
-    wait: float = 1.0
+    wait: Seconds = 1.0
     #: Whether only the supervisor's exit and the surviving children count: the rest depends on scheduling.
     racing: bool = False
+
+    def __post_init__(self) -> None:
+        convert_fields(self, "wait")
 
     def __str__(self) -> str:
         verb = {"crash": "crashes", "kill": "is killed"}.get(str(self.how), f"exits with {self.how!r}")

@@ -307,10 +307,10 @@ def test_unknown_target_gets_a_suggestion(answers, case):
     one_sentence(caught.value)
 
 
-@pytest.mark.parametrize("timeout", [-1, math.nan, "5", True, [], -math.inf], ids=repr)
+@pytest.mark.parametrize("timeout", [-1, math.nan, "soon", True, [], -math.inf], ids=repr)
 def test_invalid_timeout_sends_nothing(answers, timeout):
     before = answers.call("answers", "handled")
-    with pytest.raises(sl.InvalidSpec, match="must be a number of seconds, 0 or more; nothing was done"):
+    with pytest.raises(sl.InvalidSpec, match=r"(seconds, 0 or more|not a valid duration); nothing was done"):
         answers.call("answers", "count me", timeout=timeout)
     assert answers.call("answers", "handled") == before
 
