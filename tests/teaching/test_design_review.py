@@ -156,3 +156,9 @@ def test_no_reachable_state_breaks_a_safe_change(id):
     undermined = replace(change, edits=change.edits | UNDERMINED[id])
     with pytest.raises(AssertionError):
         Model(undermined.network("after"), bound).search()
+
+
+def test_a_search_without_the_requests_gets_no_clean_pass():
+    report = explore(CHANGES["members"].network("after"), runs=3)
+    assert report.outcome == "passed"
+    assert "Warning: These requests were never made: 'grow' at alpha, beta, gamma." in report.note

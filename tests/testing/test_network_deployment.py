@@ -171,7 +171,7 @@ def test_a_killed_member_is_silent_until_it_restarts_with_only_its_disk(cluster,
     assert not trace.real
     assert steps(trace, "kill", "restart") == [("kill", "beta"), ("restart", "beta")]
     assert (effects(trace, "write"), effects(trace, "print")) == (["7"], ["saved 7"])
-    assert effects(trace, "timer") == ["timeout of a call to beta"]
+    assert effects(trace, "timeout") == ["beta"]
     assert sum(len(frame.lost) for frame in trace.frames) == 1
     assert "Properties are not checked" in live._repr_mimebundle_()["text/plain"]
 

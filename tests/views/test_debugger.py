@@ -87,10 +87,11 @@ def test_the_text_has_messages_effects_variables_and_the_violation():
         "  cannot be ordered: ann read() from step 1 to 3 → 5",
         "  cannot be ordered: bob write(6) from step 4 pending",
     ]
-    assert transcript(trace, limit=1).splitlines()[1:5] == [
-        "   …  steps 1 to 2 omitted",
+    assert transcript(trace, limit=1).splitlines()[1:6] == [
+        "   …  step 1 omitted",
+        "   2  The network duplicates ('beat', alpha) from alpha to beta.",
         "   3  beta receives ('beat', alpha) from alpha, sent in step 1.  n=1",
-        "   …  step 4 omitted",
+        "   4  alpha is killed.",
         "   5  beta receives ('beat', alpha) from alpha again, sent in step 1.  n=2",
     ]
 
@@ -158,7 +159,7 @@ def test_steady_heartbeats_fold_but_faults_and_short_runs_do_not():
     folded = {step for first, last in view(Steps(run.trace))["folds"] for step in range(first, last + 1)}
     assert len(folded) > 0.85 * len(run.steps)
     assert not folded & {1, killed, len(run.steps)}
-    assert "are uneventful" in transcript(run.trace)
+    assert "repeat earlier ones" in transcript(run.trace)
 
 
 def test_25_members_are_summarised_and_charted():

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
 import superlearner as sl
@@ -278,6 +280,33 @@ def test_a_stall_points_at_a_message_without_effect_and_at_a_new_variable(show):
     expect(ignored).to_have_text("cpoy arrived in step 3, and had no effect.")
     expect(late).to_have_text("Not set at the start, but from step 1 on: wrods")
     expect(debugger.locator(".code-line").first).to_contain_text("message = 'cpoy'")
+
+
+def test_a_message_whose_effect_comes_later_is_not_said_to_have_none(show):
+    class Slow(GenServer):
+        def init(self, me, peers):
+            if me == "beta":
+                for word in ("remind", "nap", "buy", "nap", "refund"):
+                    cast("alpha", word)
+            return 0
+
+        async def handle_cast(self, message, sold):
+            if message == "remind":
+                send_after(self_(), "reminder", 60)
+            elif message == "nap":
+                await asyncio.sleep(1)
+            return sold + (message == "buy")
+
+    run = Network(Slow, nodes=2, always=[lambda run: not run.states["alpha"]]).run()
+    run.sleep(2)
+    debugger = show(DebuggerWidget(run.trace))
+    expect(debugger.locator(".card").first).to_have_text("fires timer sleep")
+    expect(debugger.locator(".card.is-dequeue").first).to_have_text("takes 'buy' from beta, queued in step 3")
+    expect(debugger.locator(".card.finding")).to_have_text(
+        ["Still queued at alpha at the end, since step 5: 'refund' from beta"]
+    )
+    press(debugger, "Previous")
+    expect(debugger.locator(".card.received")).to_have_text("alpha queues refund")
 
 
 def test_a_full_screen_is_scaled_up(page, show):

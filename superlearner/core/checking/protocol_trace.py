@@ -10,8 +10,22 @@ from superlearner.core.checking.pictures import Position, Row
 from superlearner.core.checking.step_kinds import StepKind
 
 #: What a member did during a step: a timer fired, it sent a message (the text is its id), printed, wrote to its disk,
-#: lost power during such a write, raised an exception, or began or finished a client's operation.
-EffectKind = Literal["timer", "send", "print", "write", "power_failure", "error", "request", "return"]
+#: lost power during such a write, raised an exception, or began or finished a client's operation. Or a call timed
+#: out (the text is its target), a reply came too late, or a message was queued behind an ``await`` or taken from there.
+EffectKind = Literal[
+    "timer",
+    "send",
+    "print",
+    "write",
+    "power_failure",
+    "error",
+    "request",
+    "return",
+    "timeout",
+    "late_reply",
+    "queue",
+    "dequeue",
+]
 #: How the text of an ``error`` begins if it is no exception, but a message to an unknown name.
 UNKNOWN_MEMBER = "There is no member "
 
@@ -79,6 +93,8 @@ class Effect:
     member: str
     kind: EffectKind
     text: str
+    #: For ``queue`` and ``dequeue``: the id of the message, if it came over the network.
+    message: str = ""
 
 
 @dataclass
@@ -120,6 +136,8 @@ class Frame:
     duration: float | None = None
     #: In a deployment: how many messages were left in its mailbox, behind a handler that awaits something.
     queued: int = 0
+    #: Whether it changed what a member does later, as by setting a timer or leaving a handler at an ``await``.
+    defers: bool = False
 
 
 @dataclass(frozen=True)

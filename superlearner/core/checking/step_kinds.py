@@ -51,7 +51,7 @@ class StepTraits:
     disturbs: bool = False
     #: Whether it lets time pass, during which automatic steps follow.
     waits: bool = False
-    #: Whether the debugger may fold it away if it is uneventful.
+    #: Whether the debugger may fold it away if it repeats an earlier step.
     folds: bool = False
 
 

@@ -46,7 +46,7 @@ function stepsThatChangedMarks(run) {
 }
 
 /**
- * Some steps and their causes, nearest first. A step is caused by the one that sent its message, and by the last one
+ * Some steps and their causes, nearest first. A step is caused by those that sent its messages, and by the last one
  * that changed its member's variables.
  * @type {(run: ProtocolRun, effects: number[]) => number[]}
  */
@@ -58,7 +58,9 @@ function withCauses(run, effects) {
     const changed = steps
       .slice(0, index)
       .findLastIndex(({ changes }) => Object.keys(changes[member] ?? {}).length);
-    for (const cause of [run.messages.get(message)?.sent ?? -1, changed]) if (cause > 0) found.add(cause);
+    const taken = steps[index].effects.flatMap(([kind, , , ids]) => (kind === "dequeue" ? ids : []));
+    const sends = run.find([message, ...taken]).map(({ sent }) => sent);
+    for (const cause of [...sends, changed]) if (cause > 0) found.add(cause);
   }
   return [...found];
 }

@@ -55,7 +55,10 @@ export function stepCards(run, index, brief) {
   const message = run.messages.get(step.message);
   const arrives = step.kind === "deliver" && !step.lost.includes(step.message);
   if (message && arrives) {
-    const what = message.kind === "reply" ? "receives the reply" : "receives";
+    const isLate = step.marks.some(([, kind]) => kind === "late_reply");
+    const ofReply = isLate ? "ignores the late reply" : "receives the reply";
+    const ofRequest = step.queued ? "queues" : "receives";
+    const what = message.kind === "reply" ? ofReply : ofRequest;
     const from = message.tag && !brief ? "" : ` from ${message.source}`;
     cards.push(messageCard(message, "received", `${message.target} ${what}`, from));
   } else if (message) {
@@ -81,9 +84,9 @@ export function stepCards(run, index, brief) {
 
   const alarms = [];
   for (const [kind, verb, text, ids] of step.effects) {
-    cards.push(...sendCards(run.find(ids)));
+    if (kind === "send") cards.push(...sendCards(run.find(ids)));
     if (kind === "send" || kind === "timer" || (kind === "lost" && sent.some(isLost))) continue;
-    const fails = ["error", "misaddressed", "power_failure", "lost"].includes(kind);
+    const fails = ["error", "misaddressed", "power_failure", "lost", "unread"].includes(kind);
     const line = html(
       "div",
       { class: `card effect is-${kind} ${fails ? "failed" : ""}`, title: text },
@@ -101,7 +104,7 @@ export function stepCards(run, index, brief) {
       html(
         "div",
         { class: "card is-timer" },
-        html("span", { class: "soft" }, "handles timer "),
+        html("span", { class: "soft" }, "fires timer "),
         html("code", {}, timers.join(", ")),
       ),
     );

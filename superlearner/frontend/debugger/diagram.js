@@ -373,7 +373,7 @@ export class Diagram {
   fold({ first, last, x }) {
     const box = { x: x - FOLD_WIDTH / 2, y: 0.5, width: FOLD_WIDTH, height: this.height - 1, rx: 4 };
     return [
-      svg("title", {}, `Steps ${first} to ${last} have no effect, or repeat earlier ones. Click to unfold.`),
+      svg("title", {}, `Steps ${first} to ${last} repeat earlier ones. Click to unfold.`),
       svg("rect", { class: "fold", ...box }),
       svg("text", { class: "middle", x, y: this.height / 2 }, `+${last - first + 1}`),
       svg("text", { class: "small middle soft", x, y: this.height / 2 + 14 }, "steps"),

@@ -30,7 +30,8 @@ function lateVariables(run) {
 }
 
 /**
- * Facts about a whole run: messages without any effect, variables that appeared late, and methods that never ran.
+ * Facts about a whole run: messages without any effect or still queued, variables that appeared late, and methods that
+ * never ran.
  * @param {ProtocolRun} run
  * @param {(step: number) => Node} link
  */
@@ -47,6 +48,10 @@ export function findingCards(run, link) {
       others.length ? " on, and never had an effect." : ", and had no effect.",
     ),
   );
+  for (const [member, since, messages] of run.view.queued ?? [])
+    cards.push(
+      card(`Still queued at ${member} at the end, since `, link(since), ": ", html("code", {}, messages)),
+    );
   const late = lateVariables(run);
   if (late.size) {
     const first = link(Math.min(...late.values()));

@@ -62,9 +62,11 @@
  * @property {Call[]} calls
  * @property {number} omittedCalls
  * @property {string[]} notes
- * @property {string} alert The note about a failure or a print, if there is one.
+ * @property {string} alert The note about a failure, a print or an `await`, if there is one.
  * @property {string} message
  * @property {boolean} again
+ * @property {boolean} [queued] Whether its message waits in the mailbox. Older saved runs lack this and `defers`.
+ * @property {boolean} [defers] Whether it changed what a member does later, as by setting a timer.
  * @property {string[]} sent
  * @property {string[]} lost
  * @property {string[]} blocked The messages in flight that wait behind an earlier one on an ordered link.
@@ -99,6 +101,7 @@
  * @property {Message[]} messages
  * @property {ProtocolStep[]} steps
  * @property {[first: number, last: number][]} folds
+ * @property {[member: string, since: number, messages: string][]} [queued] What is still queued at the end.
  * @property {Operation[]} operations
  * @property {Violation | null} violation
  * @property {Offers | null} [actions] Absent if the run is read-only.
@@ -178,6 +181,9 @@ export class ProtocolRun {
     };
     const isIdle = (/** @type {number} */ index) =>
       !steps[index].effects.length &&
+      !steps[index].queued &&
+      !steps[index].defers &&
+      !steps[index].calls.some(({ waiting }) => waiting) &&
       !(index === this.last && this.view.violation) &&
       Object.values(steps[index].changes).every((values) => values && !Object.keys(values).length);
     const byTag = [...Map.groupBy(steps.keys(), tagOf)];

@@ -61,6 +61,11 @@ class Deadlines:
             self._max_entries = max(_MIN_ENTRIES, 2 * len(self._waiting))
         return entry
 
+    def overdue(self) -> list[Any]:
+        """Return the targets of the calls that time out if the timer fires now."""
+        now = self._loop.time()
+        return [entry.target for entry in self._waiting if not entry.done and entry.due <= now]
+
     def _expire(self) -> None:
         self._timer = None
         now = self._loop.time()

@@ -80,6 +80,8 @@ class Tally:
     messages: int = 0
     #: By the name of a function of ``sometimes``, the runs in which it returned true.
     reached: Counter[str] = field(default_factory=Counter)
+    #: Those of the network's ``requests`` that were made, as a member and a word.
+    requested: set[tuple[str, str]] = field(default_factory=set)
     #: Whether any member has run after its start.
     active: bool = False
     warnings: set[str] = field(default_factory=set)
@@ -103,6 +105,7 @@ class Tally:
             steps=len(world.steps),
             messages=sum(message.deliveries for message in world.messages.values()),
             reached=Counter(name for name, one in situations(world.network).items() if one in world.reached),
+            requested=world.requested,
             active=any(STEP_KINDS[step.kind].runs_handler for step in world.steps),
             warnings=set(world.warnings),
             runs_with_dead_tasks=1 if world.dead_task else 0,
@@ -121,6 +124,7 @@ class Tally:
         self.steps += later.steps
         self.messages += later.messages
         self.reached.update(later.reached)
+        self.requested |= later.requested
         self.active |= later.active
         self.warnings |= later.warnings
         self.runs_with_dead_tasks += later.runs_with_dead_tasks

@@ -36,3 +36,24 @@ def caveats(network: Network, tally: Tally, *, passed: bool) -> Iterator[str]:
     unreached = [name for name in situations(network) if not tally.reached[name]]
     if unreached:
         yield f"No run reached {', '.join(unreached)}, so the pass says nothing about such runs."
+    yield from missing_requests(network, tally)
+
+
+def missing_requests(network: Network, tally: Tally) -> Iterator[str]:
+    """Yield a warning if some of the network's ``requests`` were never made."""
+    members: dict[str, list[str]] = {}
+    for member, words in (network.requests or {}).items():
+        for word in words:
+            if (member, word) not in tally.requested:
+                members.setdefault(word, []).append(member)
+    if not members:
+        return
+
+    missing = "; ".join(f"{word!r} at {', '.join(names)}" for word, names in members.items())
+    if network.clients:
+        advice = "and those go to the clients"
+    elif network.workload is None:
+        advice = f"so add one, such as workload=lambda random, number: random.choice({list(members)})"
+    else:
+        advice = "so let it return these words too, or search for longer"
+    yield f"These requests were never made: {missing}. A search makes only the requests of a workload, {advice}."

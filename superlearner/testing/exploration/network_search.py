@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from superlearner.cluster.client.observer import current_observer
 from superlearner.core.checking.network_steps import to_token
 from superlearner.testing.exploration.batches import Batch, FailedRun, Player, Script, Tally
-from superlearner.testing.exploration.caveats import caveats
+from superlearner.testing.exploration.caveats import caveats, missing_requests
 from superlearner.testing.exploration.network_shrinker import Shrinker
 from superlearner.testing.exploration.report import Counterexample, Coverage, Exploration, Outcome
 from superlearner.testing.exploration.search_pool import SearchPool
@@ -142,9 +142,9 @@ class NetworkSearch:
             note = f"The same steps had different effects in two runs. {_MAKE_DETERMINISTIC}"
             return self.report("nondeterministic", note)
         if not self._tally.active or (self._network.clients and self._network.workload is None):
-            return self.report(
-                "nothing_explored", "Nothing sent a request or a message. Is workload= missing?"
-            )
+            notes = ["Nothing sent a request or a message. Is workload= missing?"]
+            notes += missing_requests(self._network, self._tally)
+            return self.report("nothing_explored", "\n".join(notes))
         return self.report("passed", is_final=True)
 
     def _reproduce(self, failed: FailedRun) -> Exploration:

@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 Style = Literal["plain", "timed", "exact"]
 #: The most decimal places that a duration is rounded to.
 _MAX_DIGITS = 17
+#: The effects that hold the id of a message, or depend on how many timers a step fires.
+_NOT_COMPARED = ("send", "timer", "timeout", "queue", "dequeue")
 
 
 def python_script(run: NetworkRun) -> str:
@@ -78,7 +80,7 @@ def _outcome(run: NetworkRun) -> object:
             frame.member,
             frame.variables,
             [(message.source, message.target, message.text) for message in frame.sent],
-            [effect for effect in frame.effects if effect.kind not in ("send", "timer")],
+            [effect for effect in frame.effects if effect.kind not in _NOT_COMPARED],
         )
         for frame in run._recording().frames  # noqa: SLF001
     ]

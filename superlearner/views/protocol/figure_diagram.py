@@ -10,7 +10,7 @@ from superlearner.core.checking.protocol_trace import Frame, ProtocolTrace, Trac
 from superlearner.core.checking.step_kinds import STEP_KINDS
 from superlearner.views.protocol.figure_canvas import BLUE, DASHES, INK, LINE, RED, SOFT, Canvas, text_width
 from superlearner.views.protocol.model import label
-from superlearner.views.protocol.steps import Steps, lost_in
+from superlearner.views.protocol.steps import Steps, is_queued, lost_in
 
 #: The diagram shows at most this many steps, the latest ones.
 _MAX_STEPS = 7
@@ -150,11 +150,15 @@ def _draw_inbox(canvas: Canvas, run: Steps, messages: list[TracedMessage], x: fl
 
 
 def _word(run: Steps, frame: Frame) -> str:
+    if is_queued(frame):
+        return "queued"
     if frame.kind == "deliver":
         return label(run.messages[frame.message].text, run.lanes, _MAX_LABEL)
     if frame.kind == "request":
         request = next((effect.text for effect in frame.effects if effect.kind == "request"), "request")
         return label(request, run.lanes, _MAX_LABEL)
+    if any(effect.kind == "timeout" for effect in frame.effects):
+        return "timeout"
     return "timer" if frame.kind == "timer" else STEP_KINDS[frame.kind].failure
 
 

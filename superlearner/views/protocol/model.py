@@ -26,7 +26,7 @@ from superlearner.views.protocol.picture import (
     grid_lines,
     palette_index,
 )
-from superlearner.views.protocol.steps import MAX_LANES, DebuggerStep, Steps, lost_in
+from superlearner.views.protocol.steps import MAX_LANES, DebuggerStep, Steps, is_queued, lost_in, queue_text
 from superlearner.views.text.numbers import shorten
 
 #: The most characters of a message's label in the diagram, and of a value in a note beside a step.
@@ -44,6 +44,7 @@ _FAILURES: dict[str, str] = {
     "misaddressed": "unknown name",
     **{name: kind.failure for name, kind in STEP_KINDS.items() if kind.failure},
 }
+_AWAITS = {"timeout": "call times out", "queue": "queued", "late_reply": "too late"}
 #: The heading of a frame in a traceback. A notebook cell's file is named by a hash, which is left out.
 _FRAME = re.compile(r'^ *File "(?:.*[/\\])?(?:\d+\.py", |(.*)"(, ))(line \d+)', re.MULTILINE)
 #: The line number and the function of such a frame.
@@ -98,6 +99,9 @@ def view(run: Steps, since: int = 0, *, walkthrough: str | None = None) -> dict[
         "steps": described,
         "sources": {key: asdict(source) for key, source in sources.items()},
         "addresses": run.addresses(),
+        "queued": [
+            (name, queued[0].since, queue_text(queued)) for name, queued in run.queued.items() if queued
+        ],
         "folds": run.folds(),
         "operations": [_operation(one) for one in trace.operations],
         "violation": None if violation is None else _violation(violation),
@@ -224,6 +228,8 @@ def _step(run: Steps, step: DebuggerStep) -> dict[str, Any]:
         "caption": frame.caption,
         "alert": next(iter(_alerts(step)), ""),
         "message": frame.message,
+        "queued": is_queued(frame),
+        "defers": frame.defers,
         "again": step.again,
         "sent": [message.id for message in frame.sent],
         "lost": lost_in(frame),
@@ -239,7 +245,7 @@ def _step(run: Steps, step: DebuggerStep) -> dict[str, Any]:
 
 
 def _alerts(step: DebuggerStep) -> list[str]:
-    """Return the notes about a step's first failure and its first print."""
+    """Return the notes about a step's first failure, its first print, and what has happened at an ``await``."""
     kinds = {step.frame.kind, *(effect.kind for effect in step.effects)}
     failures = [note for kind, note in _FAILURES.items() if kind in kinds]
     prints = [
@@ -247,7 +253,8 @@ def _alerts(step: DebuggerStep) -> list[str]:
         for effect in step.effects
         if effect.kind == "print"
     ]
-    return [*failures[:1], *prints[:1]]
+    awaits = [_AWAITS[effect.kind] for effect in step.frame.effects if effect.kind in _AWAITS]
+    return [*failures[:1], *prints[:1], *awaits[:1]]
 
 
 def _notes(step: DebuggerStep, frequency: Counter[str], start: Mapping[str, str]) -> list[str]:

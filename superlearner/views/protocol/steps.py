@@ -18,16 +18,18 @@ from superlearner.core.checking.protocol_trace import (
 )
 from superlearner.core.checking.step_kinds import STEP_KINDS
 
-#: Runs of more steps than this are folded, in stretches of at least `MIN_FOLD` uneventful steps.
+#: Runs of more steps than this are folded, in stretches of at least `MIN_FOLD` repetitions.
 LONG_RUN = 40
 MIN_FOLD = 6
+#: This many steps before the one at which progress stopped are neither folded nor omitted.
+_BEFORE_STALL = 8
 #: With more lanes than this, a summary replaces the diagram.
 MAX_LANES = 12
 #: A timer that is early by fewer seconds is not described as early: the number would round to zero.
 _VISIBLE_JUMP = 0.005
 
 _VERBS = {
-    "timer": "handles timer",
+    "timer": "fires timer",
     "send": "sends",
     "print": "prints",
     "write": "saves",
@@ -35,11 +37,27 @@ _VERBS = {
     "error": "raises",
     "request": "begins request",
     "return": "returns",
+    "queue": "is at an await, and queues",
+    "dequeue": "takes",
 }
 #: The verbs for sending other messages than casts.
 _MESSAGE_VERBS = {"call": "calls", "reply": "replies"}
+#: The effects that a step's sentence describes.
+_IN_SENTENCE = {"timeout", "late_reply"}
 #: The effects that keep a step from being folded.
 _NOTABLE = {"power_failure", "error", "request", "return"}
+#: The kinds of step that begin or end a fault, with the names by which a text counts them.
+_FAULTS = {
+    "kill": "kill",
+    "restart": "restart",
+    "drop": "lost message",
+    "duplicate": "duplicate",
+    "partition": "partition",
+    "heal": "heal",
+    "stabilize": "end of all faults",
+}
+#: The most messages of one mailbox that are named.
+_MAX_QUEUED = 3
 
 #: The variables that have changed, by member; None if the member has stopped.
 _Changes = dict[str, dict[str, str] | None]
@@ -51,8 +69,17 @@ class EffectLine(NamedTuple):
     kind: str
     verb: str
     text: str
-    #: The ids of the messages that it sends.
+    #: The ids of the messages that it sends, or of the one that it takes from the mailbox.
     messages: tuple[str, ...] = ()
+
+
+class Queued(NamedTuple):
+    """A message that waits in a mailbox, behind a handler that is at an ``await``."""
+
+    #: With its sender, if it came over the network.
+    text: str
+    #: The step in which it arrived.
+    since: int
 
 
 @dataclass
@@ -66,8 +93,10 @@ class DebuggerStep:
     #: What happened as a result, in order.
     effects: list[EffectLine]
     changes: _Changes
-    #: Whether it has no effect, or repeats an earlier step exactly.
-    uneventful: bool
+    #: The name of its fault, such as ``"power failure"``; empty if it has none.
+    fault: str
+    #: Whether it may be folded, as a repetition of an earlier step.
+    repeats: bool
 
 
 class Steps:
@@ -82,12 +111,15 @@ class Steps:
         #: The last known variables, also of the members that are `down`.
         self.variables: dict[str, Mapping[str, str]] = {}
         self.down: set[str] = set()
+        #: The messages that are still queued at each member, oldest first.
+        self.queued: dict[str, list[Queued]] = {}
         self.steps: list[DebuggerStep] = []
         #: How often each variable has changed since the start.
         self.frequency: Counter[str] = Counter()
 
         #: The ids of the delivered messages; a copy counts as its original.
         self._delivered: set[str] = set()
+        self._is_partitioned = False
         #: The signatures of the steps so far.
         self._seen: set[Hashable] = set()
         #: Matches the name of a lane in quotes.
@@ -136,17 +168,26 @@ class Steps:
                 active.update((message.source, message.target))
         return [client for client in self.trace.clients if client not in active]
 
+    def cited(self) -> set[int]:
+        """Return the steps that explain a violation: the one that it contradicts, or the last before a stall."""
+        violation = self.trace.violation
+        steps = set()
+        if violation is not None and violation.earlier is not None:
+            steps.add(violation.earlier)
+        if violation is not None and violation.stalled is not None:
+            steps.update(range(violation.stalled - _BEFORE_STALL, violation.stalled + 1))
+        return steps
+
     def folds(self) -> list[tuple[int, int]]:
-        """Return the first and last step of each uneventful stretch of a long run."""
+        """Return the first and last step of each stretch of repetitions in a long run."""
         last = len(self.steps) - 1
         if last <= LONG_RUN:
             return []
-        violation = self.trace.violation
-        cited = () if violation is None else (violation.earlier, violation.stalled)
+        cited = self.cited()
 
         def is_foldable(index: int) -> bool:
             step = self.steps[index]
-            return step.uneventful and not step.frame.caption and index not in cited
+            return step.repeats and not step.frame.caption and index not in cited
 
         stretches = [list(indexes) for foldable, indexes in groupby(range(last), is_foldable) if foldable]
         return [(indexes[0], indexes[-1]) for indexes in stretches if len(indexes) >= MIN_FOLD]
@@ -159,20 +200,58 @@ class Steps:
 
         message = self.messages.get(frame.message)
         again = False
-        if message and frame.kind == "deliver":
+        if message and frame.kind == "deliver" and message.id not in frame.lost:
             original = self._original(message)
             again = original in self._delivered
             self._delivered.add(original)
 
         changes = {name: self._update(name, values) for name, values in frame.variables.items()}
-        effects = self._effects(frame)
-        signature = _signature(frame, message, effects, changes)
+        if STEP_KINDS[frame.kind].subject == "links":
+            self._is_partitioned = bool(frame.groups)
+        effects = self._lose_queued([frame.member] if frame.kind == "restart" else [])
+        effects += self._effects(frame)
+        effects += self._lose_queued(name for name, values in changes.items() if values is None)
+        fault = self._fault(frame, again=again)
+        signature = fault, _signature(frame, message, effects, changes)
         is_repetition = signature in self._seen
         self._seen.add(signature)
 
         may_fold = STEP_KINDS[frame.kind].folds and not any(one.kind in _NOTABLE for one in frame.effects)
-        uneventful = may_fold and (is_repetition or not _is_visible(effects, changes))
-        return DebuggerStep(frame, self._sentence(frame, again=again), again, effects, changes, uneventful)
+        sentence = self._sentence(frame, again=again)
+        return DebuggerStep(frame, sentence, again, effects, changes, fault, may_fold and is_repetition)
+
+    def _fault(self, frame: Frame, *, again: bool) -> str:
+        if any(effect.kind == "power_failure" for effect in frame.effects):
+            return "power failure"
+        if frame.kind in _FAULTS:
+            return _FAULTS[frame.kind]
+        if again:
+            return "repeated delivery"
+        if frame.clock_jump >= _VISIBLE_JUMP:
+            return "early timer"
+        # A loss to a partition or to a stopped member only follows from an earlier fault.
+        is_lossy = any(one.id in frame.lost and one.target not in self.down for one in frame.sent)
+        return _FAULTS["drop"] if is_lossy and not self._is_partitioned else ""
+
+    def _mailbox_line(self, effect: Effect, frame: Frame) -> EffectLine:
+        """Note that a message is queued or taken, and describe that."""
+        queued = self.queued.setdefault(effect.member, [])
+        message = self.messages.get(effect.message)
+        text = self.plain(f"{message.text} from {message.source}" if message else effect.text)
+        verb = _verb(effect, frame, None)
+        if effect.kind == "queue":
+            queued.append(Queued(text, len(self.steps)))
+            return EffectLine(effect.kind, verb, text)
+
+        # A real recording may begin after the message was queued.
+        if taken := next((one for one in queued if one.text == text), None):
+            queued.remove(taken)
+        when = f"in step {taken.since}" if taken else "earlier"
+        return EffectLine(effect.kind, verb, f"{text}, queued {when}", (message.id,) if message else ())
+
+    def _lose_queued(self, members: Iterable[str]) -> list[EffectLine]:
+        lost = (self.queued.pop(name, []) for name in members)
+        return [EffectLine("unread", "loses the queued", queue_text(queued)) for queued in lost if queued]
 
     def _original(self, message: TracedMessage) -> str:
         """Return the id of the message of which this one is a copy, or its own."""
@@ -199,10 +278,8 @@ class Steps:
         text = self.plain(message.text)
         request = next((effect.text for effect in frame.effects if effect.kind == "request"), "?")
 
-        template = STEP_KINDS[frame.kind].sentence
-        if frame.kind == "deliver" and frame.message in frame.lost:
-            template = "{text} from {source} does not reach {target}."
-        return template.format(
+        return _template(frame).format(
+            callees=", ".join(one.text for one in frame.effects if one.kind == "timeout"),
             member=frame.member,
             request=self.plain(request),
             source=message.source,
@@ -217,12 +294,20 @@ class Steps:
     def _effects(self, frame: Frame) -> list[EffectLine]:
         """Describe a frame's effects in order; a write that repeats the one before it is left out.
 
-        A message that goes to several members is listed once, unless there is a write between its copies.
+        A message that goes to several members is listed once, unless a write or a queued message is between its copies.
         """
         lines: list[tuple[EffectLine, list[TracedMessage]]] = []
         since_write: dict[EffectLine, list[TracedMessage]] = {}
         last_write = None
         for effect in frame.effects:
+            if effect.kind in _IN_SENTENCE:
+                continue
+            if effect.kind in {"queue", "dequeue"}:
+                line = self._mailbox_line(effect, frame)
+                if not _queues_delivery(effect):
+                    lines.append((line, []))
+                since_write = {}
+                continue
             message = self.messages.get(effect.text) if effect.kind == "send" else None
             line = EffectLine(
                 effect.kind, _verb(effect, frame, message), message.text if message else effect.text
@@ -243,7 +328,9 @@ class Steps:
         for line, copies in lines:
             is_prose = line.kind in {"print", "misaddressed"}
             text = line.text if is_prose else self.plain(line.text) + _to([one.target for one in copies])
-            described.append(EffectLine(line.kind, line.verb, text, tuple(one.id for one in copies)))
+            described.append(
+                line._replace(text=text, messages=line.messages or tuple(one.id for one in copies))
+            )
         for id in frame.lost:
             if id != frame.message and id in self.messages:  # the sentence describes the step's own message
                 lost = self.messages[id]
@@ -251,20 +338,48 @@ class Steps:
         return described
 
 
+def _template(frame: Frame) -> str:
+    """Return the sentence for a step, with fields to fill in."""
+    kinds = Counter(effect.kind for effect in frame.effects)
+    if frame.kind == "deliver" and frame.message in frame.lost:
+        return "{text} from {source} does not reach {target}."
+    if is_queued(frame):
+        return "{target} is at an await, and queues {text} from {source}{again}, sent in step {sent}."
+    if kinds["late_reply"]:
+        return "{target} ignores {text} from {source}, sent in step {sent}: the call has already ended."
+    if frame.kind == "timer" and kinds["timeout"]:
+        calls = "call to {callees} times out" if kinds["timeout"] == 1 else "calls to {callees} time out"
+        owner = "A timer fires on {member}, and its" if kinds["timer"] else "{member}'s"
+        return f"{owner} {calls}{{jump}}."
+    return STEP_KINDS[frame.kind].sentence
+
+
+def is_queued(frame: Frame) -> bool:
+    """Return whether a step's message has arrived, but waits in a mailbox."""
+    return any(map(_queues_delivery, frame.effects))
+
+
+def _queues_delivery(effect: Effect) -> bool:
+    return effect.kind == "queue" and bool(effect.message)
+
+
+def queue_text(queued: list[Queued]) -> str:
+    """Name the oldest messages of a mailbox, and count the others."""
+    named = ", ".join(one.text for one in queued[:_MAX_QUEUED])
+    return named if len(queued) <= _MAX_QUEUED else f"{named} and {len(queued) - _MAX_QUEUED} more"
+
+
 def _signature(
     frame: Frame, message: TracedMessage | None, effects: list[EffectLine], changes: _Changes
 ) -> Hashable:
     """Return what a step has in common with a repetition of it; timers and the variables' values may differ."""
-    received = None if message is None else (message.source, message.text)
-    done = tuple((effect.verb, effect.text) for effect in effects if effect.kind != "timer")
+    received = None if message is None else (message.source, message.text, message.id in frame.lost)
+    done = tuple((effect.verb, effect.text) for effect in effects if effect.kind not in {"timer", "dequeue"})
+    awaited = tuple(
+        (one.kind, one.text) for one in frame.effects if one.kind in {*_IN_SENTENCE, "queue", "dequeue"}
+    )
     changed = tuple((name, tuple(values or ())) for name, values in changes.items())
-    return frame.kind, frame.member, received, done, changed
-
-
-def _is_visible(effects: list[EffectLine], changes: _Changes) -> bool:
-    """Return whether a step changes a variable, stops a member, prints, or loses a message."""
-    has_changes = any(values is None or values for values in changes.values())
-    return has_changes or any(effect.kind in {"print", "lost"} for effect in effects)
+    return frame.kind, frame.member, received, done, awaited, changed
 
 
 def lost_in(frame: Frame) -> list[str]:

@@ -8,15 +8,18 @@ from collections.abc import Iterator
 
 from superlearner.core.checking.protocol_trace import ProtocolTrace
 from superlearner.views.protocol.picture import captioned, grid_at, grid_lines
-from superlearner.views.protocol.steps import MAX_LANES, DebuggerStep, Steps
+from superlearner.views.protocol.steps import MAX_LANES, DebuggerStep, Steps, queue_text
 
 _BOLD = re.compile(r"\*\*(.+?)\*\*")
+#: Of the faults of one kind before the last steps, this many first and last ones are listed. The rest are counted.
+_FAULTS_AT_EACH_END = 5
 
 
 def transcript(trace: ProtocolTrace, limit: int | None = 40) -> str:
     """Return a run's last `limit` steps with their messages and changes, the final variables, and the violation.
 
-    A folded stretch counts as one step. The step that a violation contradicts is always included.
+    A folded stretch counts as one step. The faults, the step that a violation contradicts, and the steps just before
+    progress stopped are always included.
     """
     run = Steps(trace)
     count = max(0, len(run.steps) - 1)  # the start is not a step
@@ -24,7 +27,9 @@ def transcript(trace: ProtocolTrace, limit: int | None = 40) -> str:
     kind = "Real" if trace.real else "Simulated"
     who = ", ".join(run.lanes) if len(run.lanes) <= MAX_LANES else f"{len(trace.members)} members"
     title = f"{kind} run of {who}: {steps}. {trace.note}".rstrip()
-    return "\n".join([title, *_steps(run, limit), *_picture(run), *_variables(run), *_violation(trace)])
+    return "\n".join(
+        [title, *_steps(run, limit), *_picture(run), *_variables(run), *_queued(run), *_violation(trace)]
+    )
 
 
 def walkthrough_text(trace: ProtocolTrace, title: str) -> str:
@@ -57,12 +62,13 @@ def _steps(run: Steps, limit: int | None) -> Iterator[str]:
     expected = 1
     for index in _shown(run, folds, limit):
         if index == expected + 1:
-            yield f"   …  step {expected} omitted"
+            yield f"   …  step {expected} omitted{_faults(run.steps[expected:index])}"
         elif index > expected:
-            yield f"   …  steps {expected} to {index - 1} omitted"
+            yield f"   …  steps {expected} to {index - 1} omitted{_faults(run.steps[expected:index])}"
 
         if index in folds:
-            yield f"   …  steps {index} to {folds[index]} are uneventful"
+            faults = _faults(run.steps[index : folds[index] + 1])
+            yield f"   …  steps {index} to {folds[index]} repeat earlier ones{faults}"
             expected = folds[index] + 1
         else:
             yield from _step(index, run.steps[index])
@@ -77,10 +83,20 @@ def _shown(run: Steps, folds: dict[int, int], limit: int | None) -> list[int]:
     entries = [index for index in range(len(run.steps)) if index not in hidden]
 
     cut = 0 if limit is None else max(0, len(entries) - limit)
-    violation = run.trace.violation
-    if violation is not None and violation.earlier in entries[:cut]:
-        return [violation.earlier, *entries[cut:]]
-    return entries[cut:]
+    faults: dict[str, list[int]] = {}
+    for index in entries[:cut]:
+        if run.steps[index].fault and index not in folds:
+            faults.setdefault(run.steps[index].fault, []).append(index)
+    kept = run.cited()
+    for indexes in faults.values():
+        kept.update(indexes[:_FAULTS_AT_EACH_END], indexes[-_FAULTS_AT_EACH_END:])
+    return [index for index in entries[:cut] if index in kept] + entries[cut:]
+
+
+def _faults(steps: list[DebuggerStep]) -> str:
+    """Count the faults in steps that are not listed."""
+    counts = Counter(step.fault for step in steps if step.fault)
+    return f" ({', '.join(f'{fault}: {count}' for fault, count in counts.items())})" if counts else ""
 
 
 def _step(index: int, step: DebuggerStep) -> Iterator[str]:
@@ -118,6 +134,12 @@ def _variables(run: Steps) -> Iterator[str]:
     for name in run.lanes:
         if name in states:
             yield f"  {name}: {'down' if name in run.down else run.plain(_assignments(states[name]))}"
+
+
+def _queued(run: Steps) -> Iterator[str]:
+    for name, queued in run.queued.items():
+        if queued:
+            yield f"Still queued at {name} since step {queued[0].since}: {queue_text(queued)}"
 
 
 def _most_common_values(run: Steps, states: dict[str, dict[str, str]]) -> Iterator[str]:

@@ -37,6 +37,7 @@ from superlearner.otp.messages import find_error, one_line
 from superlearner.sandbox.pickling.payload import dumps, loads
 from superlearner.testing.network.deployment.step_log import TICK, LogWriter, Position, read_log
 from superlearner.testing.network.deployment.timed_server import TimedServer
+from superlearner.testing.network.simulation.awaits import AwaitObserver
 from superlearner.testing.network.simulation.clients import operation, result_text
 from superlearner.testing.network.simulation.member_kernel import (
     Addresses,
@@ -45,8 +46,8 @@ from superlearner.testing.network.simulation.member_kernel import (
     task_error,
     unknown_member,
 )
-from superlearner.testing.network.simulation.recorder import MAX_TEXT, within_limit
-from superlearner.testing.network.simulation.variables import shown_variables, text_of, timer_text
+from superlearner.testing.network.simulation.recorder import MAX_TEXT, NEVER_CUT, within_limit
+from superlearner.testing.network.simulation.variables import shown_variables, text_of, timer_effects
 
 #: A step lasts for this many iterations of the event loop: enough for a reply to pass through nested tasks.
 _TURNS = 12
@@ -204,6 +205,8 @@ class DeployedMember(MemberGateway[TracedMessage]):
         self._handler_began = 0.0
         #: Iterations of the event loop until the current step ends; 0 between steps.
         self._turns = 0
+        #: The id of the message that the current step delivers, if any.
+        self._message = ""
         #: How many effects the current step has had.
         self._effects = 0
         #: The start of a line whose end has not been printed yet.
@@ -270,6 +273,7 @@ class DeployedMember(MemberGateway[TracedMessage]):
             log=EventLog(),
             gateway=self,
         )
+        self.awaits = AwaitObserver(self.kernel, self.log)
         self.kernel.aliases = Addresses(self._ids, self._unknown_name)
         disk = FileDisk(self.folder / "disk", sync=self._real)
         arguments = [disk if argument is ... else argument for argument in self._arguments]
@@ -342,6 +346,8 @@ class DeployedMember(MemberGateway[TracedMessage]):
         caller = None
         if message.kind == "reply" or envelope.caller is not None:
             caller = Sender(envelope.caller or self.kernel.outside, self._calls.get(message.related))
+            if message.kind == "reply" and caller.answered:
+                self.log("late_reply", "")
         self.deliver(message, envelope.process, envelope.value, caller)
         await self._settle()
 
@@ -412,7 +418,7 @@ class DeployedMember(MemberGateway[TracedMessage]):
         if not self._turns:
             self._begin_step("wait")
         self._turns = _TURNS
-        for line in within_limit(fields, self._effects, always=("error", "return")):
+        for line in within_limit(fields, self._effects, always=("error", *NEVER_CUT)):
             self._log.write(*line)
         self._effects += 1
 
@@ -424,6 +430,7 @@ class DeployedMember(MemberGateway[TracedMessage]):
         self._began = self._loop.time()
         self._turns = _TURNS
         self._effects = 0
+        self._message = message.id if message else ""
         self._step = object()
         self._loop.call_soon(self._count_turn, self._step, context=Context())
 
@@ -443,7 +450,8 @@ class DeployedMember(MemberGateway[TracedMessage]):
             duration = self._loop.time() - self._began
             variables = None if self.server.dead else shown_variables(self.server)
             queued = 0 if self.server.task is None else len(self.server.mailbox)
-            self._log.write("end", duration, variables, queued)
+            defers = self.awaits is not None and self.awaits.end_step(self._message)
+            self._log.write("end", duration, variables, queued, defers)
             self._turns = 0
 
     def _begin_handler(self, message: Any) -> None:
@@ -507,7 +515,8 @@ class DeployedMember(MemberGateway[TracedMessage]):
     def _fire(self, callback: Any, args: tuple[Any, ...]) -> None:
         if self.status == "running":
             self._begin_step("timer")
-            self.log("timer", timer_text(callback, args))
+            for effect in timer_effects(callback, args):
+                self.log(*effect)
             callback(*args)
 
     def _on_task_done(self, task: asyncio.Task[Any]) -> None:

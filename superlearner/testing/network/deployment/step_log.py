@@ -134,10 +134,11 @@ class MemberLog:
 
         frame, _, _ = self.frames[-1]
         match line:
-            case "end", duration, variables, queued:
+            case "end", duration, variables, queued, defers:
                 frame.duration = duration
                 frame.variables[self.name] = variables
                 frame.queued = queued
+                frame.defers = defers
                 if variables is None:
                     self._handling = None
             case "handler", at, text:
@@ -157,8 +158,8 @@ class MemberLog:
                     self.crash = details
             case "error", text:
                 frame.effects.append(Effect(self.name, "error", without_solution_source(text)))
-            case kind, text:
-                frame.effects.append(Effect(self.name, kind, text))
+            case kind, text, *message_id:
+                frame.effects.append(Effect(self.name, kind, text, *message_id))
 
 
 def _locate(cls: type, function: str, line: int) -> traceback.FrameSummary:

@@ -15,6 +15,7 @@ from superlearner.core.supervision.restart import is_normal
 from superlearner.errors import NoProcess, SuperlearnerError, Unsupported
 from superlearner.otp.lowlevel import Kernel, Pid, SandboxAddress, Sender, ServerProcess
 from superlearner.otp.messages import find_error, normalize_reason, one_line
+from superlearner.testing.network.simulation.awaits import AwaitObserver
 
 
 class _Header(Protocol):
@@ -48,6 +49,8 @@ class MemberGateway(ABC, Generic[Header]):
 
     kernel: Kernel
     server: ServerProcess
+    #: None if the run is not recorded.
+    awaits: AwaitObserver | None = None
 
     def add_server(
         self,
@@ -114,6 +117,8 @@ class MemberGateway(ABC, Generic[Header]):
             caller.answer(value)
         else:
             caller.fail(target)
+        if self.awaits is not None and message.kind != "reply":
+            self.awaits.arrived(target)
 
     def _serve(self, call: Header, target: Any, request: Any, caller: Sender) -> None:
         try:

@@ -19,7 +19,7 @@ from superlearner.core.checking.protocol_trace import (
     TracedOperation,
 )
 from superlearner.core.checking.step_kinds import STEP_KINDS
-from superlearner.testing.network.simulation.variables import shown_variables, text_of, timer_text
+from superlearner.testing.network.simulation.variables import shown_variables, text_of, timer_effects
 
 if TYPE_CHECKING:
     from superlearner.testing.network.simulation.message import Message
@@ -29,6 +29,8 @@ if TYPE_CHECKING:
 _MAX_EFFECTS = 200
 MAX_TEXT = 2000
 _CUT = "(further output of this step is cut)"
+#: The effects without which later steps would be described wrongly.
+NEVER_CUT = ("return", "power_failure", "queue", "dequeue")
 
 
 def within_limit(effect: tuple[Any, ...], earlier: int, always: Collection[str]) -> Iterator[tuple[Any, ...]]:
@@ -98,6 +100,8 @@ class TraceRecorder:
         self._frame: Frame | None = None
         #: The clock offset of the member whose timer fires, before the step.
         self._offset = 0.0
+        #: The id of the message of the current step, if it has one.
+        self._message = ""
 
     def memo(self, world: World) -> dict[Any, Any]:
         """Return an empty memo for a run."""
@@ -106,13 +110,12 @@ class TraceRecorder:
     def begin_step(self, world: World, step: NetworkStep) -> None:
         """Open a step's frame."""
         self.touched.clear()
+        self._message = message_key(step.detail) if STEP_KINDS[step.kind].subject == "message" else ""
         if len(world.steps) < len(self.trace.frames):
             return
 
-        frame = Frame(step.kind, world.time, step.member)
-        if STEP_KINDS[step.kind].subject == "message":
-            frame.message = message_key(step.detail)
-        elif step.kind == "partition":
+        frame = Frame(step.kind, world.time, step.member, self._message)
+        if step.kind == "partition":
             frame.groups = step.detail
         elif step.kind == "timer":
             self._offset = world.members[step.member].offset
@@ -121,10 +124,15 @@ class TraceRecorder:
 
     def end_step(self, world: World) -> None:
         """Complete a step's frame."""
+        # Also in a skipped step, since a later one may take what this one has queued.
+        ran = (member.instance for name, member in world.members.items() if name in self.touched)
+        defers = [one.awaits.end_step(self._message) for one in ran if one and one.awaits]
+
         frame = self._frame
         self._frame = None
         if frame is None:
             return
+        frame.defers = any(defers)
         for name, member in world.members.items():
             if name in self.touched:
                 frame.variables[name] = shown_variables(member.instance.server) if member.instance else None
@@ -136,7 +144,7 @@ class TraceRecorder:
             frame.blocked = tuple(_blocked(world))
         self.trace.violation = world.violation
 
-    def effect(self, member: str, kind: EffectKind, text: str) -> None:
+    def effect(self, member: str, kind: EffectKind, text: str, message: str = "") -> None:
         """Record something that a member did."""
         if self._frame is None:
             return
@@ -147,13 +155,14 @@ class TraceRecorder:
             text = effects.pop().text + text  # `print` writes a line in pieces
         if len(text) > MAX_TEXT:
             text = f"{text[:MAX_TEXT]}… (cut)\n"
-        for fields in within_limit((kind, text), len(effects), always=("return",)):
+        for fields in within_limit((kind, text, message), len(effects), always=NEVER_CUT):
             effects.append(Effect(member, *fields))
 
     def timer(self, member: str, callback: Any, args: tuple[Any, ...]) -> None:
         """Record a timer, with its message if it has one."""
         if self._frame is not None:
-            self.effect(member, "timer", timer_text(callback, args))
+            for kind, text in timer_effects(callback, args):
+                self.effect(member, kind, text)
 
     def sent(self, message: Message, *, by_member: bool) -> None:
         """Record a new message in flight."""

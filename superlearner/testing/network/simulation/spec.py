@@ -86,7 +86,8 @@ class Network:
         a loss, a partition or a restart drops all that is in flight on it. ``duplicate_message`` does not apply.
     requests
         Words that can be cast to each member, as in ``{"alpha": ["buy", "refund"]}``. The debugger then has the
-        buttons of a puzzle: one for each word, and only those faults that are in `faults`.
+        buttons of a puzzle: one for each word, and only those faults that are in `faults`. A search makes only the
+        requests of `workload`, and warns if one of these words was not among them.
 
     Raises
     ------

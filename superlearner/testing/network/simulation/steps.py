@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from superlearner.core.checking.network_steps import NetworkStep
 from superlearner.core.checking.step_kinds import StepKind
 from superlearner.otp.messages import one_line
+from superlearner.testing.network.simulation.awaits import AwaitObserver
 from superlearner.testing.network.simulation.clients import operation, result_text
 from superlearner.testing.network.simulation.isolation import Frozen
 from superlearner.testing.network.simulation.member import Instance, Member
@@ -19,6 +20,7 @@ from superlearner.testing.network.simulation.member_kernel import exit_error
 from superlearner.testing.network.simulation.variables import text_of, variables_of
 
 if TYPE_CHECKING:
+    from superlearner.testing.network.simulation.message import Message
     from superlearner.testing.network.simulation.world import World
 
 #: One step fires at most this many timers in search of one that has an effect.
@@ -95,6 +97,8 @@ def _boot(world: World, member: Member) -> None:
         world.disconnect(member.name)
     instance = Instance(member)
     member.instance = instance
+    if world.recorder is not None:
+        instance.awaits = AwaitObserver(instance.kernel, partial(world.recorder.effect, member.name))
     instance.start()
     _after_running(world, instance)
 
@@ -132,6 +136,9 @@ def _request(world: World, step: NetworkStep) -> None:
         instance.run(_begin_operation, world, instance, request)
     else:
         world.note(step.member, "request", text_of(request[0]))
+        listed = (world.network.requests or {}).get(step.member, ())
+        if isinstance(request[0], str) and request[0] in listed:
+            world.requested.add((step.member, request[0]))
         instance.run(instance.kernel.cast, step.member, request[0])
     _after_running(world, instance)
 
@@ -185,8 +192,15 @@ def _deliver(world: World, step: NetworkStep) -> None:
     world.flying.pop(message.id, None)
     message.deliveries += 1
     world.received = message
+    if world.recorder is not None and message.kind == "reply" and not _is_awaited(message, instance):
+        world.note(message.target, "late_reply", "")
     instance.run(instance.receive, message)
     _after_running(world, instance)
+
+
+def _is_awaited(reply: Message, instance: Instance) -> bool:
+    future = reply.caller.future if reply.caller else None
+    return future is not None and not future.done() and future.get_loop() is instance
 
 
 def _duplicate(world: World, step: NetworkStep) -> None:

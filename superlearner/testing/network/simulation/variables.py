@@ -11,7 +11,8 @@ from itertools import islice
 from typing import Any
 
 from superlearner._util.cpython_compat import event_loops
-from superlearner.otp.lowlevel import Kernel
+from superlearner.core.checking.protocol_trace import EffectKind
+from superlearner.otp.lowlevel import Deadlines, Kernel
 from superlearner.testing.guard import acts_for_user
 
 #: The most variables of one member that a search compares, and the most that the debugger lists.
@@ -115,13 +116,26 @@ def _written(writer: _Text, value: Any) -> str:
         return f"<{type(value).__name__}>"
 
 
-def timer_text(callback: Any, args: tuple[Any, ...]) -> str:
+def timer_effects(callback: Any, args: tuple[Any, ...]) -> list[tuple[EffectKind, str]]:
+    """Return what to record for a timer that is about to fire: the calls that it times out, or else the timer."""
+    owner = getattr(callback, "__self__", None)
+    if isinstance(owner, Deadlines):  # calls with the default timeout share a timer, which outlives them
+        targets = owner.overdue()
+    elif getattr(callback, "__name__", "") == "_expire" and callback.__module__ == Kernel.__module__:
+        reply, target, _ = args
+        targets = [] if reply.done() else [target]
+    else:
+        return [("timer", _timer_text(callback, args))]
+    if not targets:
+        return [("timer", "left over from a finished call")]
+    return [("timeout", str(target)) for target in targets]
+
+
+def _timer_text(callback: Any, args: tuple[Any, ...]) -> str:
     """Describe a timer of the event loop: its message, or what has waited for it."""
     match getattr(callback, "__name__", ""):
         case "_fire" if isinstance(getattr(callback, "__self__", None), Kernel):
             return text_of(callback.__self__.delayed[args[0]])
-        case "_expire":
-            return f"timeout of a call to {args[1]}" if len(args) > 1 else "timeout of a call"
         case "_on_silence":
             return "Timeout()"
         case event_loops.SLEEP_CALLBACK:

@@ -102,6 +102,8 @@ class World:
         self.live = False
         #: The functions of ``sometimes`` that have returned true.
         self.reached: set[Property] = set()
+        #: Those of the network's ``requests`` that were made, as a member and a word.
+        self.requested: set[tuple[str, str]] = set()
         #: How many steps of a replay no longer applied.
         self.skipped = 0
         #: Why a pass may mean less than it seems to.
