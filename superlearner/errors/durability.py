@@ -26,7 +26,8 @@ def unsaved_advice(reason: Any) -> str:
         )
     return (
         "Locks, connections and open files cannot be saved: exclude them in __getstate__, and recreate them in "
-        "__setstate__."
+        "__setstate__. For a loaded model, define a __reduce__ that returns the class and the constructor's "
+        'arguments, as in the guide "Serve a model".'
     )
 
 

@@ -449,7 +449,13 @@ def test_explore_finds_that_pipelined_calls_need_a_durable_actor():
             assert [call.result() for call in calls[:2]] == [1, 11]
             concurrent.futures.wait(calls)
         assert calls[2].cancelled() or not cancelled
-        assert counter.n == (11 if calls[2].cancelled() else 111)
+        if calls[2].cancelled():
+            assert counter.n == 11
+        elif (error := calls[2].exception()) is None:
+            assert counter.n == 111
+        else:  # it was interrupted, and not retried
+            assert not error.definite
+            assert counter.n in {11, 111}
 
     assert explore(functools.partial(scenario, durable=False), runs=10).outcome == "failed"
     explore(functools.partial(scenario, durable=True), runs=100).assert_ok()

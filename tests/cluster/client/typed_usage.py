@@ -2,10 +2,23 @@
 
 from typing import Any, Literal, assert_type
 
-from superlearner import Cluster, DualSandboxManager, LocalSandboxManager, Sandbox, connect
-from superlearner.cluster.client.actor import Actor
+from superlearner import Actor, Cluster, DualSandboxManager, LocalSandboxManager, Sandbox, connect
+from superlearner.cluster.client.manager import Manager
 from superlearner.core.info import ClusterStatus, Migration, ProcessInfo
 from superlearner.testing.virtual.cluster import VirtualCluster
+
+
+def real_or_simulated() -> None:
+    def find(cluster: Manager) -> Actor:
+        return cluster.actor("counter")
+
+    async def find_async(cluster: Manager[Literal[True]]) -> Actor:
+        return await cluster.actor("counter")
+
+    find(Cluster(state_dir="state"))
+    find(VirtualCluster())
+    _ = find_async(Cluster(asynchronous=True))
+    _ = find_async(VirtualCluster(asynchronous=True))
 
 
 async def blocking() -> None:

@@ -1,0 +1,206 @@
+"""``Cluster(state_dir=...)`` keeps a program's named sandboxes for its next run."""
+
+import asyncio
+import re
+import subprocess
+import sys
+import tempfile
+import time
+from contextlib import suppress
+
+import psutil
+import pytest
+
+import superlearner as sl
+from tests.support.manual_kit import ROOT, blocks
+
+
+class Counter:
+    def __init__(self):
+        self.n = 0
+
+    def add(self):
+        self.n += 1
+        return self.n
+
+    def block(self, entered):
+        entered.touch()
+        time.sleep(1000)
+
+
+class SlowToLoad(Counter):
+    def __setstate__(self, state):
+        time.sleep(1)
+        vars(self).update(state)
+
+
+class Parent:
+    def start_child(self, address, security):
+        with sl.connect(address, security=security) as cluster:
+            self.child = cluster.actor(Counter, durable=True)
+
+    def add(self):
+        return self.child.add().result()
+
+
+class NeedsFile(Counter):
+    def __init__(self, file):
+        super().__init__()
+        self.file = file
+
+    def __setstate__(self, state):
+        state["file"].stat()
+        vars(self).update(state)
+
+
+def statuses(cluster):
+    return {info.id: info.status for info in cluster.sandboxes()}
+
+
+@pytest.mark.slow
+def test_named_sandboxes_are_restored_on_fewer_nodes_and_the_rest_is_reported(tmp_path, caplog):
+    state = tmp_path / "new" / "state"
+    with sl.Cluster(nodes=2, state_dir=state) as cluster:
+        actors = [
+            cluster.actor(SlowToLoad, name="durable", durable=True, node="beta"),
+            cluster.actor(Counter, name="plain", checkpoint=sl.Checkpoint(every=3600)),
+            cluster.actor(Counter, name="pinned", workers=["beta"]),
+            cluster.actor(Counter, name="damaged"),
+            cluster.actor(Counter, name="destroyed"),
+            cluster.actor(Counter, durable=True),
+        ]
+        with pytest.raises(sl.InvalidSpec, match="in use by a cluster of this process; nothing was started"):
+            sl.Cluster(nodes=1, state_dir=state)
+        with pytest.raises(sl.InvalidSpec, match="in use"):
+            sl.LocalSandboxManager(state_dir=state)
+        assert [actor.add().result() for actor in actors] == [1] * len(actors)
+        cluster.sandbox("pinned").checkpoint()  # unchanged at the close
+        cluster.destroy_sandbox("destroyed")
+    assert "superlearner:" not in caplog.text
+    (state / "sandboxes" / "damaged" / "spec").write_bytes(b"torn")
+
+    with sl.Cluster(nodes=1, state_dir=str(state)) as cluster:
+        assert statuses(cluster) == {"durable": "running", "plain": "running", "pinned": "lost"}
+        assert "'pinned' is not running: no node can take it. Its state is kept" in caplog.text
+        assert "'damaged' was not restored" in caplog.text
+        cluster.add_node("beta")
+        assert [cluster.actor(name).add().result() for name in ("durable", "plain", "pinned")] == [2, 2, 2]
+    assert len(list((state / "sandboxes").iterdir())) == 4
+
+
+@pytest.fixture
+def own_temporary_folder(monkeypatch):
+    """A cluster whose guardian is killed cannot delete its temporary files."""
+    with tempfile.TemporaryDirectory(prefix="t") as folder:
+        monkeypatch.setenv("TMPDIR", folder)
+        yield
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("own_temporary_folder")
+def test_the_script_of_the_manual_remembers_its_runs_after_kills_and_edits(tmp_path):
+    (script,) = (code for code in blocks(ROOT / "docs" / "actors.md", "python") if "state_dir=" in code)
+    command = [sys.executable, "-u", "script.py"]
+
+    def run_and_kill(*, with_cluster):
+        (tmp_path / "script.py").write_text(f"{script}    input()\n", "utf-8")
+        with subprocess.Popen(
+            command, cwd=tmp_path, stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        ) as program:
+            count = int(program.stdout.readline())
+            with pytest.raises(sl.InvalidSpec, match=r"in use by a cluster of process \d+"):
+                sl.Cluster(nodes=1, state_dir=tmp_path / "state")
+            if with_cluster:
+                for process in psutil.Process(program.pid).children(recursive=True):
+                    with suppress(psutil.NoSuchProcess):
+                        process.kill()
+            program.kill()
+        return count
+
+    assert run_and_kill(with_cluster=False) == 1
+    assert run_and_kill(with_cluster=True) == 2
+
+    edited = script.replace("+= 1", "+= 10")
+    reload = "    cluster.sandbox('runs').reload(Runs)\n    print(runs.add().result())\n"
+    (tmp_path / "script.py").write_text(edited + reload, "utf-8")
+    first, second = (
+        subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=True) for _ in range(2)
+    )
+    assert first.stdout.split() == ["3", "13"]
+    assert re.fullmatch(
+        r"superlearner: sandbox 'runs' has another version of Runs .*reload.*\n", first.stderr
+    )
+    assert second.stdout.split() == ["23", "33"]
+    assert second.stderr == ""
+
+
+@pytest.mark.slow
+def test_groups_and_children_are_restored_and_a_failed_restore_keeps_its_state(tmp_path, caplog):
+    file = tmp_path / "weights"
+    file.touch()
+    with sl.Cluster(nodes=1, state_dir=tmp_path / "state") as cluster:
+        cluster.create_group("pair", "rest_for_one")
+        for name in ("first", "second"):
+            cluster.actor(SlowToLoad, name=name, group="pair")
+        parent = cluster.actor(Parent, name="parent", durable=True)
+        parent.start_child(cluster.address, cluster.security).result()
+        assert parent.add().result() == 1
+        assert cluster.actor(NeedsFile, file, name="model", durable=True).add().result() == 1
+    file.unlink()
+
+    with sl.Cluster(nodes=1, state_dir=tmp_path / "state") as cluster:
+        assert {id: status for id, status in statuses(cluster).items() if status != "running"} == {
+            "model": "failed"
+        }
+        assert re.search(r"'model' is not running: .*weights.*restart\(\)", caplog.text)
+        assert len(cluster.group("pair").members) == 2
+        assert cluster.actor("parent").add().result() == 2
+        file.touch()
+        cluster.sandbox("model").restart()
+        assert cluster.actor("model").add().result() == 2
+
+
+@pytest.mark.slow
+def test_closing_reports_an_actor_that_could_not_be_saved(tmp_path, caplog, monkeypatch):
+    monkeypatch.setattr("superlearner.cluster.client.actor_owner.CLOSE_TIMEOUT", 0.05)
+    entered = tmp_path / "entered"
+
+    async def program():
+        async with sl.Cluster(nodes=1, state_dir=tmp_path / "state", asynchronous=True) as cluster:
+            busy = await cluster.actor(
+                Counter, name="busy", checkpoint=sl.Checkpoint(every=3600), shutdown=0.1
+            )
+            await busy.add()
+            call = busy.block(entered)
+            while not entered.exists():
+                await cluster.sleep(0.01)
+        with pytest.raises(sl.SuperlearnerError):
+            await call
+
+    asyncio.run(program())
+    assert "'busy' was not saved when the cluster closed" in caplog.text
+
+
+@pytest.mark.slow
+def test_the_directory_of_a_local_manager_is_refused_until_it_closes(tmp_path):
+    with sl.LocalSandboxManager(state_dir=tmp_path) as manager:
+        manager.actor(Counter, name="counter").add().result()
+        with pytest.raises(sl.InvalidSpec, match="in use by another cluster or local manager"):
+            sl.Cluster(nodes=1, state_dir=tmp_path)
+    with sl.Cluster(nodes=1, state_dir=tmp_path) as cluster:
+        assert cluster.actor("counter").n == 1
+
+
+@pytest.mark.parametrize(
+    ("state_dir", "message"),
+    [
+        ("", "must be the path"),
+        (True, "must be the path"),
+        ("s3://bucket/state", "is a URL"),
+        (__file__, "cannot be used"),
+    ],
+    ids=["empty", "not a path", "URL", "file"],
+)
+def test_an_unusable_state_dir_is_refused(state_dir, message):
+    with pytest.raises(sl.InvalidSpec, match=message):
+        sl.Cluster(state_dir=state_dir)
