@@ -83,7 +83,11 @@ async def hold_copy(
     if isinstance(head["payload"], bytes):
         return CheckpointVersion(**head)
     file = tempfile.TemporaryFile(buffering=0)  # noqa: SIM115 - held open
-    await copy_blocks(head["size"], read, file)
+    try:
+        await copy_blocks(head["size"], read, file)
+    except BaseException:
+        file.close()
+        raise
     return _version(head, file)
 
 
