@@ -1,0 +1,191 @@
+"""An instance responds to each call once, and acknowledges nothing that its successor may lack."""
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+
+from superlearner.core.health.latency import CallDurations
+from superlearner.sandbox.instance.backlog import Backlog
+from superlearner.sandbox.instance.durable_replies import DurableRequestQueue
+from superlearner.sandbox.instance.request_queue import RequestQueue
+from superlearner.sandbox.protocol.frames import Envelope
+from superlearner.sandbox.protocol.responses import outcome
+from superlearner.sandbox.protocol.statuses import ERROR, OK, REFUSED, is_definite, not_durable
+from tests.support.cluster.replica_kit import in_a_loop, until
+
+
+class Line:
+    """The queue of epoch 2, with what it has sent to its host and to its callers."""
+
+    def __init__(self, kind=RequestQueue):
+        self.queue = kind("shop", 2, SimpleNamespace(backlog=Backlog(), durations=CallDurations()))
+        self.frames = []
+        self.responses = {}
+        self.host = SimpleNamespace(write=self.frames.append, blocked=False, queued=0, held=0)
+        self.queue.open(self.host)
+
+    def call(self, *ids, target="till", epoch=2, series=None, timeout=None):
+        verb = "once" if series else "call"
+        target = Envelope(target, series, b"", retry=False) if series else target
+        for id in ids:
+            self.queue.request([verb, id, epoch, target, b"%d" % id, timeout], self.respond)
+
+    def respond(self, response):
+        id, *rest = response
+        assert id not in self.responses
+        self.responses[id] = rest
+
+    def delivered(self):
+        return [int(frame[3]) for frame in self.frames if frame[0] in ("call", "once")]
+
+    def outcomes(self):
+        return {
+            id: "ok" if status == OK else outcome(status, body)
+            for id, (status, body) in self.responses.items()
+        }
+
+
+@pytest.mark.parametrize("epoch", [1, 3])
+@in_a_loop
+async def test_a_call_or_batch_for_another_epoch_is_not_delivered(epoch):
+    line = Line()
+    line.call(1, epoch=epoch)
+    line.queue.request(["calls", [2, 3], epoch, "till", [b"2", b"3"], None], line.respond)
+    assert line.outcomes() == {1: "stale", 2: "stale", 3: "stale"}
+    assert not line.frames
+
+
+@in_a_loop
+async def test_waiting_calls_are_delivered_in_order_unless_they_have_timed_out():
+    line = Line()
+    line.queue.hold()
+    line.call(1)
+    line.call(2, timeout=0.001)
+    line.call(3, timeout=600)
+    await until(lambda: line.responses)
+    line.queue.open(line.host)
+    assert line.delivered() == [1, 3]
+    assert is_definite(*line.responses[2])
+
+
+@in_a_loop
+async def test_a_delivered_call_is_never_refused_as_undelivered():
+    line = Line()
+    line.queue.hold()
+    line.call(1, timeout=0.001)
+    line.queue.open(line.host)
+    line.queue.close("moving")
+    await asyncio.sleep(0.01)
+    assert not line.responses
+
+
+@in_a_loop
+async def test_calls_refused_by_a_migration_do_not_run_after_its_rollback():
+    line = Line()
+    line.queue.hold()
+    line.call(1)
+    line.queue.close("moving")
+    line.call(2)
+    line.queue.open(line.host)
+    line.call(3)
+    assert line.outcomes() == {1: "stale", 2: "stale"}
+    assert line.delivered() == [3]
+
+
+@in_a_loop
+async def test_replies_after_a_migrations_checkpoint_wait_for_its_rollback():
+    line = Line()
+    line.call(1, 2, 3)
+    line.queue.freeze()
+    line.queue.reply(1, OK, b"one")
+    line.queue.freeze()
+    line.queue.reply_batch([2, 3], [b"two", b"three"])
+    assert not line.responses
+    assert not await line.queue.idle(0.001)
+    asyncio.get_running_loop().call_soon(line.queue.thaw)
+    assert await line.queue.idle(3600)
+    assert list(line.responses.items()) == [(1, [OK, b"one"]), (2, [OK, b"two"]), (3, [OK, b"three"])]
+
+
+@in_a_loop
+async def test_a_crash_is_blamed_on_the_first_call_to_each_process():
+    line = Line()
+    line.call(1, 2)
+    line.call(3, target="hall")
+    line.queue.fail("killed")
+    line.queue.fail("killed again")
+    assert line.outcomes() == {1: "died", 2: "bystander", 3: "died"}
+    assert not any(is_definite(*response) for response in line.responses.values())
+
+
+@in_a_loop
+async def test_a_crash_during_a_timer_is_blamed_on_it_until_it_finishes():
+    line = Line()
+    line.call(1)
+    line.queue.note_timer("expire", running=True)
+    line.queue.fail("killed")
+    line.call(2)
+    line.queue.fail("killed")
+    assert line.outcomes() == {1: "bystander", 2: "died"}
+    assert line.queue.timer_deaths == {"expire": 1}
+    line.queue.note_timer("expire", running=True)
+    line.queue.note_timer("expire", running=False)
+    line.queue.fail("killed")
+    assert not line.queue.timer_deaths
+
+
+@in_a_loop
+async def test_no_call_overtakes_the_retry_of_an_earlier_one_in_its_series():
+    line = Line()
+    line.call(1, series=b"first")
+    line.queue.fail("killed")
+    line.call(2, series=b"first")
+    line.call(3, series=b"second")
+    assert line.outcomes() == {1: "died", 2: "overtaking"}
+    assert line.delivered() == [1, 3]
+
+
+@in_a_loop
+async def test_a_read_of_an_unstored_change_needs_a_checkpoint_of_its_own():
+    line = Line(DurableRequestQueue)
+    queue = line.queue
+    line.call(1, 2, 3, 4)
+    queue.hold_response(line.host, 1, OK, b"")
+    queue.hold_response(line.host, 2, ERROR, b"")
+    queue.settle(queue.mark(), "the disk is full")
+    queue.hold_covered(line.host, 3, OK, b"read")
+    assert line.responses == {
+        1: [REFUSED, not_durable("the disk is full", "till", succeeded=True)],
+        2: [REFUSED, not_durable("the disk is full", "till", succeeded=False)],
+    }
+    assert line.frames[-1] == ["save", 0, 0]
+    queue.settle(queue.mark(), None)
+    queue.hold_covered(line.host, 4, OK, b"read")
+    assert line.responses[3] == line.responses[4] == [OK, b"read"]
+
+
+@pytest.mark.parametrize(("handled", "blamed"), [([1], 2), ([1, 2, 3], 3)])
+@in_a_loop
+async def test_held_replies_are_lost_with_their_host(handled, blamed):
+    line = Line(DurableRequestQueue)
+    line.call(1, 2, 3)
+    for number in handled:
+        line.queue.hold_response(line.host, number, OK, b"")
+    line.queue.fail("killed")
+    line.queue.settle(line.queue.mark(), None)
+    assert line.outcomes() == dict.fromkeys([1, 2, 3], "bystander") | {blamed: "died"}
+
+
+@pytest.mark.parametrize("asks_first", [True, False])
+@in_a_loop
+async def test_a_host_that_waits_for_a_confirmation_gets_exactly_one(asks_first):
+    line = Line(DurableRequestQueue)
+    steps = [line.queue.confirm_promptly, line.queue.allow_checkpoint]
+    first, second = steps if asks_first else reversed(steps)
+    first(line.host)
+    assert not line.frames
+    second(line.host)
+    assert line.frames == [["stored"]]
+    line.call(1)
+    assert line.frames.count(["stored"]) == 1
