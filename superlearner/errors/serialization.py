@@ -9,8 +9,8 @@ from superlearner.errors.base import (
 )
 
 #: Values of `NotSerializable.what_is` that come back from a sandbox, and that are sent to one.
-_REPLIES = ("the reply", "the answer")
-_REQUESTS = ("the request", "the message", "the application")
+_REPLIES = ("the reply", "the answer", "the result")
+_REQUESTS = ("the request", "the message", "the arguments", "the application")
 
 
 @with_fields

@@ -63,6 +63,8 @@ from superlearner.otp._state.conversion import (
     stored_functions,
 )
 from superlearner.otp._state.durable_dict import DurableDict, Saving, all_small, any_exist, peek, peek_items
+from superlearner.otp._state.layouts import pickler_with_names, reducer_with_names
 from superlearner.otp._state.loadable import check_hooks
+from superlearner.otp._state.model_upgrade import Mismatch
 from superlearner.otp._state.running_work import Predecessors, awaited_frames
 from superlearner.otp._state.snapshot import describe_failure, dumps, parts

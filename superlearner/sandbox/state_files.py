@@ -11,7 +11,6 @@ import contextlib
 import itertools
 import mmap
 import os
-import pickle
 import shutil
 import tempfile
 import weakref
@@ -162,13 +161,13 @@ def host_file(folder: str, pid: int, number: int) -> str:
 
 def write_snapshot(path: str, snapshot: dict[str, Any]) -> list[Any]:
     """Write a snapshot to a `host_file`; return what `StateFolder.adopt` needs."""
-    from superlearner.otp.lowlevel import parts
+    from superlearner.otp.lowlevel import parts, pickler_with_names
     from superlearner.sandbox.pickling.by_value import same_python
     from superlearner.sandbox.pickling.payload import has_local_code
 
     has_code = any(has_local_code(parts(state)[0]) for state in snapshot["states"].values())
     with StateWriter(path) as writer:
-        pickle.dump(same_python(snapshot) if has_code else snapshot, writer, protocol=5)
+        pickler_with_names(writer).dump(same_python(snapshot) if has_code else snapshot)
         return writer.leave()
 
 

@@ -17,7 +17,7 @@ from superlearner.otp._classes.fingerprints import SCALARS
 from superlearner.otp._classes.models import is_model
 from superlearner.otp._state import closures
 from superlearner.otp._state.durable_dict import DurableDict
-from superlearner.otp._state.enum_members import split_flags
+from superlearner.otp._state.layouts import split_flags
 from superlearner.otp._state.model_upgrade import Mismatch, Upgrade, has_own_setstate, reduce_named_tuple
 from superlearner.otp._state.pinning import Contents, has_dict, set_class
 from superlearner.otp._state.survey import FUNCTIONS, Survey, is_outside

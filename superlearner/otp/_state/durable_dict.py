@@ -7,6 +7,9 @@ changes, and preserves what it shares with the state and with other items.
 
 A small nested `DurableDict` is *embedded* in the record of its item, like any other value. A large one has segments of
 its own, and its item is inline.
+
+Records share their layouts, which are pickled with the state. A restore touches the items whose layout is outdated, so
+that the next checkpoint rewrites them, and no record is more than one upgrade behind its class.
 """
 
 from __future__ import annotations
@@ -39,6 +42,7 @@ from superlearner.core.durability.segments import SegmentId
 from superlearner.otp._classes.copied_modules import is_by_name
 from superlearner.otp._classes.fingerprints import SCALARS
 from superlearner.otp._state.inline_items import MAX_EMBEDDED, Reason, warn_if_many
+from superlearner.otp._state.layouts import Layout
 from superlearner.otp._state.loadable import REDUCERS, CheckedReducers
 from superlearner.otp._state.references import SharingCheck, is_value
 
@@ -47,7 +51,9 @@ V = TypeVar("V")
 T = TypeVar("T")
 #: Each checkpoint checks the untouched inline items in turn, and stops once it has found this many still shared.
 _RECHECKS = 4
-_CODE_TYPES = (type, FunctionType)
+_CODE_TYPES = (type, FunctionType, Layout)
+#: The last part of a saved dictionary. Up to release 0.5.0 it is missing, and records have no layouts.
+_FORMAT = 2
 
 
 @final
@@ -128,7 +134,7 @@ class DurableDict(MutableMapping[K, V]):
     _touched: dict[int, None]
     #: The numbers of the inline items, least recently checked first. The reasons are unknown after a restore.
     _inline: dict[int, Reason | None]
-    #: The classes and functions in records that cannot be imported; they are pickled with the state.
+    #: The classes and functions in records that cannot be imported, and the layouts; they are pickled with the state.
     _code: CodeTable
     _log: ChangeLog
     #: The highest number so far.
@@ -243,9 +249,8 @@ class DurableDict(MutableMapping[K, V]):
 
     def _references(self) -> Iterator[Any]:
         """Yield the application's objects that it holds."""
-        return itertools.chain(
-            itertools.chain.from_iterable(self._items.values()), self._code.objects.values()
-        )
+        code = (obj for obj in self._code.objects.values() if not isinstance(obj, Layout))
+        return itertools.chain(itertools.chain.from_iterable(self._items.values()), code)
 
     def _inline_first(self) -> Iterator[tuple[K, V]]:
         """Yield the items, beginning with those that a checkpoint pickles with the state."""
@@ -256,7 +261,7 @@ class DurableDict(MutableMapping[K, V]):
         """Record the changes, and return the argument for `__setstate__`."""
         log = self._updated_log()
         inline = {number: self._items[number] for number in self._inline}
-        return self._code.objects, tuple(log.save(store)), inline, self._next
+        return self._code.objects, tuple(log.save(store)), inline, self._next, _FORMAT
 
     def _updated_log(self) -> ChangeLog:
         """Record the touched items, and those inline items that are found to be no longer shared."""
@@ -331,7 +336,7 @@ class DurableDict(MutableMapping[K, V]):
         return DurableDict, (), None, None, iter(self._items.values())
 
     def __setstate__(self, state: tuple[Any, ...]) -> None:
-        code, saved, inline, self._next = state
+        code, saved, inline, self._next, *format_number = state
         if isinstance(code, list):  # written by release 0.3.0
             code = dict(enumerate(code))
         self._code = CodeTable(code)
@@ -339,6 +344,7 @@ class DurableDict(MutableMapping[K, V]):
         self._inline = dict.fromkeys(inline)
 
         records = self._log.records | inline  # the record of an inline item is outdated
+        outdated = {index for index, obj in code.items() if isinstance(obj, Layout) and not obj.is_current}
         used: list[int] = []
         with _setting(_loaded_code, (code, used)):
             for number in sorted(records):
@@ -346,6 +352,8 @@ class DurableDict(MutableMapping[K, V]):
                 item = pickle.loads(record) if type(record) is bytes else record
                 self._items[number] = item
                 self._numbers[item[0]] = number
+                if type(record) is bytes and (not format_number or not outdated.isdisjoint(used)):
+                    self._touched[number] = None
                 if used:
                     self._code.use(number, tuple(used))
                     used.clear()
@@ -402,7 +410,7 @@ class _Encoder:
 
 
 class _RecordPickler(pickle.Pickler):
-    """Pickles items; refers to the classes and functions that cannot be imported by their index in `code`."""
+    """Pickles items; refers to layouts, and to code that cannot be imported, by their index in `code`."""
 
     def __init__(self, code: CodeTable) -> None:
         self.dispatch_table = self._reducers = CheckedReducers(_RECORD_REDUCERS)
@@ -437,7 +445,7 @@ class _RecordPickler(pickle.Pickler):
         return _code, (index,)
 
     def _new_index(self, obj: Any) -> int | None:
-        if obj.__module__ == "builtins" or is_by_name(obj):
+        if not isinstance(obj, Layout) and (obj.__module__ == "builtins" or is_by_name(obj)):
             return None
         if type(obj) is FunctionType and "<" in obj.__qualname__:
             raise pickle.PicklingError("a closure or lambda may hold a state of its own")
@@ -445,7 +453,7 @@ class _RecordPickler(pickle.Pickler):
 
 
 def _code(index: int) -> Any:
-    """Return a class or function to the record that is being unpickled, and note that it uses it."""
+    """Return a class, function or layout to the record that is being unpickled, and note that it uses it."""
     objects, used = _loaded_code.get()
     used.append(index)
     return objects[index]

@@ -15,18 +15,17 @@ import io
 import pickle
 import sys
 from collections import ChainMap
-from collections.abc import Callable, Mapping
-from operator import methodcaller
+from collections.abc import Mapping
+from enum import Enum
 from types import FunctionType, ModuleType
-from typing import Any, NamedTuple
+from typing import Any
 from weakref import WeakKeyDictionary
 
 from superlearner._util.cpython_compat.event_loops import has_waiters, unbound_state
-from superlearner.otp._classes.fingerprints import is_library_code, special_method
-from superlearner.otp._state.enum_members import is_pickled_by_value, reduce_member
+from superlearner.otp._classes.fingerprints import special_method
+from superlearner.otp._state.layouts import reducer_with_names
+from superlearner.otp._state.reduction import Reducer, Reduction, default_reducer
 
-Reducer = Callable[[Any], Any]
-_REDUCE: Reducer = methodcaller("__reduce_ex__", 5)
 _NEW = copyreg.__newobj__  # type: ignore[attr-defined]
 _HOOKS = (
     "__getstate__",
@@ -40,23 +39,12 @@ _HOOKS = (
 _passed: WeakKeyDictionary[type, set[tuple[str, ...]]] = WeakKeyDictionary()
 
 
-class Reduction(NamedTuple):
-    """What ``__reduce_ex__`` returns, unless that is a name."""
-
-    make: Any
-    args: tuple[Any, ...]
-    state: Any = None
-    items: Any = None
-    pairs: Any = None
-    state_setter: Any = None
-
-
 class Unloadable(pickle.PicklingError):
     """An object that can be pickled but not unpickled."""
 
 
 class CheckedReducers(dict[type, Reducer]):
-    """The ``dispatch_table`` for one pickle; raises `Unloadable`. Further objects of a class add no Python call.
+    """The ``dispatch_table`` for one pickle; raises `Unloadable`. It checks one object of each class.
 
     It wraps `reducers`, the table that the pickler would otherwise use.
     """
@@ -75,21 +63,26 @@ class CheckedReducers(dict[type, Reducer]):
                 return self.setdefault(cls, table[cls])
         if issubclass(cls, type):
             raise KeyError(cls)  # a class with a metaclass, which is pickled by name
-        if is_pickled_by_value(cls) and is_library_code(cls):  # another version of its package may load it
-            return self.setdefault(cls, reduce_member)
         if cls.__name__ == "memmap" and cls.__module__.startswith("numpy"):
             return _reduce_memmap
         if cls not in _passed:
             if (cls.__module__, cls.__name__) == ("distributed.client", "Future"):
                 raise Unloadable("a Dask future would be restored without its data")
             check_hooks(cls)
-        return self._check
+        return self._reduce_first
+
+    def _reduce_first(self, obj: Any) -> Any:
+        """Check and reduce the first object of a class."""
+        cls = type(obj)
+        reduced = self._check(obj)
+        with_names = reducer_with_names(cls)
+        if not isinstance(obj, BaseException):  # whether an exception loads depends on its arguments
+            self[cls] = with_names or default_reducer
+        return reduced if with_names is None else with_names(obj)
 
     def _check(self, obj: Any) -> Any:
         cls = type(obj)
-        reduced = _REDUCE(obj)
-        if not isinstance(obj, BaseException):  # whether an exception loads depends on its arguments
-            self[cls] = _REDUCE
+        reduced = default_reducer(obj)
         if not isinstance(reduced, tuple) or not 2 <= len(reduced) < len(Reduction._fields):
             return reduced  # a name, or with a function of its own that sets the state
         make, args, state, *_ = Reduction(*reduced)
@@ -149,7 +142,7 @@ def _reduce_lock(lock: Any) -> Any:
 
     A bound one that is in use still fails: nothing would release it after a restore.
     """
-    return _REDUCE(lock) if lock.locked() or has_waiters(lock) else _reduce_waitable(lock)
+    return default_reducer(lock) if lock.locked() or has_waiters(lock) else _reduce_waitable(lock)
 
 
 #: How a checkpoint saves these classes, unlike a message.
@@ -165,7 +158,7 @@ REDUCERS: dict[type, Reducer] = {
 def _reduce_memmap(array: Any) -> Any:
     if array.mode in ("r+", "w+"):
         raise Unloadable("a writable memory map would be restored as a copy, detached from its file")
-    return _REDUCE(array)
+    return default_reducer(array)
 
 
 def _check_constructor(make: Any, args: tuple[Any, ...]) -> None:
@@ -256,9 +249,9 @@ class _SkeletonPickler(pickle.Pickler):
     def reducer_override(self, obj: Any) -> Any:
         if obj is _Placeholder:
             return NotImplemented
-        if isinstance(obj, type | FunctionType | ModuleType):
+        if isinstance(obj, type | FunctionType | ModuleType | Enum):
             return _Placeholder, ()
-        reduced = self._reducers.get(type(obj), _REDUCE)(obj)
+        reduced = self._reducers.get(type(obj), default_reducer)(obj)
         if isinstance(reduced, str):
             return _Placeholder, ()
         parts = Reduction(*reduced)

@@ -17,7 +17,7 @@ from types import FunctionType, MemberDescriptorType
 from typing import Any, NamedTuple
 
 from superlearner.otp._classes.models import is_attrs, is_model, is_pydantic
-from superlearner.otp._state.loadable import Reduction
+from superlearner.otp._state.reduction import Reduction
 
 #: The packages that write the ``__getstate__`` and ``__setstate__`` of a model.
 _LIBRARIES = ("dataclasses", "attr", "pydantic")
@@ -50,12 +50,15 @@ def has_own_setstate(cls: type) -> bool:
 
 
 class Upgrade:
-    """Converts the objects of the class `old` to `new`, of which at least one is a model."""
+    """Converts the objects of the class `old` to `new`, of which at least one is a model.
 
-    def __init__(self, old: type, new: type) -> None:
+    If the old class no longer exists, `old_names` are its fields.
+    """
+
+    def __init__(self, old: type, new: type, old_names: tuple[str, ...] = ()) -> None:
         self._old = old
         self._new = new
-        self._old_names = [field.name for field in _fields(old)]
+        self._old_names = old_names or field_names(old)
         self._fields = list(_fields(new))
         self._names = {field.name for field in self._fields}
 

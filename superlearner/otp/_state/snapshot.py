@@ -33,6 +33,7 @@ from superlearner.otp._processes.server import ServerProcess
 from superlearner.otp._processes.supervision import SupervisorProcess
 from superlearner.otp._state.conversion import Conversion, unified
 from superlearner.otp._state.durable_dict import Saving, loading
+from superlearner.otp._state.layouts import collecting_changes
 from superlearner.otp._state.loadable import CheckedReducers, Unloadable
 from superlearner.otp._state.restored_classes import ApplicationClasses
 
@@ -319,14 +320,17 @@ def parts(state: PickledState) -> list[Any]:
 def _load(kernel: Kernel, state: PickledState, contents: dict[Any, bytes]) -> Any:
     """Unpickle a state, with the class attributes and globals that it was saved with."""
 
-    def report(reason: str) -> None:
-        advice = "The copies compare as different. Merge the duplicate keys in a method, and then reload."
-        detail = {"risk": "classes", "advice": advice}
+    def report(reason: str, **detail: Any) -> None:
         kernel.loop.call_soon_threadsafe(
             partial(kernel.record, "state_at_risk", reason=reason, detail=detail)
         )
 
     pickled, *arrays = parts(state)
-    with unpickling("restore"), loading(contents):
+    with unpickling("restore"), loading(contents), collecting_changes() as changes:
         loaded = pickle.loads(pickled, buffers=arrays)
-    return unified(loaded, report)
+    for change in sorted(changes):
+        advice = "If the upgrade was meant to do that, reload the sandbox to clear this alert."
+        report(change, risk=change, advice=advice)
+
+    advice = "The copies compare as different. Merge the duplicate keys in a method, and then reload."
+    return unified(loaded, partial(report, risk="classes", advice=advice))

@@ -23,6 +23,7 @@ from superlearner.otp.lowlevel import (  # noqa: F401 - stored applications refe
     _new_cache,
     _new_dispatcher,
     dump_reusing,
+    reducer_with_names,
 )
 from superlearner.sandbox.pickling.parcel import LARGE, Deferred
 
@@ -121,6 +122,8 @@ def _reduce_with_slots(obj: Any) -> Any:
 
 class _Reducers(ChainMap[type, Callable[..., Any]]):
     def __missing__(self, cls: type) -> Callable[..., Any]:
+        if with_names := reducer_with_names(cls):
+            return with_names
         has_both = cls.__dictoffset__ and "__slots__" in vars(cls)
         if has_both and not hasattr(cls, "__setstate__") and not issubclass(cls, type):
             return _reduce_with_slots

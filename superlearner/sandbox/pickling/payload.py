@@ -2,7 +2,8 @@
 
 Only the two ends read a payload; scheduler, worker and instance pass it on as bytes. Plain pickle is tried first, as it
 is several times as fast. cloudpickle handles the rest: lambdas, and code defined in a notebook cell or in a module
-beside it, which the other side could not import.
+beside it, which the other side could not import. Both add the names of enum members and fields, as the other side may
+have another version of their package.
 
 >>> loads(dumps({"answer": 42}))
 {'answer': 42}
@@ -24,11 +25,13 @@ from typing import Any
 
 from superlearner.errors import MessageTooLarge, NotSerializable, ProcessDied, SuperlearnerError, in_words
 from superlearner.otp.lowlevel import (
+    Mismatch,
     class_copies,
     class_identity,
     cloudpickle_hook,
     copying_modules,
     holds_global_generator,
+    pickler_with_names,
     snapshots,
 )
 from superlearner.otp.messages import explain
@@ -55,13 +58,21 @@ def dumps(value: Any, what: str = "the request", *, cached: bool = True) -> byte
     class may be reused, which is faster, but makes the bytes depend on what was serialised before.
     """
     try:
-        data = pickle.dumps(value, _PROTOCOL)
+        data = _dumps_plain(value)
     except Exception:
         # Plain pickle refuses lambdas and local classes; cloudpickle accepts them, or gives a better reason.
         return pickle.dumps(_by_value(value, what, cached=cached), _PROTOCOL)
     if type(value) in _PLAIN_TYPES or _is_portable(data, value):
         return data
     return pickle.dumps(_by_value(value, what, cached=cached), _PROTOCOL)
+
+
+def _dumps_plain(value: Any, buffer_callback: Callable[[Any], bool] | None = None) -> bytes:
+    if type(value) in _PLAIN_TYPES:
+        return pickle.dumps(value, _PROTOCOL)
+    file = io.BytesIO()
+    pickler_with_names(file, buffer_callback).dump(value)
+    return file.getvalue()
 
 
 def dumps_snapshot(snapshot: Mapping[str, Any]) -> bytes:
@@ -76,7 +87,7 @@ def dumps_snapshot(snapshot: Mapping[str, Any]) -> bytes:
 def _dumps_tree(value: Any) -> bytes:
     """Pickle without tracking shared objects, which halves the time for a thousand request ids."""
     file = io.BytesIO()
-    pickler = pickle.Pickler(file, _PROTOCOL)
+    pickler = pickler_with_names(file)  # a child's id may be an enum member
     pickler.fast = True
     pickler.dump(value)
     return file.getvalue()
@@ -85,7 +96,7 @@ def _dumps_tree(value: Any) -> bytes:
 def dumps_message(value: Any, what: str = "the request", limit: Callable[[], int] | None = None) -> Payload:
     """Serialise a value as `dumps_large` does, faster if it is small; it may contain one `Parcel`."""
     try:
-        data = pickle.dumps(value, _PROTOCOL, buffer_callback=_only_small)
+        data = _dumps_plain(value, _only_small)
     except HoldsParcel:
         return Parcel.around(value)
     except Exception:
@@ -137,7 +148,7 @@ class _Pickled:
     @classmethod
     def of(cls, value: Any) -> _Pickled:
         pickled = cls()
-        pickle.dump(value, pickled, _PROTOCOL, buffer_callback=pickled._in_band)
+        pickler_with_names(pickled, pickled._in_band).dump(value)
         if len(pickled.pieces) > 1:
             pickled.pieces = [p.raw() if type(p) is pickle.PickleBuffer else p for p in pickled.pieces]
         return pickled
@@ -191,6 +202,10 @@ def loads(data: Payload | memoryview, what: str = "the message") -> Any:
             "Run clients and workers with the same version of Python. "
             'To move a stored sandbox to a new one, see "Upgrades" in the manual.'
         )
+        raise refused from None
+    except Mismatch as error:
+        refused = NotSerializable(what, f"it comes from another version of a package: {error}")
+        refused.advice = "Install the same version on clients and nodes, and restart the side that is behind."
         raise refused from None
     except Exception as error:
         raise NotSerializable(what, f"it cannot be unpickled here: {_one_line(error)}") from error
@@ -334,7 +349,7 @@ def pickle_modules_by_reference() -> None:
     local_modules.disable()
     class_identity.registry().sandbox = True
     cloudpickle_hook.install()  # for old checkpoints, and for actors that submit Dask tasks
-    picklers = dumps, _dumps_tree, dumps_message, _Pickled.of, snapshots.dumps
+    picklers = _dumps_plain, _dumps_tree, _Pickled.of, snapshots.dumps
     sys.meta_path.insert(0, PickledImports(picklers, is_in_environment))
 
 
