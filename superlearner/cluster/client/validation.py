@@ -15,9 +15,6 @@ from superlearner.sandbox.protocol.frames import MAX_FRAME
 
 #: Maximum bytes of an application, which the scheduler and the nodes handle in one piece.
 APPLICATION_LIMIT = 64 * 2**20
-_TEXTS = (bytes, bytearray, str)
-#: The length from which their size is checked before they are pickled.
-_LONG_TEXT = 2**16
 
 
 def message_limit() -> int:
@@ -27,13 +24,7 @@ def message_limit() -> int:
 
 def serialized_message(value: Any, what: str = "the request") -> Payload:
     """Serialise a value for a sandbox; raise `NotSerializable`, or `MessageTooLarge` above `message_limit`."""
-    # A value that is obviously too large is refused before it is copied.
-    dumps = (
-        payload.dumps_large
-        if isinstance(value, _TEXTS) and len(value) > _LONG_TEXT
-        else payload.dumps_message
-    )
-    return dumps(value, what, message_limit)
+    return payload.dumps_message(value, what, message_limit)
 
 
 def serialized_application(value: Any) -> bytes:

@@ -21,6 +21,7 @@ import pickle
 import sys
 import threading
 from collections.abc import Callable, Mapping
+from types import SimpleNamespace
 from typing import Any
 
 from superlearner.errors import MessageTooLarge, NotSerializable, ProcessDied, SuperlearnerError, in_words
@@ -49,6 +50,9 @@ _PROTOCOL = 5
 _ALWAYS_ALLOWED = 64 * 1024
 #: Types whose pickle contains no class, and so no module that must be pickled by value.
 _PLAIN_TYPES = frozenset({bool, bytes, float, int, str, type(None)})
+_SMALL_TYPES = _PLAIN_TYPES - {bytes, str}
+#: The opcode of a class or function; an integer is found faster than a string of one byte.
+(_STACK_GLOBAL,) = pickle.STACK_GLOBAL
 
 
 def dumps(value: Any, what: str = "the request", *, cached: bool = True) -> bytes:
@@ -57,22 +61,16 @@ def dumps(value: Any, what: str = "the request", *, cached: bool = True) -> byte
     Classes and functions of a notebook, or of a module beside it, are pickled by value. With `cached`, the pickle of a
     class may be reused, which is faster, but makes the bytes depend on what was serialised before.
     """
+    file = io.BytesIO()
     try:
-        data = _dumps_plain(value)
+        pickler_with_names(file).dump(value)
     except Exception:
         # Plain pickle refuses lambdas and local classes; cloudpickle accepts them, or gives a better reason.
         return pickle.dumps(_by_value(value, what, cached=cached), _PROTOCOL)
+    data = file.getvalue()
     if type(value) in _PLAIN_TYPES or _is_portable(data, value):
         return data
     return pickle.dumps(_by_value(value, what, cached=cached), _PROTOCOL)
-
-
-def _dumps_plain(value: Any, buffer_callback: Callable[[Any], bool] | None = None) -> bytes:
-    if type(value) in _PLAIN_TYPES:
-        return pickle.dumps(value, _PROTOCOL)
-    file = io.BytesIO()
-    pickler_with_names(file, buffer_callback).dump(value)
-    return file.getvalue()
 
 
 def dumps_snapshot(snapshot: Mapping[str, Any]) -> bytes:
@@ -94,71 +92,78 @@ def _dumps_tree(value: Any) -> bytes:
 
 
 def dumps_message(value: Any, what: str = "the request", limit: Callable[[], int] | None = None) -> Payload:
-    """Serialise a value as `dumps_large` does, faster if it is small; it may contain one `Parcel`."""
+    """Serialise a value as `dumps` does; a large one becomes a `Parcel`, into which its data is copied once.
+
+    The value may contain one `Parcel`. Raises `MessageTooLarge`, without copying its arrays, if it has more than
+    ``limit()`` bytes.
+    """
+    if type(value) in _SMALL_TYPES and len(data := pickle.dumps(value, _PROTOCOL)) < _ALWAYS_ALLOWED:
+        return data
     try:
-        data = _dumps_plain(value, _only_small)
+        pickled = _idle.pop()
+    except IndexError:
+        pickled = _Pickled()
+
+    try:
+        pickled.pickler.dump(value)
+        small = pickled.take_if_small()
+        if small is not None and (_STACK_GLOBAL not in small or _is_portable(small, value)):
+            return small
+        is_plain = small is None and (type(value) in _PLAIN_TYPES or pickled.is_portable(value))
     except HoldsParcel:
         return Parcel.around(value)
     except Exception:
-        return dumps_large(value, what, limit)
-    if len(data) < _ALWAYS_ALLOWED and (type(value) in _PLAIN_TYPES or _is_portable(data, value)):
-        return data
-    pickled = _Pickled()
-    pickled.pieces.append(data)
-    del data
-    if type(value) not in _PLAIN_TYPES and not pickled.is_portable(value):
-        pickled = _Pickled.of(_by_value(value, what, buffers=True))
-    return pickled.payload(what, limit)
+        is_plain = False
+    if is_plain:
+        return pickled.payload(what, limit)
+    del pickled  # frees the first attempt
+    return dumps_with_code(value, what, limit)
 
 
-def _only_small(buffer: pickle.PickleBuffer) -> bool:
-    if buffer.raw().nbytes >= LARGE:
-        raise BufferError
-    return True
-
-
-def dumps_large(value: Any, what: str, limit: Callable[[], int] | None = None) -> Payload:
-    """Serialise a value as `dumps` does; a large one becomes a `Parcel`, into which its data is copied once.
-
-    Raises `MessageTooLarge`, without copying its arrays, if it has more than ``limit()`` bytes.
-    """
-    try:
-        pickled = _Pickled.of(value)
-        plain = type(value) in _PLAIN_TYPES or pickled.is_portable(value)
-    except Exception:
-        plain = False
-    return pickled.payload(what, limit) if plain else dumps_with_code(value, what, limit)
+dumps_large = dumps_message
 
 
 def dumps_with_code(value: Any, what: str, limit: Callable[[], int] | None) -> Payload:
-    """Serialise as `dumps_large` does, without trying plain pickle, which waits for imports in other threads."""
-    return _Pickled.of(_by_value(value, what, buffers=True)).payload(what, limit)
+    """Serialise as `dumps_message` does, without trying plain pickle, which waits for imports in other threads."""
+    pickled = _Pickled()
+    pickled.pickler.dump(_by_value(value, what, buffers=True))
+    return pickled.payload(what, limit)
+
+
+def _in_band(large: list[memoryview], buffer: pickle.PickleBuffer) -> bool:
+    raw = buffer.raw()
+    if raw.nbytes < LARGE:
+        return True
+    large.append(raw)
+    return False
 
 
 class _Pickled:
-    """The file of a pickler, which keeps references to large byte strings and arrays instead of copying them."""
+    """A pickler and its output, which has references to large byte strings and arrays instead of copies."""
 
-    __slots__ = ("buffers", "pieces", "write")
+    __slots__ = ("_written", "buffers", "pickler")
 
     def __init__(self) -> None:
-        self.pieces: list[Any] = []
+        self._written: list[Any] = []
         self.buffers: list[memoryview] = []
-        self.write = self.pieces.append
+        # The pickler must not refer to `self`: a cycle would keep large values alive.
+        file = SimpleNamespace(write=self._written.append)
+        self.pickler: Any = pickler_with_names(file, functools.partial(_in_band, self.buffers))
 
-    @classmethod
-    def of(cls, value: Any) -> _Pickled:
-        pickled = cls()
-        pickler_with_names(pickled, pickled._in_band).dump(value)
-        if len(pickled.pieces) > 1:
-            pickled.pieces = [p.raw() if type(p) is pickle.PickleBuffer else p for p in pickled.pieces]
-        return pickled
+    @property
+    def pieces(self) -> list[Any]:
+        return [piece.raw() if type(piece) is pickle.PickleBuffer else piece for piece in self._written]
 
-    def _in_band(self, buffer: pickle.PickleBuffer) -> bool:
-        raw = buffer.raw()
-        if raw.nbytes < LARGE:
-            return True
-        self.buffers.append(raw)
-        return False
+    def take_if_small(self) -> bytes | None:
+        """Return the pickle if it is small; the caller must not use this object after that."""
+        written = self._written
+        if len(written) > 1 or self.buffers or len(written[0]) >= _ALWAYS_ALLOWED:
+            return None
+        data: bytes = written.pop()
+        self.pickler.memo = {}
+        self.pickler.dispatch_table.clear()
+        _idle.append(self)  # last, since another thread may take it immediately
+        return data
 
     def is_portable(self, value: Any) -> bool:
         if len(self.pieces) == 1:
@@ -178,18 +183,22 @@ class _Pickled:
         return b"".join(self.pieces) if size < LARGE else Parcel.of(self.pieces, self.buffers)
 
 
+#: Empty picklers that no thread is using. Creating one takes longer than pickling a small message.
+_idle: list[_Pickled] = []
+
+
 def _is_portable(data: bytes, value: Any) -> bool:
     """Return whether the plain pickle of a value can be sent: it has no local code, and copies no global generator."""
     # A false match, for example "__main__" in a string, only costs time.
-    if b"\x93" not in data or local_modules.pattern_with_generators().search(data) is None:
+    if _STACK_GLOBAL not in data or local_modules.pattern_with_generators().search(data) is None:
         return True
     return not has_local_code(data) and not holds_global_generator(value)
 
 
 def has_local_code(data: bytes) -> bool:
     """Return whether a pickle refers to a module that the other side cannot import, or contains its code."""
-    # The opcode of a class or function. Most messages have none, and finding the modules takes ten milliseconds.
-    return b"\x93" in data and local_modules.pattern().search(data) is not None
+    # Most messages have no class or function, and finding the modules takes ten milliseconds.
+    return _STACK_GLOBAL in data and local_modules.pattern().search(data) is not None
 
 
 def loads(data: Payload | memoryview, what: str = "the message") -> Any:
@@ -349,7 +358,7 @@ def pickle_modules_by_reference() -> None:
     local_modules.disable()
     class_identity.registry().sandbox = True
     cloudpickle_hook.install()  # for old checkpoints, and for actors that submit Dask tasks
-    picklers = _dumps_plain, _dumps_tree, _Pickled.of, snapshots.dumps
+    picklers = dumps, _dumps_tree, dumps_message, snapshots.dumps
     sys.meta_path.insert(0, PickledImports(picklers, is_in_environment))
 
 
