@@ -329,8 +329,9 @@ def _load(kernel: Kernel, state: PickledState, contents: dict[Any, bytes]) -> An
     with unpickling("restore"), loading(contents), collecting_changes() as changes:
         loaded = pickle.loads(pickled, buffers=arrays)
     for change in sorted(changes):
-        advice = "If the upgrade was meant to do that, reload the sandbox to clear this alert."
-        report(change, risk=change, advice=advice)
+        advice = "If the package's upgrade was meant to do that, no action is needed."
+        # The restart that is in progress ends this risk, so an intended change leaves no alert behind.
+        report(change, risk=change, advice=advice, until_restart=True)
 
     advice = "The copies compare as different. Merge the duplicate keys in a method, and then reload."
     return unified(loaded, partial(report, risk="classes", advice=advice))

@@ -1,0 +1,90 @@
+"""Restarts and old clients after a package's upgrade, on a real cluster. With ``-s``, the histories print counts."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections import Counter
+from types import ModuleType
+
+import pytest
+
+import superlearner as sl
+from tests.support.cluster.power_cut import wait_until
+from tests.support.sandbox.package_histories import FOLDERS, PackageHistory
+
+TICKETS = """
+import enum
+
+Status = enum.Enum("Status", {names!r})
+
+class Desk:
+    def __init__(self):
+        self.status = Status.PAID
+
+    def read(self):
+        return self.status.name
+
+    def name_of(self, status):
+        return status.name
+"""
+
+
+@pytest.fixture(scope="module")
+def root(tmp_path_factory):
+    return tmp_path_factory.mktemp("packages")
+
+
+@pytest.fixture(scope="module")
+def cluster(root):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PYTHONDONTWRITEBYTECODE", "1")  # cached bytecode would miss a quick edit
+        for folder in FOLDERS:
+            (root / folder).mkdir()
+            patch.setenv("PYTHONPATH", str(root / folder), prepend=os.pathsep)
+        with sl.Cluster(nodes=1) as cluster:
+            yield cluster
+
+
+@pytest.fixture
+def tickets(root, monkeypatch):
+    """The first version of an editable package, which this process keeps; `install` gives the nodes another."""
+    file = root / "editable" / "tickets.py"
+    module = ModuleType("tickets")
+    module.__file__ = str(file)
+    module.install = lambda names: file.write_text(TICKETS.format(names=names))
+    module.install("OPEN PAID")
+    monkeypatch.setitem(sys.modules, "tickets", module)
+    exec(file.read_text("utf-8"), vars(module))
+    return module
+
+
+def test_paid_stays_paid_after_an_editable_package_gains_a_member(cluster, tickets):
+    desk = cluster.actor(tickets.Desk, name="desk", durable=True)
+    assert desk.read().result() == "PAID"
+    tickets.install("DRAFT OPEN PAID")
+    cluster.sandbox("desk").restart()
+    assert desk.read().result() == "PAID"
+    assert desk.name_of(tickets.Status.PAID).result() == "PAID"
+    assert desk.status is tickets.Status.PAID
+
+
+def test_a_renamed_member_loads_with_a_warning_and_leaves_no_alert(cluster, tickets, caplog):
+    desk = cluster.actor(tickets.Desk, name="renamed", durable=True)
+    desk.read().result()
+    tickets.install("OPEN SETTLED")
+    cluster.sandbox("renamed").restart()
+    assert desk.read().result() == "SETTLED"
+    wait_until(lambda: "no member PAID, so it was loaded as SETTLED" in caplog.text)
+    wait_until(lambda: not any("PAID" in alert.summary for alert in cluster.alerts()))
+
+
+STANDARD = pytest.param(range(10), marks=pytest.mark.slow)
+FULL = [pytest.param(range(first, first + 45), marks=pytest.mark.full) for first in range(10, 1000, 45)]
+
+
+@pytest.mark.parametrize("seeds", [STANDARD, *FULL], ids=lambda seeds: f"{seeds[0]}-{seeds[-1]}")
+def test_histories_differ_only_with_an_error_or_a_warning(cluster, root, seeds):
+    counts = sum((PackageHistory(seed, cluster, root).run() for seed in seeds), Counter())
+    print(dict(counts))  # noqa: T201
+    assert counts["refused upgrades"] < counts["upgrades"] / 2
