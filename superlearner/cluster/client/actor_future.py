@@ -27,6 +27,7 @@ from superlearner.otp.lowlevel import Conflict, class_copies
 from superlearner.sandbox.host.actor import PROCESS, Invoke, MethodResult
 from superlearner.sandbox.pickling import payload
 from superlearner.sandbox.pickling.changed_classes import warn_once
+from superlearner.sandbox.pickling.error_chains import drop_tracebacks
 from superlearner.sandbox.pickling.parcel import LARGE, Payload
 
 T = TypeVar("T")
@@ -306,6 +307,7 @@ class ActorFuture(Future[T]):
             except NotSerializable as unreadable:
                 error = unreadable
                 conflicts = []
+            drop_tracebacks(error)  # a cycle through this frame would delay logging it
             self._warn(conflicts)
             self._fail(error)
 

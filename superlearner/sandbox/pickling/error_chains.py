@@ -108,7 +108,8 @@ def chain_of(error: BaseException, dumps: Callable[[BaseException], bytes]) -> C
         return chain
 
     chain = describe(error)
-    if not chain["frames"] and (reported := chain["earlier"]) is not None:
+    reported = chain["earlier"]
+    if not chain["frames"] and reported is not None and reported["is_cause"]:
         # An error such as `ProcessDied` only reports its cause, so it shows where that was raised.
         chain["frames"] = reported["chain"]["frames"]
         reported["chain"]["frames"] = ""
@@ -128,6 +129,23 @@ def restore_chain(error: BaseException) -> None:
         _restore(error, chain)
 
 
+def drop_tracebacks(error: BaseException) -> None:
+    """Remove the tracebacks of a received exception, and of all exceptions within it.
+
+    Once Dask is imported, pickles have tracebacks. They repeat the notes, and keep alive the frames that loaded them.
+    """
+    seen: set[int] = set()
+    pending: list[object] = [error]
+    while pending:
+        one = pending.pop()
+        if isinstance(one, BaseException) and id(one) not in seen:
+            seen.add(id(one))
+            one.with_traceback(None)
+            pending += [one.__cause__, one.__context__, *one.args]
+            if isinstance(one, BaseExceptionGroup):
+                pending += one.exceptions
+
+
 def _restore(error: BaseException, chain: Chain) -> None:
     with contextlib.suppress(AttributeError):  # a frozen dataclass
         add_frames(error, chain["frames"])
@@ -136,8 +154,7 @@ def _restore(error: BaseException, chain: Chain) -> None:
                 _restore(member, its_chain)
         if (earlier := chain["earlier"]) is not None:
             other = _load(earlier) if error.__cause__ is None else error.__cause__
-            # Once Dask is imported, pickles have tracebacks, which would repeat the note.
-            _restore(other.with_traceback(None), earlier["chain"])
+            _restore(other.with_traceback(None), earlier["chain"])  # see `drop_tracebacks`
             if earlier["is_cause"]:
                 error.__cause__ = other
             else:
