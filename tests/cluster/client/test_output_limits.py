@@ -1,0 +1,65 @@
+"""The limits on sandboxes' output, at the node and in the cell."""
+
+from __future__ import annotations
+
+import asyncio
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from superlearner.cluster.client.cell_output import MAX_PER_CELL, CellText
+from superlearner.cluster.node.output_feed import WINDOW, OutputFeed
+
+
+class RecordingChannel:
+    def __init__(self):
+        self.data = b""
+        self.stamp = 0
+
+    def push(self, message):
+        _, _, self.stamp, data = message
+        self.data += data
+
+    def answer(self, *_):
+        pass
+
+
+def test_a_client_gets_one_window_per_request_and_misses_nothing_in_between():
+    feed = OutputFeed()
+    channel = RecordingChannel()
+    window = b"x" * WINDOW
+
+    async def follow_once():
+        request = asyncio.create_task(feed.follow(channel, 1, "hall", "", channel.stamp, 1000))
+        await asyncio.sleep(0)
+        feed.write("bank", b"not followed")
+        feed.write("hall", window)
+        feed.write("hall", b"between")
+        await request
+
+    asyncio.run(follow_once())
+    asyncio.run(follow_once())
+    assert channel.data == window + b"between" + window
+
+
+def test_output_that_the_node_has_dropped_is_marked():
+    feed = OutputFeed()
+    channel = RecordingChannel()
+    feed.write("hall", b"dropped")
+    feed.write("hall", b"x" * WINDOW)
+    asyncio.run(feed.follow(channel, 1, "hall", "", 0, 1000))
+    assert channel.data.startswith(b"(some output is omitted")
+
+
+@given(st.lists(st.text("ab\n", max_size=5), max_size=10))
+def test_every_line_is_named_however_the_output_is_split(pieces):
+    text = CellText()
+    shown = "".join(text.add("hall", piece) for piece in pieces)
+    assert shown == "".join(f"[hall] {line}" for line in "".join(pieces).splitlines(keepends=True))
+
+
+def test_many_sandboxes_share_the_limit_of_a_cell():
+    text = CellText()
+    shown = "".join(text.add(f"hall-{number}", "sold\n" * 100) for number in range(200))
+    assert MAX_PER_CELL < len(shown) < MAX_PER_CELL + 200
+    assert shown.count("omits further output of all sandboxes") == 1
