@@ -228,6 +228,7 @@ def test_unsaved_state_is_a_condition_until_saved():
     )
     (found,) = conditions([], [SandboxFacts("shop", "running", unsaved=states.of("shop"))])
     assert found.summary.endswith("is at risk: till: log is of type File.")
+    assert "__reduce__" in states.advice("shop")
     assert told("checkpoint_complete", skipped={}) == (True, None)
     assert told("checkpoint_failed") == (False, None), "the one before it still counts"
     full = {"in": "state directory"}

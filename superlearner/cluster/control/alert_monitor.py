@@ -276,6 +276,7 @@ class AlertMonitor:
             responsive=metrics.get("responsive") if running else None,
             memory=used / limit if running and limit and used is not None else None,
             unsaved=self._plane.snapshots.unsaved.of(record.id),
+            unsaved_advice=self._plane.snapshots.unsaved.advice(record.id),
             planned=record.id in self.planned.sandboxes or record.node in self.planned.nodes,
         )
 

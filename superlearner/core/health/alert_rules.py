@@ -71,6 +71,8 @@ class SandboxFacts:
     unsaved: str | None = None
     #: Whether it is affected by a planned shutdown of its worker.
     planned: bool = False
+    #: What to do about `unsaved`.
+    unsaved_advice: str = ""
 
 
 @immutable
@@ -264,7 +266,7 @@ def _of_sandbox(sandbox: SandboxFacts, limits: Thresholds) -> Iterator[Condition
     elif sandbox.responsive is False:
         yield Condition(failure, "warning", f"{who} is not responding.", sandbox.node, wait)
     if sandbox.unsaved is not None:
-        summary = f"The state of sandbox {sandbox.id} is at risk: {sandbox.unsaved}."
+        summary = f"The state of sandbox {sandbox.id} is at risk: {sandbox.unsaved}. {sandbox.unsaved_advice}".rstrip()
         yield Condition(Subject("unsaved_state", sandbox=sandbox.id), "warning", summary, sandbox.node)
     if sandbox.memory is not None and sandbox.memory > limits.nearly:
         subject = Subject("resource_exhaustion", sandbox=sandbox.id, resource="memory")
@@ -299,6 +301,10 @@ class UnsavedStates:
     def of(self, sandbox: str) -> str | None:
         """Describe the risks to a sandbox's state."""
         return "; ".join(risk.reason for risk in self._risks.get(sandbox, {}).values()) or None
+
+    def advice(self, sandbox: str) -> str:
+        """Say what to do about the risks to a sandbox's state."""
+        return " ".join(risk.advice for risk in self._risks.get(sandbox, {}).values() if risk.advice)
 
 
 @dataclass(slots=True)
