@@ -109,7 +109,8 @@ class NetworkRun:
             self._world.replay(script)
         #: How many steps of a replay no longer applied.
         self.skipped = self._world.skipped
-        self._script = self._world.script
+        #: The script, once it is known. Deriving it after every action would make a long run quadratic.
+        self._script: tuple[NetworkStep, ...] | None = None
 
     def _restart(self, steps: Sequence[NetworkStep], trace: ProtocolTrace | None) -> None:
         """Execute steps from the start. A coroutine cannot be copied, so this is the only way back."""
@@ -147,6 +148,8 @@ class NetworkRun:
     @property
     def script(self) -> tuple[NetworkStep, ...]:
         """The steps that a replay is given; the others follow from the passing of time."""
+        if self._script is None:
+            self._script = self._world.script
         return self._script
 
     @property
@@ -230,6 +233,7 @@ class NetworkRun:
 
     def _recording(self) -> ProtocolTrace:
         if self._world.recorder is None:
+            self._script = self.script  # the new world will not know whether the run ended in a sleep
             self._restart(self.steps, ProtocolTrace(tuple(self.network.classes), tuple(self.network.clients)))
         assert self._world.recorder is not None
         trace = self._world.recorder.trace
@@ -654,7 +658,7 @@ class NetworkRun:
         recorder = self._world.recorder
         trace = None if recorder is None else truncated(recorder.trace, len(earlier))
         self._restart([*earlier, last._replace(failing_write=write)], trace)
-        self._script = self._world.script
+        self._script = None
         return last.member
 
     def restart(self, member: str) -> None:
@@ -785,7 +789,7 @@ class NetworkRun:
         with self._all_or_nothing(), self._world.active():
             if not self._world.execute(step):
                 raise InvalidSpec(f"The step '{step}' does not apply now; nothing was done.")
-        self._script = self._world.script
+        self._script = None
 
     def _member_and_detail(self, kind: StepKind, subject: Any, detail: Any) -> tuple[str, Any]:
         """Return these fields of a `NetworkStep`, given the arguments of `take`."""
@@ -876,7 +880,7 @@ class NetworkRun:
 
         with self._all_or_nothing(), self._world.active():  # an interrupted step may be half done
             self._world.choose(kind, member, detail, at)
-        self._script = self._world.script
+        self._script = None
 
     @contextmanager
     def _all_or_nothing(self) -> Iterator[None]:
