@@ -250,7 +250,7 @@ HANDOVER = exercise(
             broke("shards_arrive"),
             "A show stayed with a server that the newest configuration does not name.",
             "Which configuration does that server follow? It must keep the one with the highest number, and look for "
-            "shows to hand over whenever a configuration or a shard arrives.",
+            "shows to hand over whenever a configuration or a shard arrives, even if the owners look unchanged.",
             {'if number > state["number"]:': "if True:"},
         ),
         Mistake(

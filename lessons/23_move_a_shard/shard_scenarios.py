@@ -184,6 +184,19 @@ def overtaken(run, jazz, informed, faults, route=()):
     run.stabilize()
 
 
+def skipped(run, home):
+    """Move jazz to beta and back. Beta misses the first configuration, so to it the owners look unchanged."""
+    configure(run, home)
+    settle(run)
+    configure(run, "beta", operator="ann")
+    run.deliver_all("ann", ["alpha", "gamma"])
+    run.partition([["ann"]])
+    run.sleep(1)
+    configure(run, home)
+    run.sleep(1)
+    run.stabilize()
+
+
 def redirected(run, mute, jazz):
     """Lose all that one server tells the others during a move, and until the next configuration has arrived."""
     for owner, operator in (("beta", "ann"), (jazz, "cy")):
@@ -267,6 +280,9 @@ LINK_FAULTS = (
     DirectedRun("another customer buys before a retry", late_retry),
     DirectedRun("a copy arrives after its show has moved on", passed_on),
 )
+SKIPS = tuple(
+    DirectedRun("a server misses a configuration", partial(skipped, home=home)) for home in ("alpha", "gamma")
+)
 CRASHES = (
     *at_each_message("the old owner restarts", ONCE, partial(restart, servers=["alpha"])),
     *at_each_message("the new owner restarts", ONCE, partial(restart, servers=["beta"])),
@@ -309,5 +325,5 @@ def features(run):
     return {feature for feature, present in found.items() if present}
 
 
-HANDOVER_SUITE = Suite(handover_network, LINK_FAULTS, runs=50, features=features)
-RESTART_SUITE = Suite(restart_network, (*LINK_FAULTS, *CRASHES), runs=50, features=features)
+HANDOVER_SUITE = Suite(handover_network, (*LINK_FAULTS, *SKIPS), runs=50, features=features)
+RESTART_SUITE = Suite(restart_network, (*LINK_FAULTS, *CRASHES, *SKIPS), runs=50, features=features)

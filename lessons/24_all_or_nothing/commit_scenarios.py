@@ -198,18 +198,54 @@ def resale(run):
     buy(run, (4, "A2", "V2"), (2, "A2", "V1"), FIRST)
 
 
-def refused_again(run, first, second):
-    """The second order is refused an item that the first holds only for a moment. Their messages arrive again."""
+def contest(run, first, second):
+    """Have the second order refused an item that the first holds briefly; return how many messages came before."""
     buy(run, FIRST)
-    messages = run.memo["record"].messages
-    earlier = len(messages)
+    earlier = len(run.memo["record"].messages)
     run.request("ann", "buy", *first)
     run.request("bob", "buy", *second)
     settle(run)
-    for message in reversed([*messages.values()][earlier : earlier + 2 * ECHOES]):
+    return earlier
+
+
+def refused_again(run, first, second):
+    earlier = contest(run, first, second)
+    for message in reversed([*run.memo["record"].messages.values()][earlier : earlier + 2 * ECHOES]):
         run.duplicate(message)
     run.sleep(0.1)
     run.stabilize()
+
+
+def restart_after_the_release(run, service, first, second):
+    """Restart a service that has refused the second order, once the item is free again."""
+    earlier = contest(run, first, second)
+    run.restart(service)
+    repeat_since(run, earlier)
+
+
+def restart_before_the_release(run, service, first, second):
+    """Restart a service while the first order still holds the item: a later write might save the refusal too."""
+    buy(run, FIRST)
+    run.request("ann", "buy", *first)
+    for _ in range(round(PROMPT / TICK)):
+        if first in run.memo["record"].holds.get(service, ()):
+            break
+        run.sleep(TICK)
+    lose(run)
+    earlier = len(run.memo["record"].messages)
+    run.request("bob", "buy", *second)
+    run.deliver_all()
+    run.restart(service)
+    settle(run)
+    repeat_since(run, earlier)
+
+
+def repeat_since(run, earlier):
+    """Repeat the messages that followed so many others, one at a time: a repeated decision could hide the harm."""
+    for message in [*run.memo["record"].messages.values()][earlier : earlier + 2 * ECHOES]:
+        run.duplicate(message)
+        run.deliver(run.newest())
+        run.stabilize()
 
 
 def at_each_message(title, *faults, moments=range(1, 10)):
@@ -225,6 +261,8 @@ def restarts(*members):
     return partial(restart, members=members)
 
 
+#: For each service, two orders that want the same item there. The first one's other item has gone to `FIRST`.
+CONTESTS = {"hall": ((2, "A2", "V1"), (3, "A2", "V2")), "bank": ((2, "A1", "V2"), (3, "A2", "V2"))}
 LINK_FAULTS = (
     *at_each_message("messages arrive twice", repeat),
     *at_each_message("the hall is cut off", links(["hall"])),
@@ -241,7 +279,7 @@ LINK_FAULTS = (
     DirectedRun("orders pile up", partial(backlog, faults=[links(SERVICES)])),
     *(
         DirectedRun("a refused request arrives again", partial(refused_again, first=first, second=second))
-        for first, second in (((2, "A2", "V1"), (3, "A2", "V2")), ((2, "A1", "V2"), (3, "A2", "V2")))
+        for first, second in CONTESTS.values()
     ),
 )
 CRASHES = (
@@ -275,6 +313,14 @@ CRASHES = (
         partial(backlog, faults=[links(SERVICES), restarts(*MEMBERS)]),
     ),
     *at_each_message("the shop restarts with two orders", second_order, restarts("shop"), moments=(1, 3)),
+)
+FORGOTTEN_REFUSALS = tuple(
+    DirectedRun(
+        "a refused request arrives again after a restart",
+        partial(script, service=service, first=first, second=second),
+    )
+    for service, (first, second) in CONTESTS.items()
+    for script in (restart_after_the_release, restart_before_the_release)
 )
 RIVALS = (
     DirectedRun("several orders want what is sold", sold_out, PUNCTUAL),
@@ -314,7 +360,7 @@ def suite(network, *scenarios):
 
 
 COMMIT_SUITE = suite(commit_network, *LINK_FAULTS)
-RECOVERY_SUITE = suite(recovery_network, *LINK_FAULTS, *CRASHES)
+RECOVERY_SUITE = suite(recovery_network, *LINK_FAULTS, *CRASHES, *FORGOTTEN_REFUSALS)
 SAGA_SUITE = suite(saga_network, *LINK_FAULTS, *CRASHES)
 
 
