@@ -224,4 +224,5 @@ def review(change):
         hints=change.hints,
         traces=lambda seen: seen.answers["traces"],
         network=change.network,
+        flags_copies=False,  # everybody who finds the shortest run writes the same steps
     )

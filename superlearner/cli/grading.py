@@ -236,12 +236,14 @@ def _grade_one(
     """Show one submission's feedback, and return whether all exercises have passed."""
     from superlearner.teaching.learner.progress import Progress
     from superlearner.teaching.submissions import reports
+    from superlearner.teaching.submissions.credit import with_credit
     from superlearner.teaching.submissions.gradescope import grade_upload
 
     lesson = grader.lesson
     grades = []
     with stops_cleanly(), _writing_reports():
-        for one in grade_upload(grader, path, gradescope, points) if gradescope else grader.grade(path):
+        graded = grade_upload(grader, path, gradescope, points) if gradescope else grader.grade(path)
+        for one in with_credit(grader.exercises, graded):
             grades.append(one)
             if not as_json:
                 click.echo(f"{one.feedback}\n".encode(errors="replace"))

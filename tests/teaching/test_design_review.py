@@ -86,9 +86,11 @@ def test_only_the_right_reason_passes_and_all_others_read_the_same():
 
 
 @pytest.mark.parametrize("id", CHANGES)
-def test_only_a_rejection_can_be_noted_as_a_copy(id):
+def test_no_review_is_noted_as_a_copy(id):
     handed_in = statements({1: LESSON.solution(id)})
-    assert equals_worked_solution(LESSON, exercises(LESSON)[id], handed_in) == (id in UNSAFE)
+    review = exercises(LESSON)[id]
+    assert not equals_worked_solution(LESSON, review, handed_in)
+    assert equals_worked_solution(LESSON, replace(review, flags_copies=True), handed_in) == (id in UNSAFE)
 
 
 @pytest.mark.parametrize("id", UNSAFE)

@@ -6,6 +6,7 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from importlib.util import decode_source
+from itertools import takewhile
 
 from superlearner.teaching.authoring.cell_lint import cell_problems
 from superlearner.teaching.definition.check import ChartQuestion, Exercise, Question, Recall
@@ -141,6 +142,11 @@ def _question_problems(lesson: Lesson, exercises: dict[str, Exercise]) -> Iterat
             yield (
                 f"{place_in_checks(lesson, id)}: the starter_mistake of {id}, {exercise.starter_mistake!r}, "
                 "is not one of its mistakes."
+            )
+        if exercise.includes and exercise.includes not in takewhile(id.__ne__, exercises):
+            yield (
+                f"{place_in_checks(lesson, id)}: {id} includes {exercise.includes!r}, "
+                "which is not an earlier exercise."
             )
         for mistake in exercise.mistakes:
             if not mistake.example:

@@ -254,7 +254,9 @@ class Exercise:
     - ``network``: builds the `superlearner.testing.Network` that it judges a solution on, for `Questions.network`;
     - ``finale``: what `Questions.finale` does with a solution on the real cluster;
     - ``budget``: upper limits on the ``costs``, which `exercise` enforces. A verdict charts the attempts against them;
-    - ``starter_mistake``: for a starter that runs and fails instead of having a ``...``, the id of its mistake.
+    - ``starter_mistake``: for a starter that runs and fails instead of having a ``...``, the id of its mistake;
+    - ``includes``: the id of an earlier exercise whose requirements this one checks too, so that a pass earns both;
+    - ``flags_copies``: whether marking notes a solution that equals the worked one. Turn it off if honest answers do.
 
     In a schedule, the faults ``crash``, ``kill`` and ``freeze`` correspond to ``kill_process``, ``kill_sandbox`` and
     ``pause_node`` of ``cluster.chaos``.
@@ -293,6 +295,8 @@ class Exercise:
     warnings: Callable[[Observation], Iterable[str]] = lambda _seen: ()
     budget: Mapping[str, float] = field(default_factory=dict)
     starter_mistake: str | None = None
+    includes: str = ""
+    flags_copies: bool = True
 
 
 @immutable

@@ -132,6 +132,12 @@ class Progress:
 
         return self._change(lesson, about, change)
 
+    def credited(self, lesson: str, about: str) -> Entry:
+        """Record a pass that another exercise has earned. It does not count as a try."""
+        return self._change(
+            lesson, about, lambda old: replace(old, outcome="passed", passed_at=old.passed_at or time.time())
+        )
+
     def missed_first_try(self, lesson: str, about: str) -> Entry:
         """Record that a prediction's answer was shown, so that no later choice counts as the first try."""
         return self._change(lesson, about, lambda entry: replace(entry, first=entry.first or "not tried"))

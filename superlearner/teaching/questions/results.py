@@ -8,8 +8,9 @@ from functools import partial
 from typing import Any
 
 from superlearner.errors import SuperlearnerError
-from superlearner.teaching.definition.check import Exercise, Observation, Question, Verdict
+from superlearner.teaching.definition.check import Exercise, Observation, Question, Verdict, title_of
 from superlearner.teaching.grading.verdicts import not_judged
+from superlearner.teaching.learner.progress import is_done
 from superlearner.teaching.questions import hints
 from superlearner.teaching.questions.context import LessonContext
 from superlearner.teaching.ui.choices import stacked, with_actions
@@ -38,7 +39,20 @@ def record(context: LessonContext, about: str, verdict: Verdict) -> str:
     before = context.entries().get(about)
     if verdict.outcome == "not tried" and before is not None and before.outcome == "passed":
         return "You passed this one before, and that still counts."
+    if verdict.outcome == "passed" and not note:
+        return _credit_included(context, context.question(about))
     return note
+
+
+def _credit_included(context: LessonContext, passed: Question) -> str:
+    """Save a pass of the exercise that this one includes; return a note if that is new."""
+    if not isinstance(passed, Exercise) or not passed.includes:
+        return ""
+    included = context.question(passed.includes)
+    if is_done(included, context.entries().get(included.id)):
+        return ""
+    problem = context.save(context.progress.credited, included.id)
+    return problem or f"This also counts as a pass of “{title_of(included)}”."
 
 
 def keep_run(context: LessonContext, seen: Observation, verdict: Verdict) -> str | None:

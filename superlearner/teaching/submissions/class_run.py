@@ -16,6 +16,7 @@ from superlearner._util.paths import state_dir, write_private
 from superlearner.teaching.definition.lesson_files import files_in
 from superlearner.teaching.grading.parallel_jobs import jobs_that_fit
 from superlearner.teaching.submissions.attempts import Submission
+from superlearner.teaching.submissions.credit import with_credit
 from superlearner.teaching.submissions.grader import Grade, Grader
 
 #: The cores that one check on a real cluster keeps busy.
@@ -63,19 +64,23 @@ class ClassRun:
                     if isinstance(result, str):
                         retries[one] = result
                     else:
-                        self._finished(one, result)
+                        self._finish(one, result)
             except BaseException:
                 self._grader.stop()
                 pool.shutdown(cancel_futures=True)
                 raise
         for one, setback in retries.items():
             self._announce(f"{one.student.name} {setback}, and is graded again alone.")
-            self._finished(one, self._alone(one))
+            self._finish(one, self._alone(one))
 
     def forget(self) -> None:
         """Delete the kept grades, once the marks are safe elsewhere."""
         for one in self._names:
             self._kept(one).unlink(missing_ok=True)
+
+    def _finish(self, submission: Submission, grades: Sequence[Grade]) -> None:
+        # Credit comes last, because a run may be interrupted or retried between any two exercises.
+        self._finished(submission, list(with_credit(self._grader.exercises, grades)))
 
     def _finish_without_grading(self, submission: Submission) -> bool:
         grades = self._load(submission)
@@ -84,7 +89,7 @@ class ClassRun:
             return False
         is_finished = submission.file is None or len(grades) == len(self._grader.exercises)
         if is_finished:
-            self._finished(submission, grades)
+            self._finish(submission, grades)
         return is_finished
 
     def _until_setback(self, submission: Submission) -> list[Grade] | str:

@@ -19,6 +19,8 @@ def equals_worked_solution(lesson: Lesson, exercise: Exercise, definitions: Iter
     Comments, docstrings, layout and the names of top-level definitions do not count. Nor does a function that only
     returns a constant, such as the letter of a choice: every right answer is the same.
     """
+    if not exercise.flags_copies:
+        return False
     cells = {number: cell for number, cell in enumerate(lesson.cells(), 1) if cell.exercise == exercise.id}
     worked = statements({number: lesson.cut(cell, solution=True) for number, cell in cells.items()})
     starter = statements({number: lesson.cut(cell, solution=False) for number, cell in cells.items()})

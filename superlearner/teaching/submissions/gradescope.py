@@ -16,6 +16,7 @@ from superlearner._util import new_files
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.submissions import reports
 from superlearner.teaching.submissions.collection import Collector
+from superlearner.teaching.submissions.credit import with_credit
 from superlearner.teaching.submissions.files import Handout
 from superlearner.teaching.submissions.grader import Grade, Grader
 
@@ -32,7 +33,7 @@ def grade_upload(grader: Grader, upload: Path, results: Path, points: Mapping[st
 
     def write(notes: Sequence[str] = ()) -> None:
         rest = [Grade.unchecked(one, "not tried", _NOT_REACHED) for one in exercises[len(grades) :]]
-        document = reports.gradescope([*grades, *rest], points, notes)
+        document = reports.gradescope([*with_credit(grader.exercises, grades), *rest], points, notes)
         new_files.replace(results, json.dumps(document, indent=2).encode())
 
     write()
@@ -59,7 +60,7 @@ def main(settings: Path, upload: Path | None = None, results: Path | None = None
     grader = Grader(lesson, **options)
     if upload is None or results is None:
         return
-    for one in grade_upload(grader, upload, results, points):
+    for one in with_credit(grader.exercises, grade_upload(grader, upload, results, points)):
         note = " (same as the worked solution)" if one.equals_worked else ""
         print(f"{one.id}: {one.outcome}{note} {one.doubt}".strip(), flush=True)  # noqa: T201 - only the teacher sees this
 
