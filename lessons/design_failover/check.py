@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from failover_finale import FINALE
 from failover_rules import network
-from failover_scenarios import MEASURE, PER_SALE, SCENARIOS, WHEN_IDLE
+from failover_scenarios import MEASURE, PER_SALE, REJOINS, SCENARIOS, WHEN_IDLE
 from failover_walkthroughs import changes_views, swaps_a_pointer
 
 from superlearner.teaching import Mistake, Suite, Walkthrough, broke, exercise
@@ -58,7 +58,7 @@ STUCK = Mistake(
 )
 
 CORRECT = exercise(
-    Suite(network, SCENARIOS, searches=PATIENT),
+    Suite(network, (*SCENARIOS, *REJOINS), searches=PATIENT),
     id="correct",
     title="A safe failover",
     defines="BoxOffice",
@@ -77,11 +77,12 @@ CORRECT = exercise(
 )
 
 BUDGET = exercise(
-    Suite(network, (*SCENARIOS, MEASURE), searches=PATIENT),
+    Suite(network, (*SCENARIOS, MEASURE, *REJOINS), searches=PATIENT),
     id="budget",
     title="Four messages per sale",
     defines="ThriftyBoxOffice",
     praise="The box office was linearizable and survived each loss, within the budget.",
+    includes="correct",
     budget={PER_SALE: 4, WHEN_IDLE: 30},
     starter_mistake="costly_sales",
     finale=FINALE,

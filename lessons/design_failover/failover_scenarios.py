@@ -18,6 +18,8 @@ PER_SALE = "Messages per sale"
 WHEN_IDLE = "Messages per second when idle"
 MEASURED_SALES = 100
 MEASURED_SECONDS = 10
+#: Less than a message takes, so that a script sees each message before it arrives.
+TICK = 0.9 * LATENCY
 
 # -- Moves
 
@@ -355,6 +357,24 @@ def busy_return(run):
     leave_to(run, second)
 
 
+def sale_during_return(run, writes):
+    """Sell a seat while the returning server's report of its progress travels, and let it hear nothing more.
+
+    That report is its first message to the other server or the witness, once there have been so many disk writes.
+    """
+    first, second = sell_without_second(run)
+    target = run.writes + writes
+    wait(run, lambda: run.writes >= target and run.select(second, MEMBERS), step=TICK)
+    begin(run, "bob", "buy", 3, first)
+    talk(run, ("bob", first, "witness"))
+    for _ in range(round(2 / TICK)):
+        run.drop_all(first, second)
+        if run.deliver_all(SERVERS, "witness", "cas"):
+            break
+        run.sleep(TICK)
+    leave_to(run, second)
+
+
 # -- Old messages
 
 
@@ -466,3 +486,7 @@ SCENARIOS = (
     DirectedRun("many seats are sold", long_evening),
 )
 MEASURE = DirectedRun("nothing fails", measure, measures=True)
+#: These follow the measured run, whose seed, and so whose costs, depend on its position.
+REJOINS = variants(
+    "a server returns during a sale", sale_during_return, *({"writes": count} for count in range(3))
+)

@@ -59,6 +59,7 @@ BUDGET = exercise(
     title="Ticket numbers on a budget",
     defines="ThriftyKiosk",
     praise="Your kiosks are within the budget, and every customer got a number of their own.",
+    includes="correct",
     budget={MESSAGES: 0, WRITES: 24},
     starter_mistake="talks",
     mistakes=(

@@ -44,12 +44,12 @@ def is_request(message):
 
 
 def tally(run):
-    """Count the requests, the restarts and the messages between kiosks."""
-    counts = run.memo.setdefault("counts", {"requests": 0, "restarts": 0, "messages": 0})
+    """Count the requests and the restarts, and collect the messages between kiosks."""
+    counts = run.memo.setdefault("counts", {"requests": 0, "restarts": 0})
     if run.received and is_request(run.received):
         counts["requests"] += 1
-    counts["messages"] += sum(
-        one.source in KIOSKS and one.target in KIOSKS and one.source != one.target for one in run.sent
+    run.memo.setdefault("messages", []).extend(
+        one for one in run.sent if one.source in KIOSKS and one.target in KIOSKS and one.source != one.target
     )
     kind = run.steps[-1].kind if run.steps else "start"
     if kind == "restart":

@@ -7,11 +7,14 @@ from functools import partial
 from number_rules import CUSTOMERS, KIOSKS
 
 from superlearner.teaching import DirectedRun
+from superlearner.teaching.protocols import outlast_timers
 
 #: More tickets than fit between two kiosks' first numbers, or into a kiosk's part of what a restart adds to the bound.
 QUEUE = 300
-#: Enough restarts to use up the bound's initial allowance, at five numbers too many each.
-RESTARTS = 100
+#: Enough restarts to use up the bound's initial allowance, at three numbers too many each.
+RESTARTS = 175
+#: The most old messages that arrive again together.
+ECHOES = 12
 #: The most messages that are delivered for one ticket before time passes.
 DELIVERIES = 20
 #: A queue takes no time, so its messages must not count as a flood.
@@ -41,20 +44,48 @@ def blackout(run):
         run.restart(kiosk)
 
 
-def together(run):
+def ask_everywhere(run):
+    """Send each customer who is not waiting to their own kiosk."""
+    waiting = {one.client for one in run.history if one.outcome != "ok"}
     for customer, kiosk in zip(CUSTOMERS, KIOSKS, strict=True):
-        run.request(customer, "ticket", kiosk)
+        if customer not in waiting:
+            run.request(customer, "ticket", kiosk)
+
+
+def take_among_old_messages(run):
+    """At each kiosk, let the oldest messages from the others arrive again just after a customer's request."""
+    for kiosk in KIOSKS:
+        run.request("ann", "ticket", kiosk)
+        for message in [one for one in run.memo["messages"] if one.target == kiosk][:ECHOES]:
+            run.duplicate(message)
+        run.stabilize()
+        take(run, kiosk)
+
+
+def together(run):
+    ask_everywhere(run)
     run.stabilize()
 
 
 def cut_off(run):
     take_everywhere(run)
     run.partition(zip(CUSTOMERS, KIOSKS, strict=True))
-    for customer, kiosk in zip(CUSTOMERS, KIOSKS, strict=True):
-        run.request(customer, "ticket", kiosk)
+    ask_everywhere(run)
     run.sleep(30)
     run.stabilize()
     take_everywhere(run)
+
+
+def long_outage(run):
+    """Outlast the kiosks' own timers, and then those of the customers who keep asking."""
+    take_everywhere(run)
+    run.partition(zip(CUSTOMERS, KIOSKS, strict=True))
+    outlast_timers(run, KIOSKS)
+    ask_everywhere(run)
+    outlast_timers(run, CUSTOMERS)
+    blackout(run)  # a kiosk that waits in its handler could not clear so many retries in time
+    run.stabilize()
+    take_among_old_messages(run)
 
 
 def many_restarts(run, kiosk):
@@ -79,8 +110,15 @@ def long_queue(run, kiosk):
     take_everywhere(run)
     for _ in range(QUEUE):
         take(run, kiosk)
+    take_among_old_messages(run)
     blackout(run)
-    take_everywhere(run)
+    take_among_old_messages(run)
+
+
+def restarts_after_a_long_queue(run):
+    """A kiosk may reserve more numbers at a time once it has been busy."""
+    long_queue(run, "gamma")
+    restart_after_each_ticket(run)
 
 
 def cut_at_a_write(run, write, *, lost):
@@ -101,7 +139,7 @@ def cut_at_a_write(run, write, *, lost):
 def ordinary_day(run):
     for _ in range(QUEUE):
         together(run)
-    return {MESSAGES: run.memo["counts"]["messages"], WRITES: run.writes}
+    return {MESSAGES: len(run.memo["messages"]), WRITES: run.writes}
 
 
 SCENARIOS = (
@@ -114,7 +152,9 @@ SCENARIOS = (
         for write in (1, 2, 3)
         for when, lost in (("during", True), ("just after", False))
     ),
-    *(DirectedRun("one kiosk has a long queue", partial(long_queue, kiosk=one), BURST) for one in KIOSKS),
+    *(DirectedRun("one kiosk has a long queue", partial(long_queue, kiosk=one), BURST) for one in KIOSKS[:2]),
+    DirectedRun("a kiosk has a long queue, and then keeps restarting", restarts_after_a_long_queue, BURST),
+    DirectedRun("the kiosks cannot reach each other for a long time", long_outage),
 )
 MEASURED = DirectedRun("each kiosk issues 300 tickets", ordinary_day, measures=True)
 #: A search fires the customers' timeouts early, so a kiosk may need long for its backlog.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from seat_rules import network
-from seat_scenarios import EVEN, MEASURED, SCENARIOS, SEARCHES, SKEWED, UNSERVED
+from seat_scenarios import EVEN, LONG_RUNS, MEASURED, SCENARIOS, SEARCHES, SKEWED, UNSERVED
 from seat_walkthroughs import DESIGNS
 
 from superlearner.teaching import Mistake, Suite, broke, exercise
@@ -33,7 +33,7 @@ STRANDED = Mistake(
 )
 
 CORRECT = exercise(
-    Suite(network, SCENARIOS, searches=SEARCHES),
+    Suite(network, (*SCENARIOS, *LONG_RUNS), searches=SEARCHES),
     id="correct",
     title="Every seat, once",
     defines="Kiosk",
@@ -47,11 +47,12 @@ CORRECT = exercise(
     ),
 )
 BUDGET = exercise(
-    Suite(network, (*SCENARIOS, *MEASURED), searches=SEARCHES),
+    Suite(network, (*SCENARIOS, *MEASURED, *LONG_RUNS), searches=SEARCHES),
     id="budget",
     title="Seats on a budget",
     defines="ThriftyKiosk",
     praise="Your kiosks are within the budget. No seat was sold twice, and none was lost.",
+    includes="correct",
     budget={UNSERVED: 0, EVEN: 100, SKEWED: 150},
     starter_mistake="depends",
     mistakes=(

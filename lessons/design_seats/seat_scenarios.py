@@ -5,12 +5,12 @@ from __future__ import annotations
 import random
 from collections import Counter
 from functools import partial
-from itertools import cycle, islice
+from itertools import cycle, islice, permutations
 
 from seat_rules import CUSTOMERS, KIOSKS, is_between_kiosks, unsold, waiting
 
 from superlearner.teaching import DirectedRun
-from superlearner.teaching.protocols import LATENCY
+from superlearner.teaching.protocols import LATENCY, outlast_timers
 
 FULL_SIZE = {"seats": 300}
 #: What a kiosk must sell alone, and in how many seconds.
@@ -20,6 +20,9 @@ SHARE_SECONDS = 30
 TICK = 0.9 * LATENCY
 #: The most old messages that arrive again together.
 ECHOES = 30
+#: How often two kiosks hear each other's old requests, to push the oldest messages out of a bounded memory.
+EXCHANGES = 130
+BLACKOUTS = 25
 UNSERVED = "Customers unserved when cut off"
 EVEN = "Messages, even demand"
 SKEWED = "Messages, all at one kiosk"
@@ -98,13 +101,30 @@ def is_followed_by_a_restart(run, message):
 
 def is_the_last_for_long(run, message):
     run.deliver(message)
+    long_outage(run)
+
+
+def is_the_last_for_many_retries(run, message):
+    run.deliver(message)
+    kiosk, _ = run.history[-1].argument
+    run.partition([[kiosk, "ann"]])
+    outlast_timers(run, ["ann"])
+    blackout(run)  # a kiosk that waits in its handler could not clear so many retries in time
+
+
+def long_outage(run):
     run.partition([name] for name in (*KIOSKS, *CUSTOMERS))
-    run.sleep(40)
+    outlast_timers(run, KIOSKS)
 
 
 def blackout(run):
     for kiosk in KIOSKS:
         run.restart(kiosk)
+
+
+def many_blackouts(run):
+    for _ in range(BLACKOUTS):
+        blackout(run)
 
 
 def echo(run, lost=None):
@@ -120,7 +140,7 @@ MISHAPS = {
     "a message is lost, and all kiosks restart": is_lost_in_a_blackout,
     "a kiosk loses power while it handles a message": is_not_saved,
     "a kiosk loses power just after a message": is_followed_by_a_restart,
-    "the network fails for 40 s": is_the_last_for_long,
+    "the network fails for a long time": is_the_last_for_long,
 }
 
 # -- The runs
@@ -172,6 +192,38 @@ def old_messages(run, kiosks, *, restarts):
             blackout(run)
         echo(run)
     sell_out(run, kiosks[0])
+
+
+def run_dry(run, kiosk):
+    """Sell at a kiosk until it cannot serve a customer alone; return what it has sent the others for that order."""
+    while unsold(run):
+        before = len(run.memo["messages"])
+        order(run, "ann", kiosk)
+        run.deliver_all(["ann", kiosk], ["ann", kiosk])
+        needs_help = bool(waiting(run))
+        run.stabilize()
+        if needs_help:
+            return [message for message in run.memo["messages"][before:] if message.source == kiosk]
+    return []
+
+
+def very_old_messages(run):
+    """Repeat the first messages and orders after many exchanges and a long outage, and again after many restarts."""
+    requests = []
+    for kiosk, peer in permutations(("beta", "gamma")):
+        requests += [message for message in run_dry(run, kiosk) if message.target == peer][:1]
+    oldest = run.memo["messages"][:ECHOES]
+    for message in requests * EXCHANGES:
+        run.duplicate(message)
+        run.sleep(0.1)
+    for interlude in (long_outage, many_blackouts):
+        interlude(run)
+        run.stabilize()
+        for message in oldest:
+            run.duplicate(message)
+        run.request("ann", "buy", *run.history[0].argument)
+        run.stabilize()
+    sell_out(run, "alpha")
 
 
 def rough_night(run):
@@ -243,9 +295,15 @@ SCENARIOS = (
         for position in range(4, 10)
     ),
     DirectedRun("a larger hall sells out under many faults", rough_night, {"seats": 75}),
+    DirectedRun("old orders are repeated", partial(repeated_orders, kiosks=["beta"], count=290), FULL_SIZE),
+)
+#: These follow the measured runs, whose seeds, and so whose costs, depend on their position.
+LONG_RUNS = (
     DirectedRun(
-        "old orders are repeated", partial(repeated_orders, kiosks=["beta"], count=140), {"seats": 150}
+        "a customer keeps trying at a kiosk that is cut off",
+        partial(one_mishap, mishap=is_the_last_for_many_retries, position=0),
     ),
+    DirectedRun("very old messages arrive again", very_old_messages, {"seats": 36}),
 )
 MEASURED = (
     DirectedRun("each kiosk is cut off from the start", alone_from_the_start, FULL_SIZE, measures=True),

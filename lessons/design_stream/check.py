@@ -59,6 +59,7 @@ BUDGET = exercise(
     title="Few writes, and a short recovery",
     defines="ThriftyConsumer",
     praise="The totals were exact, within the budget.",
+    includes="correct",
     budget={WRITES: 25, READS: 200},
     starter_mistake="rereads",
     mistakes=(

@@ -53,6 +53,7 @@ def test_a_problem_has_all_its_parts(lesson):
     stages = exercises(lesson)
     assert list(stages) == ["correct", "budget"]
     assert stages["budget"].budget
+    assert stages["budget"].includes == "correct"
     with_another_design = {one.parent.name for one in corpus(lesson.name) if one.match("correct_*.py")}
     assert with_another_design == set(stages)
     for stage in stages.values():

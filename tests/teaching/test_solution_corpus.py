@@ -44,6 +44,8 @@ SUBTLE = (
     "21_replicate_a_log-commit-wrong_acknowledges_its_length",
     "21_replicate_a_log-commit-wrong_term_and_length",
     "24_all_or_nothing-recovery-wrong_presumed_abort_not_saved",
+    "design_failover-correct-wrong_backup_joins_too_early",
+    "design_seats-correct-wrong_gift_returns_after_many_attempts",
 )
 #: One wrong solution of each exercise, by the exercise's folder.
 ONE_WRONG_OF_EACH = {path.parent: path for path in FILES if path.name.startswith("wrong_")}

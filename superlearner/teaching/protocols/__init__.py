@@ -5,8 +5,19 @@ deliver a message in ``LATENCY`` seconds, and let a member send ``MAX_RATE`` mes
 allows the members ``REST`` seconds to finish their work.
 """
 
+from superlearner.teaching.protocols.long_waits import outlast_timers
 from superlearner.teaching.protocols.quiescence import REST, silence_between
 from superlearner.teaching.protocols.runner import LATENCY, MAX_RATE, NODES, LessonNetwork, names
 from superlearner.testing.network.simulation.variables import text_of
 
-__all__ = ["LATENCY", "MAX_RATE", "NODES", "REST", "LessonNetwork", "names", "silence_between", "text_of"]
+__all__ = [
+    "LATENCY",
+    "MAX_RATE",
+    "NODES",
+    "REST",
+    "LessonNetwork",
+    "names",
+    "outlast_timers",
+    "silence_between",
+    "text_of",
+]

@@ -1,0 +1,50 @@
+"""`outlast_timers` adapts to a solution's timers, and does not make a correct one fail."""
+
+from __future__ import annotations
+
+import time
+
+import pytest
+
+from superlearner.otp import GenServer, cast, self_, send_after
+from superlearner.teaching.protocols import outlast_timers
+from superlearner.testing import Network
+
+
+class Idle(GenServer):
+    def init(self):
+        return {}
+
+
+def ticker(period, *, catches_up):
+    class Ticker(GenServer):
+        def init(self, me, peers):
+            self.peer = peers[0]
+            self.began = time.monotonic()
+            send_after(self_(), "tick", period)
+            return 0
+
+        def handle_info(self, tick, ticks):
+            cast(self.peer, tick)
+            remaining = self.began + (ticks + 2) * period - time.monotonic()
+            send_after(self_(), tick, max(0, remaining) if catches_up else period)
+            return ticks + 1
+
+    return Ticker
+
+
+@pytest.mark.parametrize("catches_up", [False, True])
+@pytest.mark.parametrize("period", [0.05, 10])
+def test_a_timer_of_any_period_fires_hundreds_of_times(period, catches_up):
+    run = Network(ticker(period, catches_up=catches_up), nodes=2).run()
+    run.partition([["alpha"]])
+    outlast_timers(run, ["alpha"])
+    assert run.violation is None
+    assert run.states["alpha"] > 500
+
+
+@pytest.mark.parametrize(("faults", "pauses"), [(["clock_jump"], True), ([], False)])
+def test_idle_members_pause_only_if_timers_may_be_late(faults, pauses):
+    run = Network(Idle, faults=faults).run()
+    outlast_timers(run, ["alpha"])
+    assert (run.time > 500) == pauses
