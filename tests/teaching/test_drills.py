@@ -1,4 +1,4 @@
-"""The incident and the REST client of lesson 18, and the refusal to simulate lessons 17 and 18."""
+"""The incident and the REST client of 18_on_call, and the refusal to simulate lessons 17 and 18."""
 
 from __future__ import annotations
 

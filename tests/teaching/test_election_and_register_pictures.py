@@ -1,4 +1,7 @@
-"""The pictures of lessons 15 and 16 need only what the exercises require, and mark the cells of a violation."""
+"""The pictures of 15_elect_a_leader and 16_replicate_a_register.
+
+They need only what the exercises require, and mark the cells of a violation.
+"""
 
 from superlearner.otp import GenServer, Reply, call
 from superlearner.teaching.content import election, register

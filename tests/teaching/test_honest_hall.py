@@ -1,4 +1,4 @@
-"""The opening tour, through its buttons, on a simulated and on a real cluster."""
+"""The tour of 00_start_here, through its buttons, on a simulated and on a real cluster."""
 
 from __future__ import annotations
 

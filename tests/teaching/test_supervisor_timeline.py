@@ -1,4 +1,7 @@
-"""What `timeline` and `simulate` show of a learner's own steps and code."""
+"""What `timeline` and `simulate` show of a learner's own steps and code.
+
+13_write_a_supervisor and 14_survive_a_retry_storm use them.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The tour of released notebooks."""
+"""The tour of released versions of 00_start_here."""
 
 from __future__ import annotations
 

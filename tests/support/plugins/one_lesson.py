@@ -40,7 +40,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def lessons_of(item: pytest.Item) -> set[str]:
-    """Return the lessons that a test is about. The narrowest place that names any decides."""
+    """Return the lessons that a test is about. If its parameters name any, those decide."""
     if not isinstance(item, pytest.Function):
         return set()
     by_number = item.path.parent.name == "teaching"
@@ -50,7 +50,7 @@ def lessons_of(item: pytest.Item) -> set[str]:
     )
     tests, rest = code_of(item.path)
     own = tests.get(item.originalname, "")
-    return named_in(case, by_number) or named_in(own, by_number) or named_in(rest, by_number)
+    return named_in(case, by_number) or named_in(own, by_number) | named_in(rest, by_number)
 
 
 @cache
