@@ -134,7 +134,8 @@ def test_a_solution_gets_the_verdict_in_its_name(path):
     assert is_expected(path, verdict := judge(exercise, seen)), verdict
     if path.name.startswith("wrong_"):
         assert_explains_itself(exercise, seen)
-    elif lesson.name.startswith(PROTOCOL_LESSONS):
+    else:
+        assert seen.findings == ()
         assert "Warning:" not in explained(exercise, seen).message
 
 

@@ -177,7 +177,7 @@ def _slips(seen: Observation) -> list[Event]:
         return []
     if not str(seen.died.reason).removeprefix("superlearner.errors.").startswith(_SLIPS):
         return []
-    return [event for event in seen.events if event.reason == seen.died.reason]
+    return [event for event in seen.of(seen.died.kind) if event.reason == seen.died.reason]
 
 
 def _bad_return(exercise: Exercise, died: Event) -> Verdict:
