@@ -17,7 +17,7 @@ from superlearner.otp._processes.process import (
     is_async,
     without_stamp,
 )
-from superlearner.otp.messages import exit_reason
+from superlearner.otp.messages import Exit, exit_reason
 
 
 class Task:
@@ -67,7 +67,10 @@ class FunctionProcess(Process):
 
     def crash(self, error: BaseException) -> None:
         """Exit with the exception raised by the function."""
-        self.die(exit_reason(error))
+        reason = exit_reason(error)
+        if isinstance(reason, Exit) and not (self.links or self.watchers):
+            self.kernel.misuse.log_crash(self.behaviour, error)
+        self.die(reason)
 
     def deliver(self, entry: Entry) -> None:
         """Put an entry into the mailbox; refuse system requests, as no server loop would handle them."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from superlearner.errors import NoProcess, ProcessDied, StartFailed
+from superlearner.errors import InvalidSpec, NoProcess, ProcessDied, StartFailed
 from superlearner.otp import (
     GenServer,
     Reply,
@@ -19,6 +19,7 @@ from superlearner.otp import (
     self_,
     send,
     send_after,
+    spawn,
     unregister,
     whereis,
 )
@@ -129,6 +130,39 @@ def test_constructor_in_place_of_init_is_explained_when_the_start_fails():
 
     with pytest.raises(StartFailed, match="defines __init__, but no init"), Runtime(child(Hall, 3)):
         pass
+
+
+def test_crash_that_no_caller_sees_is_logged(caplog):
+    class Hall(Runner):
+        def handle_cast(self, amount, state):
+            state += amount
+
+    with VirtualCluster() as cluster:
+        box = cluster.create_sandbox("shop", child(Hall, 0, name="hall"))
+        box.call("hall", lambda _: spawn(divmod, 1, 0))
+        for _ in range(2):
+            cluster.sleep(1)
+            box.cast("hall", 1)
+        cluster.sleep(1)
+    spawned, handler = (message for message in caplog.messages if "crashed its process" in message)
+    assert "ZeroDivisionError" in spawned
+    assert "Hall.handle_cast returned None" in handler
+
+
+def test_actor_explains_a_constructor_that_takes_no_argument():
+    class Misspelt:
+        def _init_(self, total):
+            self.total = total
+
+    class Selfless:
+        def __init__(total):  # noqa: N805
+            self.total = total  # noqa: F821
+
+    with VirtualCluster() as cluster:
+        with pytest.raises(InvalidSpec, match="has no __init__"):
+            cluster.actor(Misspelt, 1)
+        with pytest.raises(InvalidSpec, match="missing self"):
+            cluster.actor(Selfless, 1)
 
 
 def test_actor_explains_missing_self():

@@ -122,10 +122,7 @@ def explain_refusal(cls: type, error: BaseException, *, is_server: bool = True) 
 def _why_refused(cls: type, message: str, *, is_server: bool) -> Finding | None:
     # The method never ran, so only the message says which one it was.
     called, _, complaint = message.partition("() ")
-    members = _members(cls)
-    if (called, complaint) == (cls.__name__, "takes no arguments") and not is_server:
-        return Finding(f"{called} has no __init__, with two underscores on each side, to receive them.")
-    for name, method in members.items():
+    for name, method in _members(cls).items():
         if not isinstance(method, FunctionType) or called not in (method.__qualname__, name):
             continue
         code = method.__code__

@@ -8,6 +8,7 @@ from __future__ import annotations
 import inspect
 import linecache
 import logging
+import traceback
 from collections.abc import Callable
 from difflib import get_close_matches
 from types import CodeType
@@ -15,6 +16,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from superlearner._util.user_code import is_solution_file, is_user_code
 from superlearner.otp._processes.process import Sender, current
+from superlearner.otp.messages import one_line
 
 if TYPE_CHECKING:
     from superlearner.otp._processes.kernel import Kernel
@@ -93,6 +95,18 @@ class MisuseReporter:
             self.warn(str(finding))
         for observer in self._observers:
             observer(finding)
+
+    def log_crash(self, where: str, error: BaseException) -> None:
+        """Log an exception that no caller receives. It is no finding: the process's exit is an event already."""
+        key = (where, type(error).__name__)
+        if self._kernel.aliases or not self.is_new(key):  # a network reports its members' crashes itself
+            return
+        self._reported.add(key)
+        crash = Finding(f"{where} crashed its process: {one_line(error).removesuffix('.')}.")
+        for frame, number in traceback.walk_tb(error.__traceback__):
+            if is_user_code(frame.f_code):
+                crash = Finding.at(crash.text, frame.f_code, number)
+        self.warn(str(crash))
 
     def note_name(self, name: str) -> None:
         if len(self._names) < _MAX_NAMES:

@@ -55,6 +55,8 @@ from superlearner.otp.messages import (
 
 #: Maximum number of messages that a process handles before it yields to others.
 _TURN = 500
+#: The handlers whose exceptions reach no caller.
+_WITHOUT_CALLER = ("handle_cast", "handle_info", "handle_continue")
 
 _NEW_STATE = "the new state (a state of None is NoReply(None)), NoReply(state) or Stop(reason)"
 _ANSWER = (
@@ -450,6 +452,8 @@ class ServerProcess(Process):
                 self.failure = {"message": "a call from the dashboard"}
             else:
                 self._note_failure(error, message)
+            if self.current in _WITHOUT_CALLER and not isinstance(self.server, ClassHost):
+                self.kernel.misuse.log_crash(f"{self.behaviour}.{self.current}", error)
         if self.outcome is None:
             self._start_ended("error", reason)
         else:

@@ -359,7 +359,7 @@ class Instance(_Loop, MemberGateway[Message]):
 
     def _warn(self, warning: str) -> None:
         self.world.warn(warning)
-        self.world.note(self.member.name, "error", warning)
+        self.world.printed(self.member.name, f"Warning: {warning}\n")
 
     def _process_crashed(self, traceback: str) -> None:
         # Ignore a stopped instance: `stop` closes the coroutines, which their processes mistake for a crash.
