@@ -381,7 +381,7 @@ def _check_arguments(
 def _about_constructor(cls: type) -> str:
     """Say why a class may take fewer arguments than its author meant it to; empty if nothing suggests that."""
     constructor = inspect.getattr_static(cls, "__init__")
-    if constructor is object.__init__ and cls.__new__ is object.__new__:
+    if constructor is object.__init__ and inspect.getattr_static(cls, "__new__") is object.__new__:
         return "It has no __init__, with two underscores on each side."
     if inspect.isfunction(constructor) and "self" in constructor.__code__.co_names:  # read as a global
         return "Its __init__ is missing self, the first parameter."

@@ -249,9 +249,9 @@ class Rig(GenServer):
 
     trap_exit = True
 
-    def handle_info(self, message: Any, supervise: Any) -> NoReply:
+    def handle_info(self, message: Any, state: Any) -> NoReply:
         """Ignore the exits that are reported after a test."""
-        return NoReply(supervise)
+        return NoReply(state)
 
     async def handle_call(self, request: Any, sender: Any, supervise: Any) -> Reply:
         """Play one test."""
