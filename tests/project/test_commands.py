@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import errno
 import json
-import logging
 import os
 import signal
 import socket
@@ -463,7 +462,7 @@ def test_doctor_finds_a_state_directory_that_cannot_be_written(monkeypatch, own_
 
 def test_start_reports_only_the_invalid_setting(monkeypatch, own_folders):
     monkeypatch.setattr(daemon, "_start_fork_server", lambda _: Webhook("nonsense", print))
-    monkeypatch.setattr(logging.getLogger("distributed"), "setLevel", lambda _level: None)
+    monkeypatch.setattr(daemon, "_set_log_levels", lambda: None)
     settings = {"config": {}, "dashboard": False, "spawns": False, "directory": "unused"}
     with pytest.raises(SystemExit, match=r"^refused: .* superlearner\.alerts\.webhook is not a valid URL"):
         daemon.main(settings)
@@ -482,7 +481,7 @@ def test_a_start_on_a_full_disk_names_the_directory(monkeypatch, own_folders):
         raise OSError(errno.ENOSPC, "No space left on device")
 
     monkeypatch.setattr(daemon, "_start_fork_server", refuse)
-    monkeypatch.setattr(logging.getLogger("distributed"), "setLevel", lambda _level: None)
+    monkeypatch.setattr(daemon, "_set_log_levels", lambda: None)
     settings = {"config": {}, "dashboard": False, "spawns": False, "directory": "unused"}
     with pytest.raises(SystemExit) as refused:
         daemon.main(settings)
