@@ -30,7 +30,7 @@ def add(counts, key, n):
     return list(counts.values())
 
 class Stock:
-    def __init__(self, *keys): self.counts = dict.fromkeys(keys, 0)
+    def __init__(self, *keys): self.counts = sl.DurableDict(dict.fromkeys(keys, 0))
     def add(self, key, n): return add(self.counts, key, n)
 
 class AsyncStock(Stock):
