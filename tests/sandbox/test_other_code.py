@@ -1,8 +1,6 @@
 """A caller whose classes differ from a sandbox's is told, and so is the author of a doubtful reload."""
 
 import re
-import sys
-import types
 import warnings
 from pathlib import Path
 
@@ -61,13 +59,11 @@ with_and_without_id = pytest.mark.parametrize("id", [None, "order"])
 
 
 @pytest.fixture
-def script(monkeypatch):
+def script(cell, monkeypatch):
     """A ``__main__`` whose `run` defines classes that are pickled by value."""
-    module = types.ModuleType("__main__")
-    module.run = lambda source: exec(source, vars(module))
-    monkeypatch.setitem(sys.modules, "__main__", module)
+    module = cell(IMPORTS)
+    module.run = cell
     monkeypatch.setattr(changed_classes, "_warned", set())
-    module.run(IMPORTS)
     return module
 
 

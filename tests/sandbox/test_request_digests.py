@@ -1,5 +1,6 @@
 """A retry is recognised on every worker and in every release's checkpoints, and another request never is."""
 
+import asyncio
 import contextlib
 import hashlib
 import os
@@ -96,6 +97,19 @@ def test_a_booking_for_other_dates_does_not_get_the_stored_reply():
             hotel.call("Hotel", Booking({date(2027, 5, 1)}), request_id="a")
 
 
+@contextlib.contextmanager
+def worker_with_seed(seed, scheduler, folder):
+    """Run a worker without a nanny, which would give all workers the same hash seed."""
+    command = [sys.executable, "-m", "dask", "worker", scheduler, "--no-nanny"]
+    command += ["--host", "127.0.0.1", "--no-dashboard", "--dashboard-address", "127.0.0.1:0"]
+    command += ["--name", f"seed-{seed}", "--nthreads", "1", "--local-directory", str(folder)]
+    with subprocess.Popen(command, env=os.environ | {"PYTHONHASHSEED": seed}) as worker:
+        try:
+            yield
+        finally:
+            worker.terminate()
+
+
 @pytest.mark.slow
 def test_a_retry_is_recognised_on_a_worker_with_another_hash_seed(tmp_path):
     class Till(sl.GenServer):
@@ -105,25 +119,27 @@ def test_a_retry_is_recognised_on_a_worker_with_another_hash_seed(tmp_path):
         def handle_call(self, order, sender, count):
             return sl.Reply((count + 1, hash("seat")), count + 1)
 
-    with contextlib.ExitStack() as stack:
-        dask = stack.enter_context(
-            LocalCluster(n_workers=0, host="127.0.0.1", dashboard_address="127.0.0.1:0")
-        )
-        for seed in "12":
-            command = [sys.executable, "-m", "dask", "worker", dask.scheduler_address, "--no-nanny"]
-            command += ["--host", "127.0.0.1", "--no-dashboard", "--dashboard-address", "127.0.0.1:0"]
-            command += ["--name", f"seed-{seed}", "--nthreads", "1", "--local-directory", str(tmp_path)]
-            worker = stack.enter_context(subprocess.Popen(command, env=os.environ | {"PYTHONHASHSEED": seed}))
-            stack.callback(worker.terminate)
-        client = stack.enter_context(Client(dask))
-        client.wait_for_workers(2, timeout=180)
-        cluster = stack.enter_context(sl.connect(client))
-
-        shop = cluster.create_sandbox("shop", Till, node="seed-1")
+    async def retry_elsewhere(cluster):
+        shop = await cluster.create_sandbox("shop", Till, node="seed-1")
         order = ("book", {f"seat {number}" for number in range(10)})
-        _, first_hash = shop.call("Till", order, request_id="order-17", timeout=60)
-        shop.migrate("seed-2")
-        assert shop.call("Till", order, request_id="order-17", timeout=60) == (1, first_hash)
-        count, second_hash = shop.call("Till", order, timeout=60)
+        _, first_hash = await shop.call("Till", order, request_id="order-17", timeout=60)
+        await shop.migrate("seed-2")
+        assert await shop.call("Till", order, request_id="order-17", timeout=60) == (1, first_hash)
+        count, second_hash = await shop.call("Till", order, timeout=60)
         assert count == 2
         assert second_hash != first_hash
+
+    async def main(workers):
+        loopback = {"host": "127.0.0.1", "dashboard_address": "127.0.0.1:0"}
+        async with (
+            LocalCluster(n_workers=0, asynchronous=True, **loopback) as dask,
+            Client(dask, asynchronous=True) as client,
+        ):
+            for seed in "12":
+                workers.enter_context(worker_with_seed(seed, dask.scheduler_address, tmp_path))
+            await client.wait_for_workers(2, timeout=180)
+            async with sl.connect(client, asynchronous=True) as cluster:
+                await retry_elsewhere(cluster)
+
+    with contextlib.ExitStack() as workers:
+        asyncio.run(main(workers))
