@@ -102,7 +102,8 @@ def many_restarts(run, kiosk):
 def restart_after_each_ticket(run):
     """Waste as many numbers as possible, so that even a small excess over the bound adds up."""
     for _ in range(RESTARTS):
-        take(run, "gamma")
+        run.request("ann", "ticket", "gamma")
+        run.stabilize()
         run.restart("gamma")
 
 

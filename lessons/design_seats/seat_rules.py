@@ -63,9 +63,7 @@ def waiting(run):
 
 def unsold(run):
     """Return the seats that no customer has."""
-    return sorted(
-        set(range(run.network.seats)) - {one.value for one in run.history if type(one.value) is int}
-    )
+    return sorted(run.memo.get("unsold", range(run.network.seats)))
 
 
 def is_between_kiosks(message):
@@ -73,7 +71,11 @@ def is_between_kiosks(message):
 
 
 def tally(run):
-    """Collect the messages between kiosks, to count them and to deliver them again."""
+    """Collect the messages between kiosks, to count them and to deliver them again, and note the unsold seats."""
+    if "unsold" not in run.memo:
+        run.memo["unsold"] = set(range(run.network.seats))
+    if (sale := run.returned) and type(sale.value) is int:
+        run.memo["unsold"].discard(sale.value)
     run.memo.setdefault("messages", []).extend(filter(is_between_kiosks, run.sent))
 
 
