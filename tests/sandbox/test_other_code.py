@@ -357,3 +357,20 @@ def test_an_actor_with_code_change_warns_and_its_version_means_nothing(lenient, 
     with pytest.warns(UserWarning, match="Bank.code_change converts nothing") as warned:
         lenient.actor(script.Bank, name="second")
     assert warned[0].filename == __file__
+
+
+@pytest.mark.parametrize("kind", ["actor", "durable server"])
+def test_a_renamed_class_is_another_version_until_its_name_is_used_again(strict, script, kind):
+    stock = Deployment(strict, script, kind)
+    script.run(NEW.replace("Sku", "Article") + "Sku = Article")
+    stock.sandbox.reload(stock.app)
+    stock.sandbox.restart()
+    assert stock.add(10, None) == [110]
+
+    script.run(NEW)
+    with pytest.raises(ClassMismatch, match="Sku"):
+        stock.add(10, None)
+    stock.sandbox.restart()
+    script.run("Article = Sku")
+    stock.sandbox.reload(stock.app)
+    assert stock.add(10, None) == [120]

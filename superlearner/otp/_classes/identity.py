@@ -94,6 +94,8 @@ class Registry:
     current: WeakValueDictionary[Name, type] = field(default_factory=WeakValueDictionary)
     #: By name: the names that a class had before reloads renamed or moved it, latest first. Rollbacks need them.
     former_names: dict[Name, list[Name]] = field(default_factory=dict)
+    #: By a name that the application no longer uses: the name that a reload has given its class.
+    new_names: dict[Name, Name] = field(default_factory=dict)
     #: The changed classes whose older version was found to be in use.
     confirmed: set[ClassId] = field(default_factory=set)
     #: The versions of the variables in each class's latest messages, until any variable gets a new version.
@@ -332,6 +334,12 @@ def resolve(id: ClassId, new_class: Callable[[], type], released_id: ClassId | N
     return cls
 
 
+def known_ids() -> list[ClassId]:
+    """Return the ids whose names a reload looks up in its client, which may use a renamed class's old name again."""
+    own = registry()
+    return [*own.classes, *(ClassId(*name, definition="") for name in own.new_names)]
+
+
 def forget_current() -> dict[Name, type]:
     """Let the next checkpoint decide which version of each named class is current; return the present ones."""
     own = registry()
@@ -354,6 +362,9 @@ def _adopt(copy: type, id: ClassId, program: str | None) -> None:
 
 def _compare_with_current(own: Registry, id: ClassId, cls: type, conflicts: list[Conflict]) -> None:
     """Add a conflict if this process uses another definition under the name of a class that has arrived."""
+    if own.new_names and id.name in own.new_names:
+        conflicts.append((id, ClassId(*own.new_names[id.name], definition="")))
+        return
 
     def current_id() -> ClassId:
         if own.sandbox:

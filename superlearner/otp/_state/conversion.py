@@ -209,6 +209,11 @@ class Conversion:
             if own.sandbox and old != new:
                 names = [old, *own.former_names.get(old, ()), *own.former_names.get(new, ())]
                 own.former_names[new] = [name for name in dict.fromkeys(names) if name != new]
+        if own.sandbox:
+            # A rollback, or a new class, takes an old name back into use.
+            in_use = {name: name for name in map(name_of, current_reload().classes)}
+            successors = own.new_names | self._renamed | in_use | aliases
+            own.new_names = {old: new for old, new in successors.items() if old != new}
 
 
 def converted(state: Any, successor: Callable[[type], type] | None = None) -> Any:

@@ -141,6 +141,7 @@ def take(kernel: Kernel, *, in_place: bool = False, saving: Saving | None = None
         snapshot["ended"] = kernel.ended
     if former_names := identity.registry().former_names:
         snapshot["former_names"] = former_names
+        snapshot["new_names"] = identity.registry().new_names
     return snapshot
 
 
@@ -263,6 +264,7 @@ def prepare(kernel: Kernel, snapshot: dict[str, Any] | None) -> None:
     kernel.restored_classes = ApplicationClasses()
     kernel.ended |= snapshot.get("ended", {})
     identity.registry().former_names |= snapshot.get("former_names", {})
+    identity.registry().new_names |= snapshot.get("new_names", {})
     kernel.next_serial = max(kernel.next_serial, snapshot["next_serial"])
 
 

@@ -128,7 +128,7 @@ class CommandRunner:
             "held_actors": held_actors.among,
             "blocking_calls": self._blocking_calls,
             "cancel_call": self._cancel_call,
-            "class_ids": lambda: list(class_identity.registry().classes),
+            "class_ids": class_identity.known_ids,
             "stored_functions": self._stored_functions,
             "acknowledge": self._requests.evict,
         }

@@ -1,4 +1,4 @@
-"""Seeded histories of calls, edits, reloads, rollbacks and crashes, run on a sandbox and on plain pickle.
+"""Seeded histories of calls, edits, reloads, rollbacks, crashes and old clients, run on a sandbox and on plain pickle.
 
 The reference imports the same source from a file. At each change of version, its old module dumps the state and the new
 one loads it. It departs from pickle only where a reload is meant to: see `Reference`.
@@ -23,6 +23,7 @@ import pytest
 
 import superlearner as sl
 from superlearner.errors import ReloadFailed
+from superlearner.sandbox.pickling import changed_classes
 
 MODULE = "generated_ledger"
 SOURCE = """
@@ -272,6 +273,8 @@ class History:
             self.log.append(event.__name__)
             event()
             self.call(steps=3)
+        if len(self.versions) > 1:
+            self.old_client()  # last, since the sandbox keeps its objects unconverted
         self.cluster.destroy_sandbox(self.name)
         return self.counts
 
@@ -286,13 +289,34 @@ class History:
                 number=number, **version.required
             ) if number < 4 else None
 
-        with imported_as("__main__", self.notebook):
-            if self.kind == "Ledger":
-                got = self.cluster.actor(self.name).apply(*arguments(self.notebook)).result()
-            else:
-                got = self.sandbox.call(self.kind, arguments(self.notebook))
+        got = self.send(*arguments(self.notebook))
         expected = self.expected.apply(*arguments(self.module))
         assert got == expected, f"{self.log}\n{got}\n{expected}"
+
+    def send(self, steps, key):
+        with imported_as("__main__", self.notebook):
+            if self.kind == "Ledger":
+                return self.cluster.actor(self.name).apply(steps, key).result()
+            return self.sandbox.call(self.kind, (steps, key))
+
+    def old_client(self):
+        """Send a key from a program with an earlier version; the result may differ only with a warning."""
+        old = self.rng.choice(self.versions[:-1])
+        current = self.versions[-1]
+        self.log += ["old client", old]
+        self.notebook = types.ModuleType("__main__")
+        self.run_cell(old)
+        steps = [("dict", 2, 0), *(("link", n, 0) for n in range(6))]
+        with (
+            warnings.catch_warnings(record=True, action="always") as caught,
+            pytest.MonkeyPatch.context() as patch,
+        ):
+            patch.setattr(changed_classes, "_warned", set())  # as in a new program
+            got = self.send(steps, getattr(self.notebook, old.key)(number=2, **old.required))
+        expected = self.expected.apply(steps, getattr(self.module, current.key)(number=2, **current.required))
+        is_told = any("another version of the class" in str(warning.message) for warning in caught)
+        assert got == expected or is_told, f"{self.log}\n{got}\n{expected}"
+        self.counts["old clients warned"] += is_told
 
     def crash(self):
         self.cluster.chaos.kill_sandbox(self.name)
