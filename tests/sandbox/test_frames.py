@@ -12,7 +12,7 @@ import pytest
 import uvloop
 
 from superlearner.sandbox.pickling.parcel import Parcel
-from superlearner.sandbox.pickling.payload import dumps_large
+from superlearner.sandbox.pickling.payload import dumps_message
 from superlearner.sandbox.protocol.blob_exchange import WINDOW
 from superlearner.sandbox.protocol.frames import HIGH_WATER, FrameError, FrameStream, pack
 
@@ -153,11 +153,11 @@ def test_parcels_above_the_frame_limit_arrive_in_order(run):
     async def check():
         sender, receiver, inbox, _ = await pair(limit=100_000)
         values = [os.urandom(size) for size in [5_000_000, *[200_000] * 2 * WINDOW]]
-        parcels = [dumps_large(value, "it") for value in values]
+        parcels = [dumps_message(value, "it") for value in values]
         # The receiver drops the descriptors. Unless this is root, the kernel also refuses to have many in transit.
         with no_free_descriptor():
             assert not any(await exchange(sender, inbox, values, parcels))
-            unshared = [dumps_large(value, "it") for value in values]
+            unshared = [dumps_message(value, "it") for value in values]
         assert all(await exchange(sender, inbox, values, parcels))
         assert all(await exchange(sender, inbox, values, unshared))
         sender.close()

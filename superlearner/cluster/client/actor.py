@@ -358,7 +358,7 @@ def _takes(signature: inspect.Signature, keyword: str) -> bool:
 
 
 def _serialized(
-    arguments: Any, calls: ActorCalls, dumps: Callable[..., Payload] = payload.dumps_large
+    arguments: Any, calls: ActorCalls, dumps: Callable[..., Payload] = payload.dumps_message
 ) -> Payload:
     try:
         return dumps(arguments, "the arguments", calls.message_limit)
@@ -392,7 +392,7 @@ async def _without_futures(
     def substitute() -> Payload:
         # The caller may be importing the module of a class in them.
         has_code = type(request.arguments) is not bytes or payload.has_local_code(request.arguments)
-        dumps = payload.dumps_with_code if has_code else payload.dumps_large
+        dumps = payload.dumps_with_code if has_code else payload.dumps_message
         return _serialized(with_results(payload.loads(request.arguments), results), calls, dumps)
 
     return replace(request, arguments=await asyncio.to_thread(substitute))

@@ -22,7 +22,7 @@ from superlearner.sandbox.host.actor_messages import MethodResult
 from superlearner.sandbox.host.dask_client import PICKLED_FUTURE, dask_clients
 from superlearner.sandbox.host.timers import TimerCall
 from superlearner.sandbox.pickling.parcel import Payload
-from superlearner.sandbox.pickling.payload import dumps_error, dumps_large, loads_comparing
+from superlearner.sandbox.pickling.payload import dumps_error, dumps_message, loads_comparing
 
 _GENERATORS = (types.GeneratorType, types.AsyncGeneratorType)
 
@@ -102,7 +102,7 @@ def read(state: Any, name: str) -> MethodResult:
     value = _public(state, name)
     if _is_method(state, name, value):
         return "method", b""
-    return "value", dumps_large(value, "the attribute")
+    return "value", dumps_message(value, "the attribute")
 
 
 def _is_method(state: Any, name: str, value: Any) -> bool:
@@ -174,11 +174,11 @@ def _call(state: Any, name: str, args: Any, kwargs: Any) -> Any:
         raise error
     if inspect.isawaitable(value) and not hasattr(type(value), "__dask_graph__"):  # collections are values
         return _awaited(value)
-    return "value", dumps_large(value, "the result")
+    return "value", dumps_message(value, "the result")
 
 
 async def _awaited(value: Awaitable[Any]) -> MethodResult:
     try:
-        return "value", dumps_large(await value, "the result")
+        return "value", dumps_message(await value, "the result")
     except BaseException as error:
         raise Raised(error) from None

@@ -120,9 +120,6 @@ def dumps_message(value: Any, what: str = "the request", limit: Callable[[], int
     return dumps_with_code(value, what, limit)
 
 
-dumps_large = dumps_message
-
-
 def dumps_with_code(value: Any, what: str, limit: Callable[[], int] | None) -> Payload:
     """Serialise as `dumps_message` does, without trying plain pickle, which waits for imports in other threads."""
     pickled = _Pickled()

@@ -169,7 +169,7 @@ def test_only_messages_to_the_same_sandbox_wait_for_a_large_one(scheme):
                 ("small", "c", 2),
             ]
             replies = await asyncio.gather(
-                *(ours.request(verb, to, payload.dumps_large(value, "it")) for verb, to, value in requests)
+                *(ours.request(verb, to, payload.dumps_message(value, "it")) for verb, to, value in requests)
             )
             assert [payload.loads(body) for _, body in replies] == [value for *_, value in requests]
             await ours.close()
@@ -292,13 +292,15 @@ def test_a_stopped_client_does_not_hold_up_large_replies_to_others(cluster, fres
 def test_a_python_without_memfd_create_shares_memory_too(monkeypatch):
     for module, name in [(os, "memfd_create"), (fcntl, "F_ADD_SEALS"), (fcntl, "F_GET_SEALS")]:
         monkeypatch.delattr(module, name, raising=False)  # as conda-forge builds it
-    sent = payload.dumps_large(bytes(MIB), "it")
+    sent = payload.dumps_message(bytes(MIB), "it")
     assert Blob.adopt(os.dup(sent.blob.fd)).size == len(sent)
 
 
 @pytest.mark.parametrize("count", [1, 2, 7])
 def test_an_array_keeps_no_other_array_of_its_message_in_memory(count):
-    kept = payload.loads(payload.dumps_large([np.full(3 * MIB, n, np.uint8) for n in range(count)], "it"))[-1]
+    kept = payload.loads(payload.dumps_message([np.full(3 * MIB, n, np.uint8) for n in range(count)], "it"))[
+        -1
+    ]
     assert set(kept[::4096]) == {count - 1}
     (mapping,) = (
         region
