@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import ast
 import asyncio
+import inspect
 import json
 import os
 import pkgutil
 import re
 import subprocess
 import sys
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from pathlib import Path
 
 import pytest
@@ -79,6 +81,14 @@ def test_the_parameter_server_survives_a_killed_worker(tmp_path: Path):
     pytest.importorskip("numpy")
     page = DOCS / "parameter-server.md"
     assert [run_script(page, tmp_path)] == blocks(page, "text") == ["steps: 4\nsame weights: True\n"]
+
+
+def test_the_guide_to_protocol_lessons_quotes_the_template():
+    template = (ROOT / "superlearner/teaching/authoring/protocol_template/check.py.txt").read_text("utf-8")
+    excerpts = blocks(DOCS / "writing-lessons.md", "python")
+    assert excerpts
+    for excerpt in excerpts:
+        assert ast.unparse(ast.parse(excerpt)) in ast.unparse(ast.parse(template))
 
 
 def test_the_first_two_commands_are_the_lab_and_the_tests():
@@ -263,7 +273,7 @@ LIMITS = {
     "5 such attempts": ControlPolicy().max_restarts,
     "attempts in 60 s": ControlPolicy().max_seconds,
 }
-#: The docstrings that state some of these limits in place of a page.
+#: The docstrings that state some of these limits in place of a page, or as well.
 DOCSTRINGS = (
     "superlearner:Checkpoint",
     "superlearner:DurableDict",
@@ -281,6 +291,29 @@ DOCSTRINGS = (
     "superlearner.teaching:Exercise",
     "superlearner.cli.lessons:show_class",
 )
+#: The limits that both a page and one of those docstrings state.
+REPEATED = {
+    "state of 1 MiB",
+    "at most 8 checkpoints",
+    "adds up to 8 KiB",
+    "from 1,000 such items",
+    "of up to 64 KiB",
+    "200 MiB",
+    "A level has 50 rows",
+    "250 calls",
+    "gives it 5 s",
+    "up to 5 s for actor calls",
+    "five minutes to finish",
+    "ten times the duration",
+    "unsaved for 10 s",
+    "no worker after 30 s",
+    "600 messages",
+    "then 100 per second",
+    "20,000 events",
+    "200 steps",
+    "12 metrics",
+    "10,000 values",
+}
 NUMBERS = {"three": 3, "five": 5, "six": 6, "ten": 10}
 UNITS = {"KiB": 2**10, "MiB": 2**20, "minutes": 60}
 
@@ -303,7 +336,7 @@ def test_a_limit_is_stated_once_and_matches_the_code(phrase: str, manual: str):
     value = LIMITS[phrase]
     if isinstance(value, str):
         value = pkgutil.resolve_name(f"superlearner.{value}")
-    assert manual.count(phrase) == 1
+    assert manual.count(phrase) == (2 if phrase in REPEATED else 1)
     assert quantity(phrase) == value
 
 
@@ -319,7 +352,7 @@ class SlowActor:
 
 @pytest.mark.parametrize("late", [False, True])
 def test_a_migration_waits_for_a_handler_as_long_as_stated(late: bool, manual: str):
-    (stated,) = map(int, re.findall(r"migration waits (\d+) s for the reply", manual))
+    (stated,) = set(map(int, re.findall(r"migration waits (\d+) s for the reply", manual)))
 
     async def program():
         async with VirtualCluster(asynchronous=True) as cluster:
@@ -343,6 +376,56 @@ def test_a_migration_waits_for_a_method_until_the_move_timeout(manual: str):
             cluster.migrate_sandbox("slow", "beta")
         assert cluster.time() - began == pytest.approx(stated, abs=1)
         assert call.result() == "done"
+
+
+# -- Options --------------------------------------------------------------------------------------------------
+
+#: The name in the heading of each table of options, and what it stands for.
+OPTIONS = {
+    "cluster.actor": "superlearner:Cluster.actor",
+    "create_sandbox": "superlearner:Cluster.create_sandbox",
+    "create_group": "superlearner:Cluster.create_group",
+    "sl.connect": "superlearner:connect",
+    "sl.Cluster": "superlearner:Cluster",
+    "sl.Checkpoint": "superlearner:Checkpoint",
+    "sl.Resources": "superlearner:Resources",
+    "child": "superlearner.otp:child",
+    "supervisor": "superlearner.otp:supervisor",
+    "Network": "superlearner.testing:Network",
+    "explore": "superlearner.testing:explore",
+    "VirtualCluster": "superlearner.testing:VirtualCluster",
+    "Cell": "superlearner.testing:Cell",
+    "Row": "superlearner.testing:Row",
+    "series_panel": "superlearner.views:series_panel",
+    "sweep": "superlearner.views:sweep",
+    "Finale": "superlearner.teaching:Finale",
+}
+
+
+@pytest.fixture(scope="module")
+def option_tables() -> dict[str, str]:
+    """The rows of the tables of options, by the name in their heading."""
+    tables = dict.fromkeys(OPTIONS, "")
+    for page in PAGES:
+        for name, body in re.findall(r"\| Option of `(.+?)` .*\n((?:\|.*\n)+)", page.read_text("utf-8")):
+            assert name in OPTIONS
+            tables[name] += body
+    return tables
+
+
+@pytest.mark.parametrize("function", OPTIONS)
+def test_a_table_of_options_matches_the_signature(function: str, option_tables: dict[str, str]):
+    """It has every optional parameter. A default is compared if it is a literal in backticks."""
+    parameters = inspect.signature(pkgutil.resolve_name(OPTIONS[function])).parameters.values()
+    defaults = {one.name: one.default for one in parameters if one.default is not one.empty}
+    listed = []
+    for first, second in re.findall(r"^\| (.+?) \|(.*?)\|", option_tables[function], re.MULTILINE):
+        names = re.findall(r"`(\w+)`", first)
+        listed += names
+        for name, stated in zip(names, re.findall(r"`(.+?)`", second), strict=False):
+            with suppress(ValueError):  # not a literal
+                assert ast.literal_eval(stated) == defaults[name], name
+    assert sorted(listed) == sorted(name for name in defaults if not name.startswith("_"))
 
 
 # -- Complete lists -------------------------------------------------------------------------------------------

@@ -34,7 +34,7 @@ def blocks(page: Path, language: str) -> list[str]:
 
 def prose(page: Path) -> str:
     """Return a page without its code blocks."""
-    block = r"^(`{3,})(?:\w*|\{literalinclude\} \S+)\n.*?^\1$"
+    block = r"^(`{3,})\w*\n.*?^\1$"
     return re.sub(block, "", page.read_text(encoding="utf-8"), flags=re.DOTALL | re.MULTILINE)
 
 
