@@ -227,7 +227,7 @@ LIMITS = {
     "100,000 characters in all": "cluster.client.cell_output:MAX_PER_CELL",
     "1 s after a cell": "cluster.client.cell_output:GRACE",
     "at most 5 such exceptions": "cluster.client.unread_errors:MAX_LOGGED",
-    "period of 10 s": "cluster.client.unread_errors:INTERVAL",
+    "in a period of 10 s": "cluster.client.unread_errors:INTERVAL",
     "up to 32 exceptions": "sandbox.pickling.error_chains:MAX_CHAINED",
     "up to 100 per second": "cluster.node.worker_log:MAX_LINES_PER_SECOND",
     "about 2 s to finish": "core.instance.quiescing:LAST_REQUESTS",
