@@ -9,14 +9,11 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, Literal
+from typing import Literal, Protocol
 from weakref import WeakKeyDictionary
 
 from superlearner import setting
 from superlearner._util.running_cell import Cell, cells, in_running_cell
-
-if TYPE_CHECKING:
-    from superlearner.cluster.client.output_streams import OutputStreams
 
 #: Maximum characters that one cell shows of one sandbox, and of all together.
 MAX_PER_SANDBOX = 20_000
@@ -95,6 +92,16 @@ class _Followed:
         self.decode = codecs.getincrementaldecoder("utf-8")(errors="replace").decode
 
 
+class Streams(Protocol):
+    """Fetches output from nodes in other processes; see `OutputStreams`."""
+
+    def open_soon(self, sandbox: str) -> None:
+        """Begin with a sandbox that is now followed."""
+
+    async def catch_up(self, sandbox: str) -> None:
+        """Wait briefly for a new sandbox's first output."""
+
+
 class CellOutput:
     """Shows the output of the sandboxes that one session follows. A `quiet` session belongs to a sweep or a search."""
 
@@ -103,8 +110,8 @@ class CellOutput:
             cells.track()
         self._quiet = quiet
         self.is_enabled = cells.latest is not None and not quiet
-        #: Fetches the output from nodes in other processes; those in this one call `show` themselves.
-        self.streams: OutputStreams | None = None
+        #: None if the nodes are in this process: they call `show` themselves.
+        self.streams: Streams | None = None
         self._followed: dict[str, _Followed] = {}
 
     def __contains__(self, sandbox: object) -> bool:

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Coroutine, Mapping
+import threading
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from superlearner._util.running_cell import cells
 from superlearner.cluster.client.cell_output import CellOutput
@@ -15,9 +16,6 @@ from superlearner.core.history import Event
 from superlearner.core.snapshot.rows import ENDED
 from superlearner.errors import SuperlearnerError
 from superlearner.sandbox.protocol.statuses import OK
-
-if TYPE_CHECKING:
-    from superlearner.cluster.client.transport import ClusterTransport, InstanceAddress, NodeChannels
 
 #: Events that name a node on which a sandbox has run, and events after which it runs nowhere.
 _ARRIVALS = frozenset({"sandbox_started", "sandbox_restarted", "sandbox_moved", "start_failed"})
@@ -29,6 +27,11 @@ _MOVES = _ARRIVALS | _DEPARTURES
 _CATCH_UP_TIMEOUT = 1.0
 #: Seconds between requests while a node is unreachable, or while the output is discarded.
 _PAUSE = 0.5
+
+#: By sandbox and address: the stamp of the last piece shown. A cell that connects may have been run twice, and then
+#: each connection receives every piece.
+_shown: dict[tuple[str, str], int] = {}
+_lock = threading.Lock()
 
 
 @dataclass
@@ -44,20 +47,20 @@ class _Stream:
 class OutputStreams:
     """Keeps a request open at the node of each sandbox that `output` follows.
 
-    A request outlives the sandbox's stay on that node, so its last words arrive too. `known` has the addresses that
-    the transport has looked up.
+    A request outlives the sandbox's stay on that node, so its last words arrive too. `known` has the addresses and
+    epochs that the transport has looked up.
     """
 
     def __init__(
         self,
         output: CellOutput,
-        transport: ClusterTransport,
-        nodes: NodeChannels,
-        known: Mapping[str, InstanceAddress],
+        ask: Callable[[str], Awaitable[Any]],
+        channel_to: Callable[[str], Awaitable[Any]],
+        known: Mapping[str, tuple[str, int]],
     ) -> None:
         self._output = output
-        self._transport = transport
-        self._nodes = nodes
+        self._ask = ask
+        self._channel_to = channel_to
         self._known = known
         self._loop = asyncio.get_running_loop()
         #: By sandbox and address.
@@ -69,7 +72,6 @@ class OutputStreams:
         self._node_addresses: dict[str | None, str] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self._is_closed = False
-        transport.subscribe(self._on_event, None)
 
     def open(self, sandbox: str, address: str) -> None:
         """Note where a sandbox runs, and fetch its output from there if it is followed."""
@@ -84,15 +86,21 @@ class OutputStreams:
     def open_soon(self, sandbox: str) -> None:
         """From any thread, `open` a sandbox whose address is known; otherwise the transport does after its lookup."""
         if (place := self._known.get(sandbox)) is not None:
+            address, _ = place
             with suppress(RuntimeError):  # the loop is closed
-                self._loop.call_soon_threadsafe(self.open, sandbox, place.address)
+                self._loop.call_soon_threadsafe(self.open, sandbox, address)
 
     def receive(self, sandbox: str, address: str, stamp: int, data: bytes) -> None:
         """Handle a node's push."""
         stream = self._streams[sandbox, address]
         stream.stamp = stamp
-        stream.caught_up.set()
-        self._output.show(sandbox, data)
+        if not data:
+            stream.caught_up.set()
+            return
+        with _lock:  # held while showing, so that the other connection's reply cannot overtake the output
+            if stamp > _shown.get((sandbox, address), 0):
+                _shown[sandbox, address] = stamp
+                self._output.show(sandbox, data)
 
     async def catch_up(self, sandbox: str) -> None:
         """Wait briefly for a new sandbox's first output. The event of its start precedes the control plane's reply."""
@@ -112,7 +120,8 @@ class OutputStreams:
         task.add_done_callback(self._tasks.discard)
         return task
 
-    def _on_event(self, event: Event) -> None:
+    def on_event(self, event: Event) -> None:
+        """Follow the sandboxes from node to node."""
         sandbox = event.sandbox
         if event.kind == ENDED:
             self._current.clear()
@@ -137,7 +146,7 @@ class OutputStreams:
     async def _address_of(self, node: str | None) -> str | None:
         if node not in self._node_addresses:
             with suppress(SuperlearnerError):  # the next call finds the sandbox
-                self._node_addresses = {one.name: one.address for one in await self._transport.ask("nodes")}
+                self._node_addresses = {one.name: one.address for one in await self._ask("nodes")}
         return self._node_addresses.get(node)
 
     async def _fetch(self, sandbox: str, address: str, stream: _Stream) -> None:
@@ -148,7 +157,7 @@ class OutputStreams:
                     await asyncio.wrap_future(cell.replaced)
                     continue
                 try:
-                    channel = await self._nodes.get(address)
+                    channel = await self._channel_to(address)
                     wanted = (address, stream.stamp, self._output.age(sandbox, cell))
                     status, _ = await channel.request(FOLLOW, sandbox, 0, wanted, b"", None)
                 except OSError:

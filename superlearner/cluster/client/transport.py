@@ -474,7 +474,10 @@ class ClusterTransport:
 
     def send_output_to(self, output: CellOutput) -> None:
         """Deliver what is printed by the sandboxes that `output` follows."""
-        self._output = output.streams = OutputStreams(output, self, self._nodes, self._instance_addresses)
+        self._output = output.streams = OutputStreams(
+            output, self.ask, self._nodes.get, self._instance_addresses
+        )
+        self.subscribe(self._output.on_event, None)
 
     def _on_output(self, message: tuple[str, str, int, bytes]) -> None:
         assert self._output is not None  # nodes push only on request

@@ -1,8 +1,8 @@
 """Sends what a node's sandboxes print to the clients that follow them.
 
 A client sends ``(FOLLOW, id, sandbox, 0, (tag, after, age), b"", None)``. The node pushes ``(sandbox, tag, stamp,
-data)``: first with the output of the last `age` seconds that is newer than the stamp `after`, even if there is none,
-and then with each new piece. Replies use the same channel, so a method's output normally arrives before its result.
+data)``: first the pieces of the last `age` seconds that are newer than the stamp `after`, then an empty one,
+and then each new piece. Replies use the same channel, so a method's output normally arrives before its result.
 
 The node responds, which ends the pushes, after `WINDOW` bytes or `DURATION` seconds, and the client asks again if it
 wants more. So nothing piles up for a client that is frozen or has lost interest. A node of an earlier release refuses
@@ -42,9 +42,8 @@ class _RecentOutput:
             self._last_dropped, dropped = self._pieces.popleft()
             self._size -= len(dropped)
 
-    def after(self, start: int) -> bytes:
-        gap = _GAP if self._last_dropped > start else b""
-        return gap + b"".join(data for stamp, data in self._pieces if stamp > start)
+    def after(self, start: int) -> list[tuple[int, bytes]]:
+        return [(stamp, data) for stamp, data in [(self._last_dropped, _GAP), *self._pieces] if stamp > start]
 
 
 class _Follower:
@@ -70,14 +69,14 @@ class OutputFeed:
     def __init__(self) -> None:
         self._recent: OrderedDict[str, _RecentOutput] = OrderedDict()
         self._followers: dict[str, set[_Follower]] = {}
-        #: When the newest piece arrived, in monotonic nanoseconds; no two pieces have the same stamp.
+        #: When the newest piece arrived, in Unix nanoseconds; no two pieces have the same stamp.
         self._stamp = 0
 
     def write(self, sandbox: str, data: bytes) -> None:
         """Pass on a piece of a sandbox's output."""
         if not data:
             return
-        self._stamp = max(self._stamp + 1, time.monotonic_ns())
+        self._stamp = max(self._stamp + 1, time.time_ns())
         self._recent.setdefault(sandbox, _RecentOutput()).add(self._stamp, data)
         self._recent.move_to_end(sandbox)
         if len(self._recent) > _RECENT_SANDBOXES:
@@ -89,10 +88,12 @@ class OutputFeed:
         self, channel: ServedChannel, id: int, sandbox: str, tag: str, after: int, age: float
     ) -> None:
         """Serve a client's request."""
-        start = max(after, time.monotonic_ns() - int(age * 1e9))
+        start = max(after, time.time_ns() - int(age * 1e9))
         follower = _Follower(channel, tag)
         # Nothing is awaited between catching up and joining, so no piece is missed or sent twice.
-        follower.send(sandbox, self._stamp, self._recent.get(sandbox, _RecentOutput()).after(start))
+        for stamp, data in self._recent.get(sandbox, _RecentOutput()).after(start):
+            follower.send(sandbox, stamp, data)
+        follower.send(sandbox, self._stamp, b"")
         followers = self._followers.setdefault(sandbox, set())
         followers.add(follower)
         timer = asyncio.get_running_loop().call_later(DURATION, follower.finished.set)

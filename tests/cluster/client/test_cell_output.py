@@ -145,6 +145,18 @@ def test_a_flood_is_cut_and_the_next_cell_has_room_again(notebook):
     assert notebook.shown("talker.say('calm')") == "[talker] calm\n"
 
 
+@pytest.mark.slow
+def test_two_connections_show_each_line_once(kernel):
+    code = """
+with sl.Cluster(nodes=1) as first, sl.connect(first.address, security=first.security) as second:
+    first.actor(Talker, name="twice")
+    second.actor("twice").say("hello", 2).result()
+    for connection in (first, second):
+        connection.sandbox("twice").logs()
+"""
+    assert kernel.run(code) == "[twice] hello\n" * 2
+
+
 def test_the_setting_turns_the_output_off(notebook):
     code = """
 with dask.config.set({"superlearner.notebook-output": False}):
