@@ -8,6 +8,7 @@ import signal
 import subprocess
 import urllib.parse
 import urllib.request
+import warnings
 from contextlib import contextmanager
 from pathlib import Path
 from typing import get_args
@@ -21,6 +22,7 @@ from superlearner.core.health.alerts import Rule
 from superlearner.errors import NotDurable, Overloaded
 from tests.support.cluster.cluster_kit import dask_by_hand
 from tests.support.cluster.signal_kit import Sink, Worker, firing, flood, sample_of, until
+from tests.support.otp.class_kit import Side
 
 pytestmark = [
     pytest.mark.slow,
@@ -109,6 +111,7 @@ def test_each_signal_is_quiet_until_its_case(cluster, prometheus, tmp_path):
     fail_and_delay_calls(cluster, prometheus, worker, tmp_path)
     overload_a_sandbox(cluster, prometheus, tmp_path)
     break_sandboxes(cluster, prometheus)
+    call_with_other_code(cluster)
     lose_nodes(cluster, prometheus)
     assert not prometheus.untested
     assert {event.detail["rule"] for event in cluster.events(kind="alert_firing")} == set(get_args(Rule))
@@ -186,6 +189,21 @@ def break_sandboxes(cluster, prometheus):
     with alerting(cluster, "resource_exhaustion", "leaking"):
         used = until(lambda: sample_of(cluster, "leaking").get("memory"))
         leaking.grow(int(0.92 * limit) - used).result()
+
+
+def call_with_other_code(cluster):
+    source = "class Box:\n    def put(self, item): return {}"
+    deployed = Side(source.format(2))
+    outdated = Side(source.format(1))
+    with deployed.active():
+        box = cluster.actor(deployed("Box"), name="box")
+    with (
+        alerting(cluster, "class_mismatch", "box"),
+        outdated.active(),
+        warnings.catch_warnings(action="ignore"),
+    ):
+        assert box.put(outdated("Box()")).result() == 2
+    cluster.destroy_sandbox("box")
 
 
 def lose_nodes(cluster, prometheus):
