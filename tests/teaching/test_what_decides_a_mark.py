@@ -12,6 +12,7 @@ import pytest
 import superlearner
 from superlearner.teaching.definition.lesson import Lesson, find_lesson
 from superlearner.teaching.marking.marks import Mark, Scheme
+from superlearner.teaching.marking.own_table import OwnTable
 from superlearner.teaching.marking.updates import Entry, same_mark, why_kept
 from superlearner.teaching.submissions import gradescope, reports
 from superlearner.teaching.submissions.attempts import Submission
@@ -215,6 +216,13 @@ def test_full_marks_are_exact_and_need_no_review(ann):
     assert mark.to_review == []
     assert mark_with(TIMED_OUT, late).to_review == ["Two files.", "Time limit reached twice: second."]
     assert SCHEME.totals() == {0, 0.1, 0.2, 0.3, 4.25, 4.35, 4.45, 4.55}
+
+
+def test_a_pass_that_was_worth_nothing_counts_when_the_points_change(ann):
+    optional = Scheme("lesson", {**SCHEME.points, "second": 0})
+    mark = replace(mark_with(PASSED, ann), scheme=optional)
+    table = OwnTable(optional, b"").update(b"", b"", [mark], backup="").content
+    assert OwnTable(SCHEME, table).update(table, b"", [], backup="").changes == ["Ann: 0.3 -> 4.55"]
 
 
 def test_one_exercise_that_was_not_judged_withholds_the_whole_mark(ann):

@@ -227,7 +227,7 @@ class _Rows:
         if mark.page and (not row[self._page].strip() or row[self._page].endswith(".html")):
             row[self._page] = as_text(mark.page)
         key = record["student"] if record else _key(mark.student)
-        passed = "".join("y" if score else "n" for score in mark.scores[1:])
+        passed = "".join("y" if one.outcome == "passed" else "n" for one in mark.grades if mark.scores)
         row[self._record] = (
             f"{_scheme_record(self.scheme)} student={key} attempt={mark.student.attempt} "
             f"passed={passed} notes={_digest(own_notes)}"
