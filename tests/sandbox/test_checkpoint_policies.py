@@ -225,3 +225,48 @@ def test_request_ids_are_kept_as_the_settings_say():
         shop.call("tally", "large reply", request_id="large")
         with pytest.raises(ReplyEvicted):
             shop.call("tally", "large reply", request_id="large")
+
+
+def test_a_migration_does_not_wait_for_a_handler_forever(cluster):
+    shop = start(cluster, BY_HAND, 1)
+    shop.cast("tally", 3600)
+    assert shop.migrate("beta").target == "beta"
+    assert shop.get_state("tally") == 1
+
+
+class Stock:
+    def __init__(self):
+        self.n = 0
+        self.table = sl.DurableDict()
+
+    def fill(self):
+        self.table.update({number: str(number) * 100 for number in range(2000)})
+
+    def spoil(self):
+        self.table = threading.Lock()
+
+    def size(self):
+        return len(self.table)
+
+    async def count_in_background(self):
+        asyncio.get_running_loop().call_later(5, self.count)
+
+    def count(self):
+        self.n += 1
+
+
+def test_the_last_saved_state_keeps_its_segments_while_it_cannot_be_replaced(cluster):
+    stock = cluster.actor(Stock, name="stock", checkpoint=sl.Checkpoint(every=0.2, keep=1))
+    for method in (stock.fill, stock.spoil, stock.spoil, stock.spoil):
+        method().result()
+        cluster.sleep(1)
+    cluster.chaos.kill_sandbox("stock")
+    assert stock.size().result() == 2000
+
+
+def test_a_change_by_background_work_is_saved_without_a_call(cluster):
+    stock = cluster.actor(Stock, name="stock")
+    stock.count_in_background().result()
+    cluster.sleep(10)
+    cluster.chaos.kill_sandbox("stock")
+    assert stock.n == 1

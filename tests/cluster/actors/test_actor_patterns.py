@@ -155,7 +155,6 @@ def test_an_exception_fails_only_its_own_concurrent_call(cluster):
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_a_checkpoint_waits_for_concurrent_calls_and_an_alert_reports_that(cluster):
     signal = cluster.actor(Signal, name="signal", max_concurrency=10)
     cluster.sleep(2)
@@ -173,7 +172,6 @@ def test_a_checkpoint_waits_for_concurrent_calls_and_an_alert_reports_that(clust
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_a_class_may_allow_checkpoints_at_its_awaits(cluster):
     class Ticker(Counter):
         __checkpoint_at_await__ = True

@@ -15,6 +15,7 @@ import pytest
 import superlearner as sl
 from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.storage.state_dir import StateDirectory
+from superlearner.errors import CheckpointFailed
 from tests.support.cluster.apps import Counter, shop
 from tests.support.cluster.cluster_kit import awaiting, run
 from tests.support.cluster.contract_kit import listening
@@ -215,6 +216,23 @@ class TestPromotion:
         assert fresh not in {info.id for info in cluster.sandboxes()}
         assert sandbox.call("counter", "increment") == 2
 
+    @pytest.mark.parametrize("trouble", ["was not stored", "does not pickle"])
+    def test_promotion_is_undone_if_the_cluster_cannot_store_the_state(
+        self, manager, cluster, fresh, monkeypatch, trouble
+    ):
+        async def checkpoint(real):
+            if trouble == "does not pickle":
+                raise CheckpointFailed(fresh, "it does not pickle")
+            return {**await real(), "trouble": "the disk is full"}
+
+        sandbox = manager.create_sandbox(fresh, shop(), node="local")
+        sandbox.call("counter", "increment")
+        Asked(monkeypatch, checkpoint=checkpoint)
+        with pytest.raises(sl.MoveFailed, match=trouble):
+            manager.promote(fresh)
+        assert fresh not in ids(cluster)
+        assert sandbox.call("counter", "increment") == 2
+
     def test_uncertain_promotion_is_undone_when_cluster_returns(self, manager, cluster, fresh, monkeypatch):
         async def create(real):
             await real()
@@ -301,6 +319,7 @@ import sys, os
 import superlearner as sl
 from superlearner.cluster.client.transport import ClusterTransport
 from distributed import Security
+from superlearner.errors import CheckpointFailed
 from tests.support.cluster.apps import shop
 real = ClusterTransport.ask
 async def ask(link, verb, **kwargs):

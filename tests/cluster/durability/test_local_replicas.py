@@ -23,6 +23,7 @@ from superlearner.core.durability.set_aside import SetAside, carried
 from superlearner.sandbox.state_files import StateFolder
 from tests.support.cluster.cluster_kit import dask_by_hand, wait_for_nodes
 from tests.support.cluster.power_cut import wait_until
+from tests.support.cluster.replica_kit import state_of
 
 
 @pytest.fixture
@@ -123,6 +124,37 @@ def test_a_damaged_file_leaves_no_older_version(restart, folder):
     store.put(version(1))
     store.put(version(2))
     os.truncate(folder / f"{local_name('shop')}.1", 50)
+    assert restart().newest("shop") == []
+
+
+def test_a_late_drop_spares_the_files_of_a_later_epoch(restart):
+    later = CheckpointVersion.of("shop", 2, 1, b"state")
+    store = restart()
+    store.put(version(1))
+    store.put(later)
+    store.drop("shop", 1)
+    assert restart().newest("shop")[0] == later
+
+
+def test_a_wrong_byte_outside_the_state_is_noticed(restart, folder):
+    restart().put(replace(version(1), next_serial=0x4142))
+    (path,) = folder.iterdir()
+    path.write_bytes(path.read_bytes().replace(b"AB", b"AC"))
+    assert restart().newest("shop") == []
+
+
+def test_a_partial_write_leaves_no_older_version(restart, monkeypatch):
+    store = restart()
+    store.put(version(1))
+    monkeypatch.setattr("superlearner.cluster.storage.local_replicas.write_at_start", lambda *_: 0)
+    store.put(version(2))
+    assert restart().newest("shop") == []
+
+
+def test_a_missing_large_state_leaves_no_older_version(restart, folder, states):
+    restart().put(version(1))
+    restart().put(CheckpointVersion.of("shop", 1, 2, state_of(states)))
+    next(folder.glob("*.state")).unlink()
     assert restart().newest("shop") == []
 
 

@@ -238,6 +238,23 @@ def test_a_former_owner_and_a_destroyed_sandbox_cannot_write(place):
     assert (registry.ids(), place.start(registry, 1).others("shop", ())) == ([], [])
 
 
+def test_an_unreadable_sandbox_that_was_set_aside_outlives_later_runs(place):
+    first = place.registry()
+    place.start(first, 1).put(place.segmented(1, 1, b"base"), 3)
+    first.close()
+    remote = isinstance(place.location, Bucket)
+    keys = place.location.keys("sandboxes") if remote else map(Path.as_posix, place.location.rglob("spec"))
+    place.remove(next(key for key in keys if "/spec" in key))
+
+    second = place.registry()
+    assert second.load_sandboxes() == []
+    assert second.set_aside("shop")
+    assert place.start(second, 1).others("shop", ()) == []
+    second.close()
+    place.registry().close()
+    assert set(place.segments()) == {(1, 4)}
+
+
 # -- Only a bucket
 
 
