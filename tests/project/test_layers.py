@@ -17,8 +17,6 @@ import pytest
 from superlearner._util.moved_modules import MOVED
 from tests.support.browser_kit import MISSING, without
 
-pytestmark = pytest.mark.slow
-
 ROOT = Path(__file__).parents[2]
 PACKAGE = ROOT / "superlearner"
 
@@ -316,5 +314,7 @@ def test_browser_modules_import_without_unavailable_dependencies(module: str):
 def test_test_module_names_are_unique():
     """pytest imports test modules by file name, so two with the same name cannot be collected together."""
     modules = (path for path in (ROOT / "tests").rglob("*.py") if path.parent.parents[1].name != "solutions")
-    names = [path.name for path in modules if path.name not in ("conftest.py", "sitecustomize.py")]
+    names = [
+        path.name for path in modules if path.name not in ("__init__.py", "conftest.py", "sitecustomize.py")
+    ]
     assert len(names) == len(set(names)), sorted(name for name in set(names) if names.count(name) > 1)

@@ -1,0 +1,94 @@
+"""What can lose data or marks is tested on every merge, however long that takes."""
+
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+TESTS = Path(__file__).parents[1]
+#: Every test function in these modules needs a case that runs before a merge. `full_after` defers its other cases.
+MODULES = [
+    "cluster/actors/test_actor_contract.py",
+    "cluster/actors/test_actor_timers.py",
+    "cluster/actors/test_timer_checkpoints.py",
+    "cluster/client/test_dual_manager.py",
+    "cluster/durability/test_*.py",
+    "released/test_released_state*.py",
+    "sandbox/test_checkpoint_policies.py",
+    "sandbox/test_deduplication.py",
+    "sandbox/test_durable_replies.py",
+    "sandbox/test_full_disk.py",
+    "sandbox/test_large_states.py",
+    "sandbox/test_request_queue.py",
+    "sandbox/test_state_losses.py",
+    "teaching/test_class_grading.py",
+    "teaching/test_graded_notebooks.py",
+    "teaching/test_handed_in_files.py",
+    "teaching/test_late_marks.py",
+    "teaching/test_tables_of_marks.py",
+    "teaching/test_what_decides_a_mark.py",
+]
+#: So do these functions of modules on other subjects.
+FUNCTIONS = {
+    "cluster/actors/test_actor_lifetime.py": [
+        "test_after_a_crash_the_parent_holds_the_children_of_its_checkpoint",
+        "test_children_live_exactly_as_long_as_their_parent_holds_them",
+    ],
+    "cluster/actors/test_actor_patterns.py": [
+        "test_a_checkpoint_waits_for_concurrent_calls_and_an_alert_reports_that",
+        "test_a_class_may_allow_checkpoints_at_its_awaits",
+    ],
+    "cluster/actors/test_actor_resources.py": ["test_a_recovering_child_keeps_what_it_has_acknowledged"],
+    "cluster/actors/test_actors.py": ["test_unsaveable_state_is_reported_immediately_and_until_fixed"],
+    "cluster/client/test_local_manager.py": [
+        "test_killed_program_leaves_state_but_no_process",
+        "test_keeps_a_new_sandbox_apart_from_the_state_of_an_unreadable_one",
+        "test_keeps_the_state_of_a_sandbox_that_cannot_start_for_now",
+    ],
+    "cluster/dask_clusters/test_any_dask_cluster.py": [
+        "test_a_retired_worker_keeps_its_lease_until_all_is_saved",
+        "test_large_acknowledged_state_survives_the_only_worker",
+        "test_busy_worker_restarts_lose_no_acknowledged_call",
+    ],
+    "cluster/dask_clusters/test_deployments.py": [
+        "test_sigterm_saves_sandboxes_whichever_process_of_the_worker_gets_it"
+    ],
+    "cluster/faults/test_crash_loops.py": ["test_owner_checkpoints_count_after_aborted_migration"],
+    "cluster/local/test_cluster_lifecycle.py": ["test_stop_for_restart_saves_latest_state"],
+    "cluster/local/test_long_running_clusters.py": ["test_clock_step_loses_no_lease_or_state"],
+    "teaching/test_submissions.py": [
+        "test_a_broken_exercise_does_not_affect_the_others",
+        "test_a_submission_is_stopped_at_each_limit",
+    ],
+}
+
+
+def functions_in(path):
+    return re.findall(r"^ *(?:async )?def (test_\w+)", path.read_text("utf-8"), re.MULTILINE)
+
+
+def left_out(required, *options):
+    """Return those of the functions, given by module, of which pytest selects no case."""
+    command = [sys.executable, "-m", "pytest", "--collect-only", "-q", "-n", "0", *options, *required]
+    done = subprocess.run(command, cwd=TESTS.parent, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    selected = set(re.findall(r"(\w+\.py)::(?:\w+::)*(\w+)", done.stdout))
+    return {(path.name, name) for path, names in required.items() for name in names} - selected
+
+
+@pytest.mark.slow
+def test_each_test_of_data_or_marks_has_a_case_before_a_merge():
+    required = {TESTS / module: names for module, names in FUNCTIONS.items()}
+    for pattern in MODULES:
+        paths = list(TESTS.glob(pattern))
+        assert paths, f"{pattern} has moved"
+        required |= {path: functions_in(path) for path in paths}
+    assert not left_out(required, "-m", "not full and not network")
+
+
+@pytest.mark.slow
+def test_the_layers_are_checked_by_default():
+    layers = TESTS / "project" / "test_layers.py"
+    assert not left_out({layers: functions_in(layers)})
