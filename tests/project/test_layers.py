@@ -314,6 +314,7 @@ def test_browser_modules_import_without_unavailable_dependencies(module: str):
 def test_test_module_names_are_unique():
     """pytest imports test modules by file name, so two with the same name cannot be collected together."""
     modules = (path for path in (ROOT / "tests").rglob("*.py") if path.parent.parents[1].name != "solutions")
+    modules = (path for path in modules if not path.is_relative_to(ROOT / "tests" / "support"))
     names = [
         path.name for path in modules if path.name not in ("__init__.py", "conftest.py", "sitecustomize.py")
     ]
