@@ -58,6 +58,12 @@ FUNCTIONS = {
     "cluster/faults/test_crash_loops.py": ["test_owner_checkpoints_count_after_aborted_migration"],
     "cluster/local/test_cluster_lifecycle.py": ["test_stop_for_restart_saves_latest_state"],
     "cluster/local/test_long_running_clusters.py": ["test_clock_step_loses_no_lease_or_state"],
+    "teaching/test_returning_learners.py": [
+        "test_progress_is_merged_as_python_merges_it",
+        "test_a_second_tab_is_warned_and_a_download_has_the_unsaved_edits_of_both",
+        "test_a_slow_save_is_not_taken_for_a_conflict",
+        "test_a_full_storage_is_explained_and_saving_resumes",
+    ],
     "teaching/test_submissions.py": [
         "test_a_broken_exercise_does_not_affect_the_others",
         "test_a_submission_is_stopped_at_each_limit",

@@ -180,7 +180,6 @@ def test_a_bad_file_imports_nothing(site):
         assert "no work of yours yet" in read_dialog(page)
 
 
-@pytest.mark.full
 def test_progress_is_merged_as_python_merges_it(site, tmp_path):
     here, elsewhere, merged = (Progress(tmp_path / name) for name in ("here", "elsewhere", "merged"))
     first, second, third, *_ = PUZZLES.questions()
@@ -204,7 +203,6 @@ def test_progress_is_merged_as_python_merges_it(site, tmp_path):
     assert merged.learner_id() == here.learner_id()
 
 
-@pytest.mark.full
 def test_a_second_tab_is_warned_and_a_download_has_the_unsaved_edits_of_both(site):
     with visiting(site) as open_tab:
         first = open_tab(notebook_url(SIXTH))
@@ -246,7 +244,6 @@ def expose_app(route):
     route.fulfill(json=config)
 
 
-@pytest.mark.full
 def test_a_slow_save_is_not_taken_for_a_conflict(site):
     with visiting(site) as open_tab:
         open_tab("index.html").context.route("**/jupyter-lite.json", expose_app)
@@ -257,7 +254,6 @@ def test_a_slow_save_is_not_taken_for_a_conflict(site):
         assert page.locator(".jp-Dialog").all_inner_texts() == []
 
 
-@pytest.mark.full
 def test_a_full_storage_is_explained_and_saving_resumes(site):
     with visiting(site, python=True) as open_tab:
         landing = open_tab("read/index.html")
