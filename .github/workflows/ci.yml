@@ -28,7 +28,7 @@ jobs:
         # A suite, and optionally its shard.
         run: >-
           ${{ fromJSON((github.event_name == 'schedule' || inputs.full)
-          && '["standard", "runtime", "interfaces", "course 1/2", "course 2/2", "corpus 1/2", "corpus 2/2", "compatibility", "deployments"]'
+          && '["standard", "runtime", "interfaces", "course 1/2", "course 2/2", "corpus 1/2", "corpus 2/2", "compatibility", "deployments", "coverage"]'
           || '["standard"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 90
@@ -49,7 +49,10 @@ jobs:
         # As root, because some tests mount a file system or cut a link.
         run: |
           read -ra words <<<"${RUN#standard}"
-          sudo env "PATH=$PATH" "SUPERLEARNER_CI_SHARD=${words[1]-}" .ci/run "${words[@]:0:1}"
+          # A weekly run gets a new deal of the lessons, even without a new commit.
+          [ "$GITHUB_EVENT_NAME" != schedule ] || turn=$(date +%V)
+          sudo env "PATH=$PATH" "SUPERLEARNER_TEST_TURN=${turn-}" "SUPERLEARNER_CI_SHARD=${words[1]-}" \
+            .ci/run "${words[@]:0:1}"
 
   other-systems:
     # These have never run, so a failure does not stop the publication of the site.
