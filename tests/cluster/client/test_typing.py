@@ -16,5 +16,5 @@ def test_mypy_distinguishes_blocking_from_asynchronous_clusters():
     pytest.importorskip("mypy")
     usage = Path(__file__).with_name("typed_usage.py")
     command = [sys.executable, "-m", "mypy", "--follow-imports=silent", str(usage)]
-    done = subprocess.run(command, cwd=usage.parents[2], capture_output=True, text=True, check=False)
+    done = subprocess.run(command, cwd=usage.parents[3], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
