@@ -310,6 +310,7 @@ class ActorServer(ClassHost):
             {
                 *self._threads(cls),
                 *background_work.on_loop(cls).values(),
+                *background_work.data_timers(),
                 *background_work.attributes(state),
                 *background_work.decimal_context(self._context),
                 *self._class_data.changes(cls),

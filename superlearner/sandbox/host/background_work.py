@@ -17,10 +17,19 @@ import sys
 import threading
 import traceback
 from collections import defaultdict, deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, MutableMapping, MutableSequence, MutableSet
 from contextlib import suppress
 from contextvars import Context
-from types import CodeType, FrameType, FunctionType, MethodType
+from types import (
+    BuiltinFunctionType,
+    CodeType,
+    FrameType,
+    FunctionType,
+    MethodDescriptorType,
+    MethodType,
+    MethodWrapperType,
+    WrapperDescriptorType,
+)
 from typing import Any, NamedTuple
 
 from superlearner._util.code_parts import named_globals, unwrap_method
@@ -42,6 +51,8 @@ _PASSIVE = {
 }
 #: Containers whose changes are detected by their length.
 _CONTAINERS = (list, dict, set, deque, bytearray)
+#: The types of ``setattr``, ``dict.pop``, ``{}.__setitem__`` and ``dict.__setitem__``.
+_BUILTINS = (BuiltinFunctionType, MethodDescriptorType, MethodWrapperType, WrapperDescriptorType)
 #: Maximum number of arrays on one buffer that are compared, and NumPy's maximum effort for each pair.
 _MAX_VIEWS = 16
 _MAX_WORK = 100
@@ -83,6 +94,18 @@ def on_loop(cls: type) -> dict[Any, str]:
     return found
 
 
+def data_timers() -> Iterator[str]:
+    """Describe the timers that can change data without application code: by a builtin, or a container's method."""
+    for timer in pending_timers():
+        called = _callback(timer)
+        if isinstance(called, MethodType):
+            if isinstance(called.__self__, MutableMapping | MutableSequence | MutableSet):
+                yield f"timer {getattr(called, '__name__', 'callback')}"
+        # Libraries implement timeouts with the methods of futures.
+        elif isinstance(called, _BUILTINS) and not asyncio.isfuture(getattr(called, "__self__", None)):
+            yield f"timer {called.__name__}"
+
+
 def pending_timers() -> list[Any]:
     """Return the ``call_later`` and ``call_at`` timers of this event loop."""
     loop: Any = asyncio.get_running_loop()
@@ -92,10 +115,15 @@ def pending_timers() -> list[Any]:
 
 def function_of(timer: Any) -> Any:
     """Return the function that a timer calls."""
+    called = _callback(timer)
+    return called.__func__ if isinstance(called, MethodType) else called
+
+
+def _callback(timer: Any) -> Any:
     called = callback_of(timer) or timer.callback  # the latter on a simulated loop
     while isinstance(called, functools.partial):
         called = called.func
-    return called.__func__ if isinstance(called, MethodType) else called
+    return called
 
 
 def attributes(actor: Any) -> Iterator[str]:
