@@ -393,6 +393,20 @@ def test_leaving_node_flushes_replies_and_takes_final_checkpoint():
     assert node.done == [], "it does not serve again"
 
 
+@pytest.mark.parametrize("leaves", [False, True])
+def test_the_messages_that_a_final_checkpoint_lacks_are_reported_once(leaves):
+    node = running()
+    saved = HostCheckpoint(b"state", unhandled=3)
+    node.outcomes[to_do.SaveState] = lambda _: (saved, node.run(node.state.store(saved, at=3.0)))
+    node.run(quiescing.quiesce(node.state))
+    assert node.events() == []
+    if leaves:
+        node.run(quiescing.leave(node.state, unreplicated=0))
+        assert node.events() == ["messages_dropped"]
+    node.run(node.state.stop("shutdown"))
+    assert [event.detail for event in node.of(to_do.RecordEvent)] == [{"dropped": 3}]
+
+
 def test_a_small_last_checkpoint_needs_no_replicas():
     node = running()
     node.run(quiescing.leave(node.state, unreplicated=len(SAVED.payload)))

@@ -2,13 +2,14 @@
 
 import asyncio
 import threading
+from functools import partial
 
 import pytest
 
 import superlearner as sl
 from superlearner import setting
-from superlearner.errors import CheckpointFailed, ReplyEvicted
-from superlearner.otp import GenServer, Reply, child, supervisor
+from superlearner.errors import CheckpointFailed, MoveFailed, ReplyEvicted
+from superlearner.otp import GenServer, NoReply, Reply, child, supervisor
 from superlearner.testing import VirtualCluster
 
 BY_HAND = sl.Checkpoint(every=None)
@@ -99,6 +100,7 @@ def test_a_migration_waits_for_queued_messages_and_for_the_handler_of_the_last(c
         getattr(shop, verb)("tally", 0.05)
     shop.migrate("beta")
     assert shop.get_state("tally") == 4
+    assert not dropped(cluster)
 
 
 @pytest.mark.parametrize("policy", [BY_HAND, DURABLE])
@@ -227,11 +229,52 @@ def test_request_ids_are_kept_as_the_settings_say():
             shop.call("tally", "large reply", request_id="large")
 
 
-def test_a_migration_does_not_wait_for_a_handler_forever(cluster):
-    shop = start(cluster, BY_HAND, 1)
-    shop.cast("tally", 3600)
+def dropped(cluster):
+    cluster.sleep(2)
+    return [event.detail["dropped"] for event in cluster.events(kind="messages_dropped")]
+
+
+@pytest.mark.parametrize("policy", [BY_HAND, DURABLE])
+@pytest.mark.parametrize("verb", ["cast", "send"])
+def test_a_migration_reports_the_messages_that_it_gives_up_on(cluster, verb, policy, caplog):
+    caplog.set_level("INFO", "superlearner")
+    shop = start(cluster, policy)
+    for seconds in (1, 3600, 0, 0):
+        getattr(shop, verb)("tally", seconds)
     assert shop.migrate("beta").target == "beta"
     assert shop.get_state("tally") == 1
+    assert dropped(cluster) == [3]
+    assert "were dropped" in caplog.text
+
+
+class Immovable(Tally):
+    def restore(self, _saved, _state):
+        raise ValueError
+
+
+def test_a_checkpoint_or_a_failed_migration_drops_no_message(cluster):
+    shop = cluster.create_sandbox("shop", application(Immovable), node="alpha")
+    shop.cast("tally", 8)
+    shop.checkpoint()
+    with pytest.raises(MoveFailed):
+        shop.migrate("beta")
+    assert shop.get_state("tally") == 1
+    cluster.destroy_sandbox("shop")
+    assert not dropped(cluster)
+
+
+class Stepwise(Tally):
+    def handle_cast(self, seconds, count):
+        return NoReply(count, continue_=seconds)
+
+    handle_continue = Tally.handle_cast
+
+
+def test_a_message_with_an_unfinished_continuation_counts_as_dropped(cluster):
+    shop = cluster.create_sandbox("shop", application(Stepwise), node="alpha")
+    shop.cast("tally", 3600)
+    shop.migrate("beta")
+    assert dropped(cluster) == [1]
 
 
 class Stock:
@@ -270,3 +313,44 @@ def test_a_change_by_background_work_is_saved_without_a_call(cluster):
     cluster.sleep(10)
     cluster.chaos.kill_sandbox("stock")
     assert stock.n == 1
+
+
+class Expiring:
+    def __init__(self):
+        self.plain = {"key": 1}
+        self.table = sl.DurableDict(self.plain)
+
+    async def expire(self, how):
+        loop = asyncio.get_running_loop()
+        callbacks = {
+            "setattr": (setattr, self, "plain", {}),
+            "clear": (partial(self.plain.clear),),
+            "__delitem__": (self.plain.__delitem__, "key"),
+            "pop": (self.table.pop, "key"),
+            "timeout": (loop.create_future().cancel,),
+        }
+        loop.call_later(5, *callbacks[how])
+
+    def size(self):
+        return len(self.plain) + len(self.table)
+
+
+@pytest.mark.parametrize("how", ["setattr", "clear", "__delitem__", "pop"])
+def test_a_change_by_a_timer_without_application_code_is_saved(cluster, how):
+    cache = cluster.actor(Expiring, name="cache")
+    cache.expire(how).result()
+    cluster.sleep(10)
+    cluster.chaos.kill_sandbox("cache")
+    assert cache.size().result() == 1
+    cluster.sleep(1)
+    assert not cluster.events(kind="state_lost")
+
+
+def test_the_loss_of_such_a_timer_is_reported_unless_it_is_a_timeout(cluster):
+    cache = cluster.actor(Expiring, name="cache")
+    cache.expire("setattr").result()
+    cache.expire("timeout").result()
+    cluster.migrate_sandbox("cache")
+    cluster.sleep(2)
+    (loss,) = cluster.events(kind="state_lost")
+    assert loss.reason == "the actor was restored without its timer setattr"

@@ -43,6 +43,8 @@ class HostCheckpoint:
     segments: tuple[Content, ...] = ()
     #: A summary of each state by process name; None unless the sandbox is traced or watched.
     values: Mapping[str, str] | None = None
+    #: The number of casts and sends that were queued or being handled; counted only for `SaveState`.
+    unhandled: int = 0
 
     @property
     def incomplete(self) -> str | None:

@@ -68,7 +68,9 @@ def leave(state: InstanceState, unreplicated: int) -> Steps[None]:
     if serving:
         yield DrainRequests(LAST_REQUESTS)
         yield FreezeReplies()
-        _, version = yield SaveState(LAST_MESSAGES)
+        saved, version = yield SaveState(LAST_MESSAGES)
+        state.unhandled = saved.unhandled
+        yield from state.report_unhandled()
         if version.total_size > unreplicated:
             yield from state.checkpoints.replicate_newest()
 
@@ -76,6 +78,7 @@ def leave(state: InstanceState, unreplicated: int) -> Steps[None]:
 def resume(state: InstanceState) -> Steps[None]:
     """Serve again after a rolled-back migration."""
     state.migrating = False
+    state.unhandled = 0
     if state.stopping:
         return  # its replies may not have been saved
     yield ThawReplies()

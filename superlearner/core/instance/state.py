@@ -69,6 +69,8 @@ class InstanceState:
         self.restarts = 0
         #: True from a migration's checkpoint until its end: the effect of a reply sent now would be lost.
         self.migrating = False
+        #: `HostCheckpoint.unhandled` of the final checkpoint, until it is reported.
+        self.unhandled = 0
         #: Whether it is being stopped, so that nothing more may start.
         self.stopping = False
         #: Which supervisor of the current host gave up, and why: the root then exits with ``shutdown``.
@@ -309,6 +311,8 @@ class InstanceState:
         if starting:
             yield KillHost(reason)
         if self.migrating:
+            # Only now: after a rollback, the host would have handled them.
+            yield from self.report_unhandled()
             # The next owner has stored nothing yet, and this node may be about to leave, too.
             yield from self.checkpoints.complete(reports=False)
         # Under the lock, no start is in progress.
@@ -321,6 +325,12 @@ class InstanceState:
         yield from self.refuse_all("fenced")
         yield KillHost(reason)
         yield from self.stop(reason)
+
+    def report_unhandled(self) -> Steps[None]:
+        """Report, once, the messages whose effects the final checkpoint lacks."""
+        if dropped := self.unhandled:
+            self.unhandled = 0
+            yield RecordEvent("messages_dropped", detail={"dropped": dropped})
 
     def refuse_all(self, why: str) -> Steps[None]:
         """Reject all requests, and start nothing more."""
@@ -358,6 +368,8 @@ class InstanceState:
             raise CheckpointFailed(self.spec.id, error.reason) from None
         except StaleEpoch as error:
             raise CheckpointFailed(self.spec.id, str(error)) from error
+        if settle:
+            self.unhandled = saved.unhandled
         stored = yield from self.checkpoints.replicate(version, None if self.checkpoints.durable else first)
         if self.checkpoints.durable:
             trouble = yield from self.checkpoints.make_durable(version)

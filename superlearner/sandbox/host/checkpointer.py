@@ -17,7 +17,19 @@ from superlearner._util.os_compat.file_io import delete
 from superlearner.core.durability.checkpoint_pace import CheckpointPace
 from superlearner.core.durability.checkpoints import LARGE
 from superlearner.core.snapshot.saved_values import INCOMPLETE, WATCH_SECONDS
-from superlearner.otp.lowlevel import Kernel, Saving, ServerProcess, all_small, label, snapshots
+from superlearner.otp.lowlevel import (
+    CAST,
+    INFO,
+    ClassHost,
+    Kernel,
+    Process,
+    Saving,
+    ServerProcess,
+    all_small,
+    label,
+    snapshots,
+    without_stamp,
+)
 from superlearner.sandbox.host.background_work import passive
 from superlearner.sandbox.host.deduplication import OnceCalls
 from superlearner.sandbox.host.forked_task import ForkedTask
@@ -283,6 +295,8 @@ class Checkpointer:
             self._forked.cancel()  # its state is older
             self._forked = None
 
+        if number and (unhandled := sum(map(_unhandled, self._kernel.processes.values()))):
+            self._write(["unhandled", number, unhandled])
         began, path = self._begin_save(number)
         frame = self._take_checkpoint(number, path, self._segments.begin())
         slow = self._loop.time() - began >= _FORK_FROM
@@ -419,7 +433,16 @@ class Checkpointer:
 
 def _is_handling(server: ServerProcess) -> bool:
     """Return whether a message has left the mailbox, and its effect is not in the state yet."""
-    return server.task is not None or (bool(server.unanswered) and not server.idle)
+    return server.task is not None or not server.idle
+
+
+def _unhandled(process: Process) -> int:
+    """Return the number of casts and sends to a process that are queued, or still being handled."""
+    if process.type != "worker" or isinstance(getattr(process, "server", None), ClassHost):
+        return 0  # supervisors and actors send such messages only to themselves
+    queued = sum(kind in (CAST, INFO) for kind, _ in map(without_stamp, process.mailbox))
+    is_awaiting = process.task is not None and process.current in ("handle_cast", "handle_info")
+    return queued + (is_awaiting or process.current == "handle_continue")
 
 
 def _values(kernel: Kernel, saved: Container[Any]) -> dict[str, str]:

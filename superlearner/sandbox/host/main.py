@@ -30,6 +30,7 @@ Each request, from ``call`` to ``unwatch``, has one more item: the time of its a
 The host also sends, without a request:
 
 - ``["events", events, changes of the process tree]``;
+- ``["unhandled", number, count]``, before a requested checkpoint that lacks the effects of some casts or sends;
 - ``["saved", 0, ...]``, by its checkpoint policy; the payload of a large one is ``[file, size, checksum]``;
 - ``["segment", id, payload]`` for each new segment, and ``["manifest", ids]``, which applies to the next checkpoints;
 - ``["ended", reason]``, when its root supervisor exits on its own;

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import socket
 from collections.abc import Callable, Mapping
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import Any, Protocol
 
 from superlearner._util.signal_numbers import SIGKILL
@@ -108,6 +108,8 @@ class HostConnection:
         self._ready: asyncio.Future[StartedHost | StartFailed] = loop.create_future()
         self._saves: dict[int, asyncio.Future[tuple[HostCheckpoint, CheckpointVersion]]] = {}
         self._next_save = 0
+        #: `HostCheckpoint.unhandled`, by the number of a requested checkpoint.
+        self._unhandled: dict[int, int] = {}
         #: The segments that the host may refer to; and its manifest with their contents, or None if one is lost.
         self._segments: dict[SegmentId, Content] = {}
         self._manifest: tuple[bytes, tuple[Content, ...]] | None = b"", ()
@@ -230,10 +232,17 @@ class HostConnection:
             await self._wait(timeout, saved)
             if not saved.done():
                 raise CheckpointFailed(None, f"the sandbox did not respond within {timeout:g} s")
-            return saved.result()
+            checkpoint, version = saved.result()
+            return replace(checkpoint, unhandled=self._unhandled.get(number, 0)), version
         finally:
             saved.cancel()  # also marks an exception as retrieved
             self._saves.pop(number, None)
+            self._unhandled.pop(number, None)
+
+    def replace_lost_segments(self) -> None:
+        """Have the host send its segments again if the file of one has disappeared."""
+        if any(len(content) != size_of(id) for id, content in self._segments.items()):
+            self.write(["rewrite"])
 
     # -- Shutdown
 
@@ -364,6 +373,8 @@ class HostConnection:
                 self._requests.confirm_promptly(self.stream)
             case ["unsaved", seconds] if self._delay_timer is None:
                 self._delay_timer = self._loop.call_later(seconds, self._report_delay)
+            case ["unhandled", number, count] if number in self._saves:
+                self._unhandled[number] = count
             case ["stop_hook", pending]:
                 self._stop_hook_pending = pending
             case ["inspected", number, status, payload] if self.inspections is not None:
