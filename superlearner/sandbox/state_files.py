@@ -31,6 +31,8 @@ FILED = LARGE // 4
 MOST_SENT = 2**24
 #: Bytes per read, send or write.
 BLOCK = 2**19
+#: Seconds by which the timestamp of a file may lag behind the clock.
+_CLOCK_TICK = 0.02
 
 
 class StateFile:
@@ -139,6 +141,13 @@ class StateFolder:
         if len(state) != size:
             raise CheckpointFailed(None, f"its state has {len(state):,} bytes instead of {size:,}")
         return state
+
+    def changed_since(self, when: float) -> bool:
+        """Return whether a file may have been added or deleted since a Unix time."""
+        try:
+            return os.stat(self.path).st_mtime >= when - _CLOCK_TICK  # noqa: PTH116 - paths are slower
+        except OSError:
+            return True
 
     def forget_host(self, pid: int) -> None:
         """Delete the unfinished files of a host that has exited."""

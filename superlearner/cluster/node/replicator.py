@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import pickle
+import time
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from functools import partial
@@ -39,6 +40,8 @@ class Replicator:
         self._lease = lease
         self._peers = peers
         self._reports = reports
+        #: By sandbox: the Unix time at which its newest replica here last had all its segment files.
+        self._complete_at: dict[str, float] = {}
 
     async def replicate(
         self,
@@ -170,10 +173,28 @@ class Replicator:
             own = self._node.checkpoints.newest(sandbox)
             held = own if fetched is None else [version for version in fetched if version.intact]
             copy = partial(self._copy_segment, sandbox, address)
-            fields["segments"] = await gather_segments(head["manifest"], held, copy)
+            lost = bool(own) and self._has_lost_a_file(own[0])
+            fields["segments"] = await gather_segments(head["manifest"], held, copy, damaged=lost)
         if not isinstance(head["payload"], bytes):
             fields["payload"] = await self.copy_state(head, address)
         return fields
+
+    def _has_lost_a_file(self, replica: CheckpointVersion) -> bool:
+        """Return whether a file of a replica was deleted, as by a cleaner of temporary files.
+
+        Durable replies wait for this, so the files are examined only if their folder has changed.
+        """
+        states = self._node.states
+        if states is None or not states.changed_since(self._complete_at.get(replica.sandbox, 0.0)):
+            return False
+        now = time.time()  # first, so that the next call notices a deletion during this one
+        if not replica.intact:
+            return True
+        if replica.sandbox not in self._complete_at:
+            for dropped in self._complete_at.keys() - self._node.checkpoints.sandboxes():
+                del self._complete_at[dropped]
+        self._complete_at[replica.sandbox] = now
+        return False
 
     async def _copy_segment(self, sandbox: str, address: str, id: SegmentId) -> Content:
         found: bytes | str = await self._peers.ask(address, "segment", sandbox, id)

@@ -39,10 +39,17 @@ async def copy_blocks(size: int, read: Callable[[int], Coroutine[Any, Any, bytes
 
 
 async def gather_segments(
-    manifest: bytes, held: Sequence[CheckpointVersion], copy: Callable[[SegmentId], Awaitable[Content]]
+    manifest: bytes,
+    held: Sequence[CheckpointVersion],
+    copy: Callable[[SegmentId], Awaitable[Content]],
+    *,
+    damaged: bool = False,
 ) -> tuple[Content, ...]:
-    """Return the segments in a manifest; `copy` those that the `held` versions, newest first, do not have."""
-    if held and held[0].manifest == manifest:
+    """Return the segments in a manifest; `copy` those that the `held` versions, newest first, do not have.
+
+    `damaged`: whether the newest of them has lost a file.
+    """
+    if held and held[0].manifest == manifest and not damaged:
         return held[0].segments
     found = {id: content for version in held for id, content in version.contents().items()}
     # Small segments first: their owner replaces them soonest.

@@ -200,6 +200,8 @@ class Instance:
                 copies = await services.replicate(version, to, replies_wait=replies_wait, written=written)
                 if saved is not None:
                     self._values.stored(saved, (self.node, *copies.nodes))
+                if to and not copies.nodes and host is not None:
+                    host.replace_lost_segments()  # peers cannot copy what this node has lost too
                 return copies
             case decisions.StartHost(version, dirty, strict):
                 return await self._start_host(version, dirty=dirty, strict=strict)

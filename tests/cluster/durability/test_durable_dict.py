@@ -8,7 +8,6 @@ from contextlib import suppress
 from pathlib import Path
 
 import numpy as np
-import psutil
 import pytest
 
 import superlearner as sl
@@ -130,18 +129,34 @@ def test_unsaved_state_keeps_its_last_segments(cluster, fresh):
     assert type(found[0]) is sl.DurableDict
 
 
-@pytest.mark.slow
-def test_a_node_that_loses_its_files_gets_the_segments_again(cluster, fresh):
-    shop = cluster.actor(shop_class(), 5000, name=fresh, durable=True)
-    shop.add(0, "tea").result()
-    node = psutil.Process(next(one.pid for one in cluster.nodes() if one.name == cluster.whereis(fresh).node))
+def delete_state_files(node):
     (folder,) = {
         path
         for fd in Path(f"/proc/{node.pid}/fd").iterdir()
         if (path := fd.resolve()).name.startswith("states-")
     }
     for path in folder.iterdir():
-        path.unlink()
+        path.unlink(missing_ok=True)
+
+
+@pytest.mark.slow
+def test_a_reply_is_durable_after_every_node_has_lost_its_files(cluster, fresh):
+    shop = cluster.actor(shop_class(), 5000, name=fresh, durable=True)
+    shop.add(0, "tea").result()
+    for node in cluster.nodes():
+        delete_state_files(node)
+    with suppress(NotDurable):
+        shop.add(0, "tea").result()
+    shop.add(0, "tea").result()
+    cluster.chaos.kill_sandbox(fresh)
+    assert shop.describe(0, 4999).result() == (5000, (1, 4), (1, 1))
+
+
+@pytest.mark.slow
+def test_a_node_that_loses_its_files_gets_the_segments_again(cluster, fresh):
+    shop = cluster.actor(shop_class(), 5000, name=fresh, durable=True)
+    shop.add(0, "tea").result()
+    delete_state_files(next(one for one in cluster.nodes() if one.name == cluster.whereis(fresh).node))
     with pytest.raises(NotDurable, match="is missing or truncated"):
         shop.add(1, "x" * 10_000).result()
     shop.add(2, "tea").result()

@@ -1,6 +1,7 @@
 """A node counts only the replicas that exist, and never takes an older checkpoint for the newest."""
 
 import asyncio
+import os
 from dataclasses import replace
 from pathlib import Path
 from unittest import mock
@@ -230,6 +231,27 @@ async def test_the_control_plane_counts_as_a_replica_only_if_it_confirms(tmp_pat
         [(kind, fields)] = alpha.reports
         assert kind == ("checkpoint_left" if form is FORMS["small"] else "large_checkpoint_left")
         assert fields["version"] == saved.head()
+
+
+@pytest.mark.parametrize("owner_has_it", [True, False])
+@in_a_loop
+async def test_a_peer_confirms_no_replica_whose_segment_was_deleted(tmp_path, owner_has_it):
+    async with Node(tmp_path) as alpha, Node(tmp_path, "beta") as beta:
+        base = state_of(alpha.states)
+        for seq in (1, 2):
+            await alpha.replicate(version(seq, base), [beta.peer])
+            os.utime(beta.states.path, (1, 1))
+        with mock.patch.object(CheckpointVersion, "contents") as examine:
+            await alpha.replicate(version(3, base), [beta.peer])
+        examine.assert_not_called()
+
+        later = [version(seq, base) for seq in (4, 5)]
+        delete(beta.checkpoints.newest("shop")[0].segments[0])
+        if not owner_has_it:
+            delete(base)
+        for one in later:
+            copies = await alpha.replicate(one, [beta.peer])
+            assert bool(copies.nodes) == beta.checkpoints.newest("shop")[0].intact == owner_has_it
 
 
 @in_a_loop
