@@ -113,3 +113,20 @@ def test_earlier_releases_get_the_cause_without_the_module_for_chains(monkeypatc
     monkeypatch.setitem(sys.modules, "superlearner.sandbox.pickling.error_chains", None)
     monkeypatch.setattr(payload, "restore_chain", lambda _: None)
     assert isinstance(loads(data).__cause__, OSError)
+
+
+class FrozenError(Exception):
+    """Allows only Python's own attributes, as a frozen class of attrs does."""
+
+    def __setattr__(self, name, value):
+        if not name.startswith("__"):
+            raise AttributeError(name)
+        super().__setattr__(name, value)
+
+
+def test_a_frozen_exception_with_a_chain_keeps_its_class():
+    error = FrozenError("sold out")
+    error.__context__ = raised(inner, KeyError("seat"))
+    back = loads(dumps_error(error))
+    assert type(back) is FrozenError
+    assert functions(back.__context__) == ["raised", "inner"]

@@ -11,7 +11,7 @@ import pickle
 import re
 import traceback
 from collections.abc import Callable
-from operator import itemgetter
+from operator import itemgetter, setitem
 from typing import Any, TypedDict
 
 from superlearner._util.user_code import is_package_file
@@ -120,7 +120,8 @@ def with_chain(error: object, chain: Chain) -> Any:
     """Return an object that unpickles as `error` with the attribute for `restore_chain`; `error` is not changed."""
     if chain["earlier"] is None and not chain["members"]:
         return error
-    return Deferred(itemgetter(0), (error, Deferred(setattr, error, _ATTRIBUTE, chain)))
+    attach = Deferred(setitem, Deferred(vars, error), _ATTRIBUTE, chain)  # a frozen class refuses `setattr`
+    return Deferred(itemgetter(0), (error, attach))
 
 
 def restore_chain(error: BaseException) -> None:
