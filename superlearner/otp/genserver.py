@@ -81,7 +81,7 @@ class GenServer:
         ...     [rt.call("Tickets", "next") for _ in range(2)]
         ['ticket 1', 'ticket 2']
         """
-        raise _unhandled(self, "handle_call", f"but was called with {head(request)}")
+        raise _unhandled(self, "handle_call", f"but was called with {_described(request)}")
 
     def handle_cast(self, message: Any, state: Any) -> Any:
         """Return the new state, ``NoReply(state)`` or ``Stop(reason, state=...)``.
@@ -110,7 +110,7 @@ class GenServer:
         ...     rt.call("Basket", "items")
         ['book']
         """
-        raise _unhandled(self, "handle_cast", f"but received the cast {head(message)}")
+        raise _unhandled(self, "handle_cast", f"but received {_described(message)} as a cast")
 
     def handle_info(self, message: Any, state: Any) -> Any:
         """Handle any other message: from `send`, or a `Down`, `ExitSignal` or `Timeout`; return as from `handle_cast`.
@@ -146,13 +146,13 @@ class GenServer:
         key = (cls.__name__, "handle_info")
         is_deliberate = cls.handle_info is not GenServer.handle_info  # it has called super()
         if process is not None and not is_deliberate and process.kernel.misuse.is_new(key):
-            dropped = f"so the message {head(message)} was dropped"
+            dropped = f"so {_described(message)} was dropped"
             process.kernel.misuse.report(missing_handler(cls, "handle_info", dropped), key)
         return NoReply(state)
 
     def handle_continue(self, value: Any, state: Any) -> Any:
         """Handle ``continue_=value``, before any other message; return as from `handle_cast`."""
-        raise _unhandled(self, "handle_continue", f"but was continued with {head(value)}")
+        raise _unhandled(self, "handle_continue", f"but was continued with {_described(value)}")
 
     def terminate(self, reason: Any, state: Any) -> Any:
         """Clean up: called after `Stop`, after a handler has raised, and on shutdown if the process traps exits."""
@@ -192,6 +192,16 @@ class GenServer:
     def restore(self, saved: Any, state: Any) -> Any:
         """Return the state after a restart from a checkpoint, given the `saved` state and the one from `init`."""
         return NoReply(saved)
+
+
+def _described(message: Any) -> str:
+    """Refer to a message in a sentence.
+
+    >>> _described("tick"), _described({"password": "moonlight"})
+    ("the message 'tick'", 'a message of type dict')
+    """
+    summary = head(message)
+    return f"a message of type {summary}" if summary == type(message).__name__ else f"the message {summary}"
 
 
 def _unhandled(server: GenServer, handler: str, consequence: str) -> NotImplementedError:

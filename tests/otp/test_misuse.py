@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import functools
+
 import pytest
 
 from superlearner.errors import InvalidSpec, NoProcess, ProcessDied, StartFailed
@@ -112,6 +114,91 @@ def test_code_that_means_what_it_does_gets_no_warning(caplog):
     with Runtime(Deliberate) as rt:
         assert [rt.call("Deliberate", "go") for _ in range(2)] == ["done", "done"]
     assert caplog.messages == []
+
+
+def logged(method):
+    @functools.wraps(method)
+    def wrapper(*args):
+        return method(*args)
+
+    return wrapper
+
+
+class Roles(GenServer):
+    def on_role_change(self, role, state):
+        return role
+
+
+class ByName(Roles):
+    def handle_cast(self, message, state):
+        return getattr(self, f"on_{message[0]}")(message[1], state)
+
+
+class ByTable(Roles):
+    handlers = {"role_change": Roles.on_role_change}  # noqa: RUF012
+
+    def handle_cast(self, message, state):
+        return self.handlers[message[0]](self, message[1], state)
+
+
+class Decorated(Roles):
+    @logged
+    def handle_cast(self, message, state):
+        return self.on_role_change(message[1], state)
+
+
+@pytest.mark.parametrize("cls", [ByName, ByTable, Decorated])
+def test_method_that_is_called_indirectly_is_no_misspelt_callback(cls, caplog):
+    with Runtime(child(cls, name="member")) as rt:
+        rt.cast("member", ("role_change", "leader"))
+        assert rt.get_state("member") == "leader"
+    assert caplog.messages == []
+
+
+class Lazy:
+    @property
+    def __class__(self):
+        pytest.fail("the proxy was resolved")
+
+
+class Unhashable(type):
+    __hash__ = None
+
+
+def test_a_lazy_class_attribute_is_left_alone():
+    class Hall(Runner):
+        settings = Lazy()
+
+    with Runtime(Hall) as rt:
+        rt.send("Hall", "unhandled")
+        assert rt.call("Hall", id) == "done"
+
+
+def test_a_class_that_cannot_be_checked_still_runs():
+    with Runtime(Unhashable("Hall", (Runner,), {})) as rt:
+        assert rt.call("Hall", id) == "done"
+
+
+def test_unknown_names_are_reported_once_per_line(caplog):
+    def notify(_):
+        for number in range(50):
+            cast(f"listener-{number}", "tick")
+        cast("Runer", "tick")
+
+    with Runtime(Runner) as rt:
+        rt.call("Runner", notify)
+    optional, misspelt = caplog.messages
+    assert "'listener-0'" in optional
+    assert "Did you mean 'Runner'?" in misspelt
+
+
+def test_advice_on_missing_self_keeps_default_values(caplog):
+    class Hall(GenServer):
+        def init(seats=3):  # noqa: N805
+            return seats
+
+    with Runtime(Hall):
+        assert "Add it before seats." in caplog.text
 
 
 def test_missing_self_is_explained_to_the_caller():

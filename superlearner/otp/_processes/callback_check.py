@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Iterator
 from difflib import get_close_matches
-from types import FunctionType
+from types import CodeType, FunctionType
 from typing import Any
 from weakref import WeakKeyDictionary
 
@@ -31,9 +31,12 @@ _found: WeakKeyDictionary[type, tuple[Finding, ...]] = WeakKeyDictionary()
 
 def class_findings(cls: type) -> tuple[Finding, ...]:
     """Return what is wrong with the definitions of a GenServer's callbacks."""
-    if cls not in _found:
-        _found[cls] = tuple(_findings(cls))
-    return _found[cls]
+    try:
+        if cls not in _found:
+            _found[cls] = tuple(_findings(cls))
+        return _found[cls]
+    except Exception:  # advice must never stop a class that works, such as an unhashable one
+        return ()
 
 
 def missing_handler(cls: type, handler: str, consequence: str) -> Finding:
@@ -47,16 +50,33 @@ def missing_handler(cls: type, handler: str, consequence: str) -> Finding:
 
 
 def _members(cls: type) -> dict[str, Any]:
-    """Return the attributes of a class, without the defaults of `GenServer`."""
+    """Return the attributes of a class, without the defaults of `GenServer`.
+
+    Only methods and dicts keep their values: even `isinstance` would run the code of a lazy proxy.
+    """
     own = [base for base in cls.__mro__ if base.__module__ not in ("builtins", "superlearner.otp.genserver")]
-    return {name: member for base in reversed(own) for name, member in vars(base).items()}
+    return {
+        name: member if type(member) in (FunctionType, staticmethod, classmethod, dict) else None
+        for base in reversed(own)
+        for name, member in vars(base).items()
+    }
 
 
 def _used_names(members: dict[str, Any]) -> set[str]:
-    """Return the attributes and globals that a class's methods mention."""
-    codes = [member.__code__ for member in members.values() if isinstance(member, FunctionType)]
-    inner = [part for code in codes for part in code.co_consts if inspect.iscode(part)]
-    return {name for code in (*codes, *inner) for name in code.co_names}
+    """Return the attributes and globals that a class's methods mention, and the functions in its dispatch tables."""
+    names: set[str] = set()
+    codes: list[CodeType] = []
+    for member in members.values():
+        if type(member) is dict:
+            names.update(one.__name__ for one in [*member.values()] if type(one) is FunctionType)
+        elif member is not None:
+            functions = (member, inspect.unwrap(member))
+            codes += [one.__code__ for one in functions if isinstance(one, FunctionType)]
+    while codes:
+        code = codes.pop()
+        names.update(code.co_names)
+        codes += filter(inspect.iscode, code.co_consts)
+    return names
 
 
 def _findings(cls: type) -> Iterator[Finding]:
@@ -75,6 +95,8 @@ def _findings(cls: type) -> Iterator[Finding]:
             )
         elif problem := _parameter_problem(name, member):
             yield Finding.at(f"{cls.__name__}.{name} {problem}", member.__code__)
+    if "getattr" in used:
+        return  # it may call any of its methods, such as `on_role_change`, so none is known to be misspelt
     for name in _SILENT_DEFAULTS:
         if name not in members and (found := _near_miss(members, name, f"{cls.__name__} has no {name}.")):
             yield found
@@ -105,12 +127,18 @@ def _parameter_problem(name: str, method: FunctionType) -> str:
 
 
 def _missing_self(method: FunctionType) -> str:
-    parameters = ("self", *method.__code__.co_varnames[: method.__code__.co_argcount])
-    return f"is missing self, its first parameter. Write {method.__name__}({', '.join(parameters)})."
+    names = method.__code__.co_varnames[: method.__code__.co_argcount]
+    if method.__defaults__:  # a signature without them would be wrong, and they may be secret
+        advice = f"Add it before {names[0]}."
+    else:
+        advice = f"Write {method.__name__}({', '.join(('self', *names))})."
+    return f"is missing self, its first parameter. {advice}"
 
 
-def explain_refusal(cls: type, error: BaseException, *, is_server: bool = True) -> Finding | None:
+def explain_refusal(cls: object, error: BaseException, *, is_server: bool = True) -> Finding | None:
     """If Python has refused the arguments for a method of `cls`, add the cause to its `TypeError`, and return it."""
+    if not isinstance(cls, type):  # an actor's factory
+        return None
     if type(error) is not TypeError or len(error.args) != 1 or not isinstance(error.args[0], str):
         return None
     finding = _why_refused(cls, str(error), is_server=is_server)

@@ -122,12 +122,15 @@ class MisuseReporter:
         if type(target) is not str or target in self._names or "/" in target or target.startswith("<"):
             return
         # With aliases, this is a member of a network, which reports unknown names itself.
-        if self._kernel.aliases or len(self._names) >= _MAX_NAMES or not self.is_new(("name", logs)):
+        if self._kernel.aliases or len(self._names) >= _MAX_NAMES:
+            return
+        place = _at_caller("")  # once per line, because one line may compute any number of names
+        if not self.is_new(place):
             return
         near = get_close_matches(target[:_NAME_LENGTH], self._names, n=1)
         advice = f"Did you mean {near[0]!r}?" if near else _ABOUT_ADDRESSES
-        text = f"{target[:_NAME_LENGTH]!r} reached no process: none has registered that name in this sandbox. {advice}"
-        self.report(_at_caller(text), ("name", logs), logs=logs)
+        text = f"No process in this sandbox has registered the name {target[:_NAME_LENGTH]!r}. {advice}"
+        self.report(place._replace(text=text), place, logs=logs)
 
 
 def why_not_address(target: Any) -> str:
