@@ -56,7 +56,7 @@ def test_misuse_in_a_sandbox_is_shown_first_and_once(cluster, lesson, id, right,
         ("01", "counter", "request, sender, state", "state, sender, request", "wrong order"),
         ("01", "counter", "Reply(state + 1, state + 1)", "sl.otp.NoReply(state + 1)", "After NoReply"),
         ("05", "cards", KNOCK, f'import time; time.sleep(state["wait"]); {KNOCK}', "time.sleep blocks"),
-        ("05", "cards", 'call(state["bank"]', 'call("bank"', "'bank' reached no process"),
+        ("05", "cards", 'call(state["bank"]', 'call("bank"', "registered the name 'bank'"),
         ("05", "cards", KNOCK, "int(door)", "ValueError"),
         ("14", "breaker", "reply = await self.bank", "reply = self.bank", "missing an await"),
         ("15", "detector", "handle_info", "handle_inf", "has no handle_info"),
@@ -127,6 +127,26 @@ def test_experiment_under_a_forgotten_fault_is_not_judged(cluster, capsys):
     assert "are delayed by 0.01 s" in capsys.readouterr().out
     assert q.check("process").text.startswith("[not judged]")
     assert not Progress().entries(q.lesson.name)
+
+
+def test_opening_a_lesson_names_a_forgotten_fault(cluster, capsys):
+    with cluster.chaos.delay("alpha", "beta", 0.01):
+        sl.lesson("01", cluster)
+    assert "are delayed by 0.01 s" in capsys.readouterr().out
+    sl.lesson("01", cluster)
+    assert capsys.readouterr().out == ""
+
+
+def test_experiment_that_cannot_reach_the_scheduler_names_the_fault(capsys):
+    with VirtualCluster() as cluster:
+        q = questions("01", cluster)
+        with (
+            cluster.chaos.cut("client", "*"),
+            pytest.raises(sl.errors.ClusterSilent),
+            q.experiment("process"),
+        ):
+            pass
+    assert "the link between client and all others is cut" in capsys.readouterr().out
 
 
 def test_fault_that_ends_by_itself_is_waited_for(cluster):

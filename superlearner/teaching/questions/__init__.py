@@ -48,7 +48,7 @@ from superlearner.teaching.questions import (
 )
 from superlearner.teaching.questions.context import LessonContext, NoQuestion
 from superlearner.teaching.ui.experiment import Experiment
-from superlearner.teaching.ui.feedback import Shown, outcome_word, show_note
+from superlearner.teaching.ui.feedback import Shown, outcome_word, show, show_note
 
 __all__ = ["NoQuestion", "Questions", "lesson"]
 
@@ -81,6 +81,8 @@ def lesson(name: str, cluster: Any = None, *, progress: Progress | None = None) 
     if cluster is not None:
         if found.name in REAL_ONLY and not cluster.real:
             raise Unsupported(needs_real_cluster(found.name))
+        if faults := forgotten_faults(cluster):  # first, because they may make the next steps fail
+            show(results.active_faults(cluster, faults))
         acknowledge_own(cluster)
         restore_nodes(cluster)
     return Questions(found, progress or Progress(), cluster)

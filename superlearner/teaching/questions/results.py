@@ -22,7 +22,7 @@ from superlearner.views.text.error_text import explain
 
 HINT = "q.hint() gives a hint."
 REPLAY = "q.replay() shows it."
-_HEAL = "cluster.chaos.heal() ends all faults, also those of other notebooks. Then run this cell again."
+_HEAL = "cluster.chaos.heal() ends all faults, including those of other notebooks. Then run this cell again."
 
 
 def record(context: LessonContext, about: str, verdict: Verdict) -> str:
@@ -115,8 +115,18 @@ def show(
 def offer_to_heal(cluster: Any, question: Question, faults: tuple[str, ...]) -> Shown:
     """Show the faults because of which a run is not judged, with a button that heals them. Nothing is saved."""
     shown = show_verdict(not_judged(question.id, faults), question, notes=[_HEAL])
+    return _with_heal_button(shown, cluster, f"verdict {question.id}")
+
+
+def active_faults(cluster: Any, faults: tuple[str, ...]) -> Shown:
+    """Show the faults under which a lesson is opened, with a button that heals them."""
+    text = f"These faults were injected earlier, and affect every notebook on this cluster. {_HEAL}"
+    return _with_heal_button(show_note("Active faults", text, items=faults), cluster, "active faults")
+
+
+def _with_heal_button(shown: Shown, cluster: Any, key: str) -> Shown:
     widget = with_actions(shown.html, {"Heal all faults": partial(_heal, cluster)})
-    return replace(shown, widget=replace_widget(f"verdict {question.id}", widget))
+    return replace(shown, widget=replace_widget(key, widget))
 
 
 def _heal(cluster: Any) -> Shown:

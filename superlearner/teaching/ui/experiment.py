@@ -54,6 +54,18 @@ class Experiment(Observer):
 
     def __enter__(self) -> Self:
         self._faults = forgotten_faults(self._cluster)
+        try:
+            self._begin()
+        except (SuperlearnerError, KeyboardInterrupt):
+            if self._faults:  # they may have cut this notebook off from the scheduler
+                self._show_faults()
+            raise
+        return self
+
+    def _show_faults(self) -> None:
+        show(self._compare(Observation(forgotten_faults=self._faults)))
+
+    def _begin(self) -> None:
         self._other_nodes = None if self._faults else restore_nodes(self._cluster)
         self._record.left_over = {info.id for info in self._cluster.sandboxes()}
         with ExitStack() as cleanup:
@@ -64,7 +76,6 @@ class Experiment(Observer):
             cleanup.enter_context(observed_by(self))
             self._cleanup = cleanup.pop_all()
         self._is_running = True
-        return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
@@ -75,7 +86,7 @@ class Experiment(Observer):
         if self._faults and not self._runs:  # a simulated protocol is not affected
             # Also after an exception or an interrupt, which the faults may have caused.
             self._cleanup.close()
-            show(self._compare(Observation(forgotten_faults=self._faults)))
+            self._show_faults()
             return expected
         try:
             with interruptible():
