@@ -22,6 +22,8 @@ class Cell:
 
     def __init__(self) -> None:
         self.context = contextvars.copy_context()
+        #: Its code may redirect ``sys.stdout`` to a file, in which the output of sandboxes does not belong.
+        self.stdout = sys.stdout
         self.began = time.monotonic()
         self.ended: float | None = None
         #: Done when the next cell begins. It is marked as running, so that no waiter can cancel it for the others.

@@ -225,6 +225,7 @@ LIMITS = {
     "250 calls": "cluster.client.session_calls:_MAX_DURABLE_CALLS",
     "20,000 characters of each": "cluster.client.cell_output:MAX_PER_SANDBOX",
     "100,000 characters in all": "cluster.client.cell_output:MAX_PER_CELL",
+    "up to 2,000,000 characters": "cluster.client.cell_output:MAX_OVERWRITTEN",
     "1 s after a cell": "cluster.client.cell_output:GRACE",
     "at most 5 such exceptions": "cluster.client.unread_errors:MAX_LOGGED",
     "in a period of 10 s": "cluster.client.unread_errors:INTERVAL",

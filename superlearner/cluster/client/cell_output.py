@@ -18,6 +18,8 @@ from superlearner._util.running_cell import Cell, cells, in_running_cell
 #: Maximum characters that one cell shows of one sandbox, and of all together.
 MAX_PER_SANDBOX = 20_000
 MAX_PER_CELL = 100_000
+#: Lines that a progress bar has overwritten do not count, up to this many characters in a cell.
+MAX_OVERWRITTEN = 2_000_000
 #: Seconds for which a finished cell still shows output: its last line may be a cast, or a call that is still running.
 GRACE = 1.0
 #: A line, or the beginning of one. Progress bars end theirs with a carriage return.
@@ -52,6 +54,10 @@ class CellText:
         self._total = 0
         #: The sandbox whose last line is unfinished.
         self._unfinished: str | None = None
+        #: The size of the last line so far, and whether it has overwritten another.
+        self._line_size = 0
+        self._is_redrawn = False
+        self._overwritten = 0
 
     def room(self, sandbox: str) -> int:
         """Return how many more characters of a sandbox fit; negative once some were omitted."""
@@ -63,12 +69,16 @@ class CellText:
         for match in _LINE.finditer(output):
             if (room := self.room(sandbox)) < 0:
                 break
-            if self._unfinished not in (None, sandbox):
-                shown.append("\n")
+            if self._unfinished is not None and self._unfinished != sandbox:
+                # The progress bars of several sandboxes share one line, as in a terminal.
+                ending = "\r" if self._is_redrawn and match[0] == "\r" else "\n"
+                shown.append(ending)
+                self._end_line(self._unfinished, ending)
             line = match[0] if self._unfinished == sandbox else f"[{sandbox}] {match[0]}"
             size = min(len(line), room + 1)
             self._sizes[sandbox] += size
             self._total += size
+            self._line_size += size
             if size > room:
                 whose = "all sandboxes" if self._total > MAX_PER_CELL else sandbox
                 line = (
@@ -76,8 +86,19 @@ class CellText:
                     f"For the latest, use print(cluster.sandbox({sandbox!r}).logs()).\n"
                 )
             shown.append(line)
-            self._unfinished = None if line.endswith(("\n", "\r")) else sandbox
+            self._unfinished = sandbox
+            if line.endswith(("\n", "\r")):
+                self._end_line(sandbox, line[-1])
         return "".join(shown)
+
+    def _end_line(self, sandbox: str, ending: str) -> None:
+        self._is_redrawn = ending == "\r"
+        if self._is_redrawn and self._overwritten < MAX_OVERWRITTEN:
+            self._overwritten += self._line_size
+            self._sizes[sandbox] -= self._line_size
+            self._total -= self._line_size
+        self._line_size = 0
+        self._unfinished = None
 
 
 _texts: WeakKeyDictionary[Cell, CellText] = WeakKeyDictionary()
@@ -162,6 +183,6 @@ class CellOutput:
             if cell not in _texts:
                 _texts[cell] = CellText()
             if text := _texts[cell].add(sandbox, self._followed[sandbox].decode(data)):
-                # The cell may have redirected its output to a file. An error would close the node's channel.
+                # The stream may be closed, and an error here would close the node's channel.
                 with suppress(OSError, ValueError):
-                    in_running_cell(print, text, end="")
+                    in_running_cell(cell.stdout.write, text)

@@ -73,6 +73,8 @@ class SimulatedEnvironment(Environment):
         self.began = began
         self.pid = pid
         self._seed = seed
+        #: The standard input of this interpreter, which a host must not read.
+        self.terminal = sys.stdin
         #: The threads of a host; None for other processes.
         self.threads: SimulatedThreads | None = None
         #: Called before it opens a socket or looks up a host, and may refuse that by raising.
@@ -341,6 +343,8 @@ def _input(environment: SimulatedEnvironment, original: _Original, prompt: objec
     if environment.threads is None:  # not a host
         return original(prompt)
     environment.output.write(str(prompt))
+    if sys.stdin is not environment.terminal and (line := sys.stdin.readline()):  # the application's own
+        return line.removesuffix("\n")
     return prompts.refuse_input(prompt)
 
 

@@ -14,7 +14,7 @@ from superlearner.sandbox.host.prompts import BREAKPOINT_ADVICE, INPUT_ADVICE
 from tests.support.pace import scaled
 
 SETUP = """
-import logging, time
+import contextlib, io, logging, sys, time
 import dask
 import superlearner as sl
 from superlearner.otp import GenServer, Reply
@@ -60,16 +60,17 @@ class Notebook:
     def run(self, code, until=""):
         """Return what a cell writes to its streams, once it has finished and has written `until`."""
         cell = self.client.execute(code)
-        text = ""
+        streams = {"stdout": "", "stderr": ""}  # kept apart, since either may be flushed within a line
         has_finished = False
-        while not has_finished or until not in text:
+        while not has_finished or until not in "".join(streams.values()):
             message = self.runner.run(self.client.get_iopub_msg(timeout=scaled(60)))
             if message["parent_header"].get("msg_id") == cell:
                 content = message["content"]
                 assert message["msg_type"] != "error", "\n".join(content["traceback"])
-                text += content.get("text", "")
+                if message["msg_type"] == "stream":
+                    streams[content["name"]] += content["text"]
                 has_finished = has_finished or content.get("execution_state") == "idle"
-        return text
+        return "".join(streams.values())
 
     def shown(self, code):
         """Return what a cell shows, after a last line of ``talker`` has proved that its earlier output is in."""
@@ -164,6 +165,36 @@ with dask.config.set({"superlearner.notebook-output": False}):
     assert "unseen" in cluster.sandbox("talker").logs()
 """
     assert notebook.shown(code) == ""
+
+
+def test_output_stays_out_of_a_file_to_which_the_cell_prints(notebook):
+    code = """
+with contextlib.redirect_stdout(io.StringIO()) as report:
+    talker.say("working").result()
+    cluster.sandbox("talker").logs()
+assert report.getvalue() == ""
+"""
+    assert notebook.shown(code) == "[talker] working\n"
+
+
+def test_the_capture_magic_captures_the_output(notebook):
+    assert notebook.run("%%capture kept\ntalker.say('hi').result()\ncluster.sandbox('talker').logs()") == ""
+    assert notebook.shown("kept.show()") == "[talker] hi\n"
+
+
+def test_input_reads_the_applications_own_stream(notebook):
+    code = """
+def answer():
+    terminal = sys.stdin
+    sys.stdin = io.StringIO("yes")
+    try:
+        return input()
+    finally:
+        sys.stdin = terminal
+
+print(talker.run(answer).result())
+"""
+    assert notebook.shown(code) == "yes\n"
 
 
 def test_a_warning_appears_below_the_running_cell(notebook):

@@ -7,7 +7,7 @@ import asyncio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from superlearner.cluster.client.cell_output import MAX_PER_CELL, CellText
+from superlearner.cluster.client.cell_output import MAX_OVERWRITTEN, MAX_PER_CELL, CellText
 from superlearner.cluster.node.output_feed import WINDOW, OutputFeed
 
 
@@ -63,3 +63,16 @@ def test_many_sandboxes_share_the_limit_of_a_cell():
     shown = "".join(text.add(f"hall-{number}", "sold\n" * 100) for number in range(200))
     assert MAX_PER_CELL < len(shown) < MAX_PER_CELL + 200
     assert shown.count("omits further output of all sandboxes") == 1
+
+
+def test_progress_bars_leave_room_for_the_result():
+    text = CellText()
+    shown = "".join(text.add(name, f"\r{step:60}") for step in range(2000) for name in ("hall", "bank"))
+    assert "\n" not in shown
+    assert text.add("hall", "sold out\n") == "\n[hall] sold out\n"
+
+
+def test_an_endless_progress_bar_is_cut():
+    shown = CellText().add("hall", f"{'#' * 1000}\r" * 5000)
+    assert len(shown) < MAX_OVERWRITTEN + MAX_PER_CELL
+    assert shown.count("omits further output") == 1
