@@ -35,6 +35,12 @@ T = TypeVar("T")
 _COMMAND_TIMEOUT = 5.0
 #: Seconds that an actor has to report its blocking calls.
 _BUSY_TIMEOUT = 1.0
+#: How the message of a timeout ends.
+_BEFORE_CANCEL = (
+    "it was not cancelled. Call result() again, or await the future. If it is stuck, cancel() it and then restart the "
+    "actor's sandbox."
+)
+_AFTER_CANCEL = "cancel() does not interrupt a running method. To end it, restart the actor's sandbox."
 _NOT_RETRIED = "The call was cancelled, so it was not retried. It may have taken effect: check the state."
 
 
@@ -168,10 +174,8 @@ class ActorFuture(Future[T]):
             within = timeout if isinstance(timeout, str) or limit is None else f"{limit:g} s"
             why = self._why_waiting()
             because = f": {why}" if why else ""
-            raise TimeoutError(
-                f"The method did not finish within {within}{because}; it was not cancelled. "
-                "Call result() again, or await the future."
-            ) from None
+            advice = _AFTER_CANCEL if self._cancel_requested else _BEFORE_CANCEL
+            raise TimeoutError(f"The method did not finish within {within}{because}; {advice}") from None
         if error is not None and self._unread is not None:
             self._unread.dismiss()
         return error
@@ -191,9 +195,8 @@ class ActorFuture(Future[T]):
             asking = asyncio.run_coroutine_threadsafe(self._cancel(), self._loop)
             if running_loop() is not self._loop:
                 if not self._simulated:
-                    with contextlib.suppress(
-                        CancelledError
-                    ):  # the call has ended, or the connection was closed
+                    # The question is cancelled when the call ends or the connection closes.
+                    with contextlib.suppress(CancelledError):
                         asking.result()
                 elif self._loop.wait_until is not None:  # type: ignore[attr-defined]
                     self._loop.wait_until(math.inf, asking.done)  # type: ignore[attr-defined]

@@ -168,3 +168,12 @@ def test_a_running_call_still_returns_its_result(simulated, caller_on, log):
     simulated.sleep(1)
     assert not caller("cancel")
     assert caller("outcome") == "page"
+
+
+def test_a_timeout_names_the_next_step_to_end_a_stuck_call(simulated, log):
+    call = simulated.actor(Fetcher, durable=True).fetch(log, 1000)
+    with pytest.raises(TimeoutError, match=r"cancel\(\) it and then restart"):
+        call.result(timeout=1)
+    assert not call.cancel()
+    with pytest.raises(TimeoutError, match=r"does not interrupt a running method\. To end it, restart"):
+        call.result(timeout=1)
