@@ -231,8 +231,8 @@ class Cluster(Manager[Mode]):
 
     async def _find_actor(self, name: str) -> Actor:
         actor = await super()._find_actor(name)
-        if isinstance(self._session, PersistentSession):  # a notebook defines its classes after the start
-            await self._session.check_code(name)
+        if isinstance(self._session, PersistentSession):
+            await self._session.check_again(name)
         return actor
 
     async def _scale(self, n: int) -> None:

@@ -25,7 +25,7 @@ from superlearner.cluster.storage.connection_file import JOURNAL, ConnectionInfo
 from superlearner.cluster.storage.state_dir import LOCK, StateDirectory
 from superlearner.core.info import SandboxInfo
 from superlearner.errors import InvalidSpec, SuperlearnerError, in_words
-from superlearner.otp.lowlevel import class_identity
+from superlearner.otp.lowlevel import edited_names
 from superlearner.sandbox.host.actor import UNNAMED_ACTOR
 from superlearner.sandbox.pickling import payload
 
@@ -34,8 +34,8 @@ _OWNER_LOCK = "owner.lock"
 #: Seconds between two checks during a wait, and after which the wait for sandboxes is announced.
 _POLL = 0.02
 _QUIET = 10.0
-#: Seconds that a sandbox has to list its classes.
-_CLASSES_TIMEOUT = 5.0
+#: Seconds that a sandbox has to describe its code.
+_CODE_TIMEOUT = 5.0
 #: The owner's lock of each directory. A cluster runs until it is closed, even if its session is garbage collected.
 _owned: dict[Path, ExitStack] = {}
 
@@ -56,9 +56,9 @@ class PersistentSession(Session):
             )
         self._path = local_path(state_dir, "state_dir").expanduser().resolve()
         self._start = start
-        #: The sandboxes that did not run after the start, and those that were reported to run other code.
+        #: The sandboxes that did not run after the start, and those in whose code it found no edits.
         self._not_running: set[str] = set()
-        self._outdated: set[str] = set()
+        self._seem_unedited: set[str] = set()
         super().__init__(self._start_cluster, asynchronous=asynchronous, stop=self._stop_cluster)
 
     async def open(self) -> None:
@@ -146,33 +146,33 @@ class PersistentSession(Session):
         for info in sandboxes:
             if info.status not in {"running", "stopped"}:
                 logger.warning("superlearner: sandbox %r is not running: %s", info.id, _explain(info))
-        await asyncio.gather(*(self.check_code(info.id) for info in sandboxes))
+        running = [info.id for info in sandboxes if info.status == "running"]
+        await asyncio.gather(*map(self._report_edits, running))
 
-    async def check_code(self, sandbox: str) -> None:
-        """Warn once if this program defines a class of which a sandbox has only other versions."""
-        if sandbox in self._outdated or sandbox in self._not_running:
-            return
+    async def check_again(self, sandbox: str) -> None:
+        """Repeat the start's search for edits, once: a notebook defines its classes after the start."""
+        if sandbox in self._seem_unedited:
+            await self._report_edits(sandbox)
+            self._seem_unedited.discard(sandbox)
+
+    async def _report_edits(self, sandbox: str) -> None:
+        """Warn if this program's code differs from a sandbox's."""
         try:
             stored = await self.transport.request(
-                "command", sandbox, "class_ids", payload.dumps(((), {})), timeout=_CLASSES_TIMEOUT
+                "command", sandbox, "stored_code", payload.dumps(((), {})), timeout=_CODE_TIMEOUT
             )
         except SuperlearnerError:  # its calls report why it does not respond
-            return
-        defined = {class_identity.defined(*id.name) for id in stored if not id.number}
-        edited = [
-            cls.__qualname__
-            for cls in defined
-            if cls is not None and class_identity.identify(cls).id not in stored
-        ]
-        if edited:
-            self._outdated.add(sandbox)
+            stored = {}
+        if edited := edited_names(stored):
             logger.warning(
-                "superlearner: sandbox %r has another version of %s than this program. It runs its stored code until "
-                "you call cluster.sandbox(%r).reload(...), which keeps its state.",
+                "superlearner: sandbox %r has another version of %s than this program. To run the current code, "
+                "call cluster.sandbox(%r).reload(...), which keeps its state.",
                 sandbox,
-                ", ".join(sorted(edited)),
+                ", ".join(edited),
                 sandbox,
             )
+        else:
+            self._seem_unedited.add(sandbox)
 
     # -- Stopping
 

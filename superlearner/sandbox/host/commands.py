@@ -17,6 +17,7 @@ from superlearner.otp.lowlevel import (
     collect_discarded,
     reloading,
     snapshots,
+    stored_code,
     stored_functions,
     unpickling,
 )
@@ -44,7 +45,7 @@ UNSAVED_COMMANDS = frozenset(
         *("kill", "terminate", "crash"),
         *("tree", "processes", "process", "events", "trace", "whereis", "which_children", "count_children"),
         *("start_trace", "read_trace", "stop_trace", "held_actors", "blocking_calls"),
-        *("cancel_call", "acknowledge", "class_ids", "stored_functions"),
+        *("cancel_call", "acknowledge", "class_ids", "stored_code", "stored_functions"),
     }
 )
 
@@ -129,6 +130,7 @@ class CommandRunner:
             "blocking_calls": self._blocking_calls,
             "cancel_call": self._cancel_call,
             "class_ids": class_identity.known_ids,
+            "stored_code": stored_code,
             "stored_functions": self._stored_functions,
             "acknowledge": self._requests.evict,
         }

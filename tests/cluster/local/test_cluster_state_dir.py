@@ -134,6 +134,56 @@ def test_the_script_of_the_manual_remembers_its_runs_after_kills_and_edits(tmp_p
     assert second.stderr == ""
 
 
+SHOP = """
+import functools, sys
+from dataclasses import dataclass
+import superlearner as sl
+
+RATE = 100
+PRICES = {"pear": 100}
+WORDS = set("unchanged")
+SEEN = []
+
+@functools.cache
+def fee():
+    return 100
+
+@dataclass
+class Till:
+    cash: int = 0
+
+with sl.Cluster(nodes=1, state_dir="state") as cluster:
+    tills = [cluster.actor(Till, name="till", get_if_exists=True)]
+
+    class Shop:
+        limit = 100
+
+        def total(self):
+            SEEN.append(len(WORDS) + len(tills))
+            return RATE + PRICES["pear"] + fee() + self.limit
+
+    shop = cluster.actor(Shop, name="shop", durable=True, get_if_exists=True)
+    if "reload" in sys.argv:
+        cluster.sandbox("shop").reload(Shop)
+    print(shop.total().result())
+"""
+
+
+@pytest.mark.slow
+def test_edited_constants_and_helpers_are_named_until_a_reload(tmp_path):
+    def run(script, *args):
+        (tmp_path / "script.py").write_text(script, "utf-8")
+        command = [sys.executable, "script.py", *args]
+        done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=True)
+        return int(done.stdout), re.findall("has another version of (.*) than", done.stderr)
+
+    edited = SHOP.replace("100", "200")
+    assert run(SHOP) == (400, [])
+    assert run(edited, "reload") == (800, ["PRICES, RATE, Shop.limit, fee"])
+    assert run(edited) == (800, [])
+    assert run(SHOP) == (800, ["PRICES, RATE, Shop.limit, fee"])
+
+
 @pytest.mark.slow
 def test_groups_and_children_are_restored_and_a_failed_restore_keeps_its_state(tmp_path, caplog):
     file = tmp_path / "weights"
