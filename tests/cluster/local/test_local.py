@@ -99,7 +99,8 @@ def test_stopping_dead_cluster_spares_its_successor(own_folders):
 
 def test_stop_reports_success_even_if_deletion_fails(tmp_path):
     (tmp_path / STARTING).mkdir()  # makes the path unwritable
-    ended = ConnectionInfo("tls://x", 1, 0.0, ("alpha",), {}, state=str(tmp_path / "cluster"))
+    path = str(tmp_path / "connection.json")  # of the shared cluster, the only one whose state is deleted
+    ended = ConnectionInfo("tls://x", 1, 0.0, ("alpha",), {}, path=path, state=str(tmp_path / "cluster"))
     with pytest.raises(
         SuperlearnerError, match="the cluster has stopped, but its sandboxes were not deleted"
     ):
