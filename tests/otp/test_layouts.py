@@ -121,6 +121,21 @@ def test_an_enum_may_have_a_fallback_for_unknown_members(install):
         assert pickle.loads(saved) is old.Status.UNKNOWN
 
 
+@pytest.mark.parametrize("naming", ["pass", "made._name_ = 'UNKNOWN'"])
+def test_what_missing_has_made_keeps_its_value(install, naming):
+    source = f"""
+class Code(int, Enum):
+    UNKNOWN = 0
+    @classmethod
+    def _missing_(cls, value):
+        made = int.__new__(cls, value)
+        made._value_ = value
+        {naming}
+        return made
+"""
+    assert pickle.loads(dumps(install(source).Code(7))).value == 7
+
+
 def test_a_named_combination_gains_no_flags(install):
     saved = dumps(install("class Rights(IntFlag): READ = 1; WRITE = 2; ALL = 3").Rights(3))
     rights = install("class Rights(IntFlag): ADMIN = 1; READ = 2; WRITE = 4; ALL = 7").Rights
@@ -162,6 +177,36 @@ def test_fields_that_do_not_fit_are_refused(install, row, fields):
 def test_a_slotted_dataclass_may_change_its_options(install, before, options):
     saved = dumps(install(before + "a: int").Row(1))
     assert install(f"@dataclass({options})\nclass Row: a: int").Row(1) == pickle.loads(saved)
+
+
+@each_row
+def test_a_class_without_fields_gains_one(install, row):
+    saved = dumps(install(row + "pass").Row())
+    install(row + "a: int = 1")
+    assert pickle.loads(saved).a == 1
+
+
+@pytest.mark.parametrize("added", ["", "; new: int = 0"])
+def test_a_pydantic_dataclass_keeps_its_derived_field(install, added):
+    source = f"""
+from pydantic.dataclasses import dataclass
+{FROZEN}def __post_init__(self): object.__setattr__(self, "double", 2 * self.a)
+    a: int; double: int = field(init=False)"""
+    saved = dumps(install(source).Row(3))
+    assert install(source + added).Row(3) == pickle.loads(saved)
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "import collections\n@dataclass(slots=True, init=False)\nclass Odd(collections.Counter): pass",
+        TUPLE + "a: int = 1\nclass Odd(Row): _fields = property(lambda self: ('a',))",
+    ],
+    ids=["inherited reduce", "computed fields"],
+)
+def test_a_class_that_only_resembles_these_is_left_to_pickle(install, source):
+    value = install(source).Odd()
+    assert payload.dumps_message(value) == pickle.dumps(value, 5)
 
 
 def test_a_named_tuple_does_not_load_as_an_empty_dataclass(install):

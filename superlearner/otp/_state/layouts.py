@@ -35,7 +35,7 @@ from superlearner.otp._state.reduction import Reducer, default_reducer
 _CACHED_LAYOUTS = 512
 #: The methods by which a class decides what pickle stores, and the modules of their standard versions.
 _HOOKS = ("__reduce_ex__", "__reduce__", "__getstate__", "__getnewargs__", "__getnewargs_ex__")
-_STANDARD = ("collections", "dataclasses")
+_STANDARD = (("__getnewargs__", "collections"), ("__getstate__", "dataclasses"))
 #: Hashes of a member's name and value. Each message has them for all members, and an enum may have hundreds.
 _MEMBER = struct.Struct("<II")
 
@@ -84,8 +84,8 @@ class _EnumLayout(Layout):
         return b"".join(_MEMBER.pack(*_hashes(*item)) for item in self.cls.__members__.items())
 
     def reduce(self, obj: Any) -> tuple[Any, ...]:
-        name = obj._name_
-        is_named = name in self._members
+        name = getattr(obj, "_name_", "")  # what `_missing_` makes may have no name, or that of a member
+        is_named = self._members.get(name) is obj
         if isinstance(obj, enum.Flag):
             flags, unnamed = split_flags(obj)
             # A name such as ALL may later stand for more flags.
@@ -190,17 +190,22 @@ class _DataclassLayout(Layout):
         super().__init__(cls, names)
         self._has_own_setstate = has_own_setstate(cls)
         self._fits = self.is_current and _is_slotted_dataclass(cls)
-        self._fields = field_names(cls) if is_model(cls) else self.names
+        self._fields = self._current_names() if is_model(cls) else self.names
 
     def _current_names(self) -> tuple[str, ...]:
+        if dataclasses.is_dataclass(self.cls):  # pydantic's own list omits some fields that pickle stores
+            return tuple(field.name for field in dataclasses.fields(self.cls))
         return tuple(field_names(self.cls))
 
     def reduce(self, obj: Any) -> tuple[Any, ...]:
-        return *default_reducer(obj), self  # as the function that sets the state
+        make, args, state, items, pairs = default_reducer(obj)
+        # The layout sets the state. Pickle would skip that for None, and leave new fields without their defaults.
+        return make, args, {} if state is None else state, items, pairs, self
 
     def __call__(self, obj: Any, state: Any) -> None:
         if self._has_own_setstate:
-            obj.__setstate__(state)
+            if state != {}:
+                obj.__setstate__(state)
         elif type(state) is list:  # the fields of a frozen class
             self._set_frozen(obj, state)
         elif type(state) is tuple:
@@ -219,9 +224,8 @@ class _DataclassLayout(Layout):
     def _set_mutable(self, obj: Any, attributes: dict[str, Any] | None, slots: dict[str, Any]) -> None:
         is_frozen_now = hasattr(self.cls, "__setstate__")
         if not self._fits or is_frozen_now:
-            self._upgrade(
-                obj, (attributes or {}) | slots, may_rename=False
-            )  # pickle too matches them by name
+            # Pickle too matches these fields by name.
+            self._upgrade(obj, (attributes or {}) | slots, may_rename=False)
             return
         if attributes:
             vars(obj).update(attributes)
@@ -237,7 +241,8 @@ class _DataclassLayout(Layout):
 
 @functools.lru_cache(_CACHED_LAYOUTS)
 def _upgrade_from(names: tuple[str, ...], cls: type) -> Upgrade:
-    return Upgrade(object, cls, names)
+    # It would drop a field that pydantic does not list; as a mere attribute, that keeps its value.
+    return Upgrade(object, cls, tuple(name for name in field_names(cls) if name in names))
 
 
 def _match_fields(cls: type, old: Sequence[str], new: Sequence[str], *, may_rename: bool) -> dict[str, str]:
@@ -329,7 +334,7 @@ def _reducer(kind: str, cls: type) -> Reducer | None:
 
 
 def _is_named_tuple(cls: type) -> bool:
-    return issubclass(cls, tuple) and hasattr(cls, "_fields")
+    return issubclass(cls, tuple) and isinstance(getattr(cls, "_fields", None), tuple)
 
 
 def _is_slotted_dataclass(cls: type) -> bool:
@@ -342,7 +347,8 @@ def _customises_pickling(cls: type) -> bool:
         return cls.__reduce_ex__ not in (enum.Enum.__reduce_ex__, enum.Flag.__reduce_ex__)
     for name in _HOOKS:
         hook = getattr(cls, name, None)
-        if hook is not getattr(object, name, None) and getattr(hook, "__module__", None) not in _STANDARD:
+        module = getattr(hook, "__module__", None)
+        if hook is not getattr(object, name, None) and (name, module) not in _STANDARD:
             return True
     return False
 
