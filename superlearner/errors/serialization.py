@@ -84,8 +84,8 @@ class ClassMismatch(SuperlearnerError):
     code = "class_mismatch"
     template = "Sandbox {sandbox!r} has another version of the class {class_name}; the call was not executed."
     advice = (
-        "If the sandbox has the newer version, update the calling program. Otherwise, reload the sandbox. "
-        "The setting class-mismatch decides whether such calls are refused."
+        "If the sandbox has the newer version, update the calling program. Otherwise, reload the sandbox, or "
+        "upgrade its package and restart it. The setting class-mismatch decides whether such calls are refused."
     )
 
     #: The sandbox that was called.

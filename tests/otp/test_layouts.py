@@ -15,6 +15,7 @@ from superlearner import DurableDict
 from superlearner.errors import NotSerializable
 from superlearner.otp._state.conversion import converted
 from superlearner.otp._state.durable_dict import Saving, loading, peek
+from superlearner.otp._state.layouts import collecting_changes
 from superlearner.otp._state.loadable import Unloadable
 from superlearner.otp._state.model_upgrade import Mismatch
 from superlearner.otp._state.snapshot import dumps
@@ -114,6 +115,31 @@ def test_a_removed_member_does_not_load_as_another(install, cls, names):
         pickle.loads(saved)
 
 
+@pytest.mark.parametrize("body", ["REFUNDED = 2", "_missing_ = classmethod(lambda cls, value: cls.OPEN)"])
+def test_a_checkpoint_refuses_a_missing_member_in_site_packages(install, body):
+    saved = dumps(install(ENUM + "OPEN = 1; PAID = 2", "site-packages").Status.PAID)
+    install(f"{ENUM}OPEN = 1; {body}", "site-packages")
+    with collecting_changes(), pytest.raises(Mismatch, match="no member PAID"):
+        pickle.loads(saved)
+
+
+@pytest.mark.parametrize(
+    ("sender", "receiver"),
+    [("A = 1; NEW = 2; LATEST = NEW", "A = 1; LATEST = A"), ("NEW = 1; A = NEW; B = NEW", "A = 1; B = 2")],
+    ids=["moved", "merged"],
+)
+def test_an_alias_that_is_no_rename_identifies_nothing(install, sender, receiver):
+    saved = dumps(install(ENUM + sender).Status.NEW)
+    install(ENUM + receiver)
+    with pytest.raises(Mismatch, match="no member NEW"):
+        pickle.loads(saved)
+
+
+def test_an_alias_may_be_assigned_after_the_class(install):
+    saved = dumps(install(ENUM + "PAID = 1").Status.PAID)
+    assert install(ENUM + "SETTLED = 2\nStatus.PAID = Status.SETTLED").Status.SETTLED is pickle.loads(saved)
+
+
 def test_an_enum_may_have_a_fallback_for_unknown_members(install):
     saved = dumps(install(ENUM + "UNKNOWN = 0; SENT = 1").Status.SENT)
     old = install(ENUM + "UNKNOWN = 0; _missing_ = classmethod(lambda cls, value: cls.UNKNOWN)")
@@ -156,11 +182,29 @@ def test_a_field_that_is_renamed_in_place_loads_with_a_warning(install, row):
 
 
 @each_row
-def test_a_removed_field_is_dropped_with_a_warning(install, row):
+def test_a_checkpoint_drops_a_removed_field_and_reports_it(install, row):
     saved = dumps(install(row + "a: int; b: int").Row(1, 2))
     new = install(row + "b: int")
-    with pytest.warns(UserWarning, match="no field a, so its values were dropped"):
+    with collecting_changes() as changes:
         assert pickle.loads(saved) == new.Row(2)
+    assert changes == {"orders.Row has no field a, so its values were dropped"}
+
+
+@pytest.mark.parametrize("row", [TUPLE, MUTABLE], ids=["tuple", "mutable"])
+def test_a_message_with_an_unknown_field_is_refused(install, row):
+    sent = payload.dumps_message(install(row + "amount: int; currency: str").Row(500, "JPY"))
+    install(row + "amount: int")
+    with pytest.raises(NotSerializable, match="Row has no field currency"):
+        payload.loads(sent)
+
+
+def test_an_unknown_field_of_a_frozen_dataclass_is_one_conflict(install):
+    new = install(FROZEN + "a: int; b: int")
+    sent = payload.dumps_message([new.Row(1, 2), new.Row(3, 4)])
+    old = install(FROZEN + "a: int")
+    rows, conflicts = payload.loads_comparing(sent, "the request")
+    assert rows == [old.Row(1), old.Row(3)]
+    assert conflicts == [("orders.Row", "orders.Row has no field b, so its values were dropped")]
 
 
 @each_row

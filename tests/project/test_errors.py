@@ -417,8 +417,8 @@ ERRORS = [
         True,
         "Sandbox 'shop' has another version of the class Sku; the call was not executed.",
         (
-            "If the sandbox has the newer version, update the calling program. Otherwise, reload the sandbox. "
-            "The setting class-mismatch decides whether such calls are refused."
+            "If the sandbox has the newer version, update the calling program. Otherwise, reload the sandbox, or "
+            "upgrade its package and restart it. The setting class-mismatch decides whether such calls are refused."
         ),
     ),
     (

@@ -10,10 +10,10 @@ from superlearner.core.history import Event
 
 #: What a sandbox did with a call or a message.
 Outcome = Literal["accepted", "refused", "dropped"]
-_UPDATE = "Update the sender, or reload the sandbox if the sender has the newer version."
+_UPDATE = "Update the sender, or upgrade the sandbox if the sender has the newer version."
 _REPAIR = (
-    "Its state may now hold both versions, as separate keys. Give all senders the newest code, and then reload. "
-    "To prevent this, set superlearner.class-mismatch to refuse."
+    "Its state may now hold misread values, or both versions as separate keys. Give all senders the newest code, and "
+    "then upgrade the sandbox. To prevent this, set superlearner.class-mismatch to refuse."
 )
 
 

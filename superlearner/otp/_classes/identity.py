@@ -57,8 +57,16 @@ class ClassId(NamedTuple):
         return self.module, self.qualname
 
 
-#: Two conflicting definitions of one name.
-Conflict = tuple[ClassId, ClassId]
+class PackageConflict(NamedTuple):
+    """A member or field that the receiver's version of a package lacks; stored replies refer to this class."""
+
+    class_name: str
+    #: What became of it, as a clause.
+    change: str
+
+
+#: Two conflicting definitions of one name, or a difference between two versions of a package.
+Conflict = tuple[ClassId, ClassId] | PackageConflict
 
 
 @dataclass

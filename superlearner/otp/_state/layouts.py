@@ -5,7 +5,8 @@ also has a `Layout` for each such class: the names that it had then. The layout 
 finds, or raises `Mismatch`. A class that is pickled by value needs none, as it travels with its objects.
 
 A new name in the place of a missing one is taken for a rename, as pickle would take it. It may be a replacement
-instead, so that is reported, as is a dropped field.
+instead, so that is reported, as is a dropped field. Such guesses exist only to keep loading what release 0.5.0 loaded.
+So a checkpoint makes none for the enums of library code, and a message drops only a frozen dataclass's fields.
 
 Stored data refers to `_layout` and `_combine` by name, and depends on the arguments with which a layout is called.
 """
@@ -26,8 +27,9 @@ from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from typing import Any, ClassVar
 
+from superlearner.otp._classes import identity
 from superlearner.otp._classes.copied_modules import is_by_name
-from superlearner.otp._classes.fingerprints import SCALARS, fingerprint
+from superlearner.otp._classes.fingerprints import SCALARS, fingerprint, is_library_code
 from superlearner.otp._classes.models import is_model
 from superlearner.otp._state.model_upgrade import Mismatch, Upgrade, field_names, has_own_setstate
 from superlearner.otp._state.reduction import Reducer, default_reducer
@@ -97,19 +99,30 @@ class _EnumLayout(Layout):
         return self, (value, name, *self._aliases.get(name, ()))
 
     def __call__(self, value: Any, name: str, *aliases: str) -> Any:
-        for known in (name, *aliases):
-            if known in self._members:
-                return self._members[known]
+        if name in self._members:
+            return self._members[name]
+        member = self._aliased(name, aliases)
+        if member is not None:
+            return member
 
         member = self._renamed.get(_name_hash(name))
         if member is None:
             member = self._fallback(value)
-        if member is None:
+        if member is None or (_is_restoring() and is_library_code(self.cls)):
             raise Mismatch(
                 f"{_title(self.cls)} has no member {name}; keep it, or make it an alias of another one"
             )
-        _report(f"{_title(self.cls)} has no member {name}, so it was loaded as {member._name_}")
+        _report(self.cls, f"has no member {name}, so it was loaded as {member._name_}")
         return member
+
+    def _aliased(self, name: str, aliases: Sequence[str]) -> Any:
+        """Return the member that an alias in either version makes of a missing one; None unless there is just one."""
+        assigned = getattr(self.cls, name, None)  # an alias from outside the class's body
+        if isinstance(assigned, self.cls):
+            return assigned
+        # A name that is an alias on both sides, such as LATEST, may stand for different members.
+        found = [member for member in self.cls if member._name_ in aliases]
+        return found[0] if len(found) == 1 else None
 
     @functools.cached_property
     def _renamed(self) -> dict[int, Any]:
@@ -169,7 +182,7 @@ class _TupleLayout(Layout):
         if self.is_current:
             return cls.__new__(cls, *values)
 
-        targets = _match_fields(cls, self.names, cls._fields, may_rename=True)
+        targets = _match_fields(cls, self.names, cls._fields, may_rename=True, may_drop=_is_restoring())
         fields = {
             targets[name]: value for name, value in zip(self.names, values, strict=True) if name in targets
         }
@@ -216,7 +229,7 @@ class _DataclassLayout(Layout):
     def _set_frozen(self, obj: Any, values: list[Any]) -> None:
         fields = zip(self.names, values, strict=True)
         if not self._fits:
-            self._upgrade(obj, dict(fields), may_rename=True)
+            self._upgrade(obj, dict(fields), was_frozen=True)
             return
         for name, value in fields:
             object.__setattr__(obj, name, value)
@@ -224,16 +237,17 @@ class _DataclassLayout(Layout):
     def _set_mutable(self, obj: Any, attributes: dict[str, Any] | None, slots: dict[str, Any]) -> None:
         is_frozen_now = hasattr(self.cls, "__setstate__")
         if not self._fits or is_frozen_now:
-            # Pickle too matches these fields by name.
-            self._upgrade(obj, (attributes or {}) | slots, may_rename=False)
+            self._upgrade(obj, (attributes or {}) | slots, was_frozen=False)
             return
         if attributes:
             vars(obj).update(attributes)
         for name, value in slots.items():
             setattr(obj, name, value)
 
-    def _upgrade(self, obj: Any, values: dict[str, Any], *, may_rename: bool) -> None:
-        targets = _match_fields(self.cls, self.names, self._fields, may_rename=may_rename)
+    def _upgrade(self, obj: Any, values: dict[str, Any], *, was_frozen: bool) -> None:
+        # Pickle matches a frozen class's fields by position, and ignores extra ones. It matches others by name.
+        may_drop = was_frozen or _is_restoring()
+        targets = _match_fields(self.cls, self.names, self._fields, may_rename=was_frozen, may_drop=may_drop)
         dropped = self.names - targets.keys()
         kept = {targets.get(name, name): value for name, value in values.items() if name not in dropped}
         _upgrade_from(tuple(targets.values()), self.cls).set_state(obj, [kept])
@@ -245,14 +259,18 @@ def _upgrade_from(names: tuple[str, ...], cls: type) -> Upgrade:
     return Upgrade(object, cls, tuple(name for name in field_names(cls) if name in names))
 
 
-def _match_fields(cls: type, old: Sequence[str], new: Sequence[str], *, may_rename: bool) -> dict[str, str]:
+def _match_fields(
+    cls: type, old: Sequence[str], new: Sequence[str], *, may_rename: bool, may_drop: bool
+) -> dict[str, str]:
     """Return the new name of each old field that is kept."""
     kept = [name for name in old if name in new]
     removed = [name for name in old if name not in new]
     added = [name for name in new if name not in old]
     if not (removed and added):
         for name in removed:
-            _report(f"{_title(cls)} has no field {name}, so its values were dropped")
+            if not may_drop:
+                raise Mismatch(f"{_title(cls)} has no field {name}")
+            _report(cls, f"has no field {name}, so its values were dropped")
         return {name: name for name in kept}
 
     targets = dict(zip(old, new, strict=False))
@@ -262,7 +280,7 @@ def _match_fields(cls: type, old: Sequence[str], new: Sequence[str], *, may_rena
             "separate upgrades, or convert a dataclass in __setstate__"
         )
     for name in removed:
-        _report(f"{_title(cls)} has no field {name}, so it was loaded as {targets[name]}")
+        _report(cls, f"has no field {name}, so it was loaded as {targets[name]}")
     return targets
 
 
@@ -277,7 +295,7 @@ _changes: ContextVar[set[str]] = ContextVar("changes")
 
 @contextmanager
 def collecting_changes() -> Iterator[set[str]]:
-    """Collect what unpickling renames or drops within the block, instead of warning about it."""
+    """Load a checkpoint within the block: collect what is renamed or dropped, instead of warning about it."""
     changes: set[str] = set()
     token = _changes.set(changes)
     try:
@@ -286,10 +304,20 @@ def collecting_changes() -> Iterator[set[str]]:
         _changes.reset(token)
 
 
-def _report(change: str) -> None:
-    changes = _changes.get(None)
-    if changes is not None:
-        changes.add(change)
+def _is_restoring() -> bool:
+    return _changes.get(None) is not None
+
+
+def _report(cls: type, predicate: str) -> None:
+    change = f"{_title(cls)} {predicate}"
+    if _is_restoring():
+        _changes.get().add(change)
+        return
+    conflicts = identity.thread.conflicts
+    if conflicts is not None:
+        conflict = identity.PackageConflict(_title(cls), change)
+        if conflict not in conflicts:
+            conflicts.append(conflict)
         return
     # The caller may be the connection's thread, so its stack says nothing.
     warnings.warn(

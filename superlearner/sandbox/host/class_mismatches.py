@@ -11,7 +11,7 @@ from functools import partial
 from superlearner._util.clocks import monotonic
 from superlearner.core.health.class_mismatch import Outcome, describe
 from superlearner.errors import ClassMismatch
-from superlearner.otp.lowlevel import Conflict, Kernel
+from superlearner.otp.lowlevel import Conflict, Kernel, class_identity
 
 #: Minimum seconds between two equal events.
 _REPORT_INTERVAL = 60.0
@@ -39,8 +39,7 @@ class ClassMismatches:
 
     def _report(self, conflicts: list[Conflict], outcome: Outcome) -> list[str]:
         """Record the events behind the alert, and return the names of the classes."""
-        # A model that only has other defaults is still one class, so its objects can be mixed.
-        names = [sent.qualname for sent, own in conflicts if sent != own]
+        names = [name for name in map(_class_name, conflicts) if name is not None]
         now = monotonic()
         for name in names:
             reason = describe(outcome, name)
@@ -50,3 +49,11 @@ class ClassMismatches:
                 record = partial(self._kernel.record, "class_mismatch", reason=reason, detail=detail)
                 self._kernel.loop.call_soon_threadsafe(record)
         return names
+
+
+def _class_name(conflict: Conflict) -> str | None:
+    if isinstance(conflict, class_identity.PackageConflict):
+        return conflict.class_name
+    sent, own = conflict
+    # A model that only has other defaults is still one class, so its objects can be mixed.
+    return None if sent == own else sent.qualname

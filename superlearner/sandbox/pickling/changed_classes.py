@@ -30,15 +30,24 @@ def warn_once(sandbox: str, conflicts: Iterable[Conflict], noun: str = "actor") 
     for conflict in conflicts:
         if (key := (sandbox, frozenset(conflict))) not in _warned:
             _warned.add(key)
-            if conflict[0] == conflict[1]:
-                effect = "each side keeps its own defaults and validators"
-            else:
-                effect = "==, isinstance and except treat the versions as different classes"
-            message = (
-                f"The {noun} {sandbox!r} has another version of the class {conflict[0].qualname} than this program. "
-                f"The call was executed, but {effect}. If the {noun} has the newer version, update this program: a "
-                f"reload from here would downgrade the {noun}. If this program has the newer version, upgrade the "
-                f"{noun} and its objects with cluster.sandbox({sandbox!r}).reload(...)."
-            )
             # This may run on the connection's thread, where the caller's stack is unavailable.
-            warnings.warn_explicit(message, UserWarning, "<superlearner>", 0)
+            warnings.warn_explicit(_warning(sandbox, conflict, noun), UserWarning, "<superlearner>", 0)
+
+
+def _warning(sandbox: str, conflict: Conflict, noun: str) -> str:
+    if isinstance(conflict, class_identity.PackageConflict):
+        return (
+            f"The {noun} {sandbox!r} has another version of a package than this program. The call was executed, but "
+            f"on one side {conflict.change}. Install the same version on clients and nodes, and restart the side "
+            "that is behind."
+        )
+    if conflict[0] == conflict[1]:
+        effect = "each side keeps its own defaults and validators"
+    else:
+        effect = "==, isinstance and except treat the versions as different classes"
+    return (
+        f"The {noun} {sandbox!r} has another version of the class {conflict[0].qualname} than this program. "
+        f"The call was executed, but {effect}. If the {noun} has the newer version, update this program: a "
+        f"reload from here would downgrade the {noun}. If this program has the newer version, upgrade the "
+        f"{noun} and its objects with cluster.sandbox({sandbox!r}).reload(...)."
+    )

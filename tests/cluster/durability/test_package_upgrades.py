@@ -10,6 +10,8 @@ from types import ModuleType
 import pytest
 
 import superlearner as sl
+from superlearner import setting
+from superlearner.errors import ClassMismatch
 from tests.support.cluster.power_cut import wait_until
 from tests.support.sandbox.package_histories import FOLDERS, PackageHistory
 
@@ -18,15 +20,16 @@ import enum
 
 Status = enum.Enum("Status", {names!r})
 
-class Desk:
+class Clerk:
+    def name_of(self, status):
+        return status.name
+
+class Desk(Clerk):
     def __init__(self):
         self.status = Status.PAID
 
     def read(self):
         return self.status.name
-
-    def name_of(self, status):
-        return status.name
 """
 
 
@@ -77,6 +80,25 @@ def test_a_renamed_member_loads_with_a_warning_and_leaves_no_alert(cluster, tick
     assert desk.read().result() == "SETTLED"
     wait_until(lambda: "no member PAID, so it was loaded as SETTLED" in caplog.text)
     wait_until(lambda: not any("PAID" in alert.summary for alert in cluster.alerts()))
+
+
+def test_an_old_client_with_a_replaced_member_is_warned(cluster, tickets):
+    tickets.install("OPEN REFUNDED")
+    desk = cluster.actor(tickets.Clerk, name="lenient", durable=True)
+    with pytest.warns(UserWarning, match="no member PAID, so it was loaded as REFUNDED"):
+        desk.name_of(tickets.Status.PAID).result()
+    wait_until(lambda: any(alert.rule == "class_mismatch" for alert in cluster.alerts()))
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("cluster")  # for the path of the packages
+def test_the_setting_refuses_a_replaced_member_but_not_a_known_one(tickets):
+    tickets.install("OPEN REFUNDED")
+    with setting.overridden({"class-mismatch": "refuse"}), sl.Cluster(nodes=1) as strict:
+        desk = strict.actor(tickets.Clerk, durable=True)
+        with pytest.raises(ClassMismatch, match=r"tickets\.Status"):
+            desk.name_of(tickets.Status.PAID).result()
+        assert desk.name_of(tickets.Status.OPEN).result() == "OPEN"
 
 
 STANDARD = pytest.param(range(10), marks=pytest.mark.slow)

@@ -122,12 +122,14 @@ class Version:
             return None
         return cls, dict.fromkeys(names.values(), self.number) | found
 
-    def must_load(self, value, sender):
+    def must_load(self, value, sender, never_renamed=()):
         """Return whether this version has all names of a value, or has at most renamed some in their places."""
         cls, parts = value
         in_place = list(map(stem, self.names[cls])) == list(map(stem, sender.names[cls]))
         has_names = set(parts) <= set(self.names[cls])
-        return self.meaning(value) is not None and (has_names or (in_place and cls != "Order"))
+        return self.meaning(value) is not None and (
+            has_names or (in_place and cls not in ("Order", *never_renamed))
+        )
 
 
 class PackageHistory:
@@ -144,6 +146,8 @@ class PackageHistory:
         self.modules = {}
         self.expected = {}
         self.counts = Counter()
+        #: Of the whole history, as a caller gets each warning once.
+        self.warnings = []
         self.log = [f"seed {seed}", self.kind, self.file.parent.name]
 
     def client(self, version):
@@ -180,9 +184,13 @@ class PackageHistory:
         return self.counts
 
     def call(self, method, *args):
-        if self.kind == "Desk":
-            return getattr(self.actor, method)(*args).result()
-        return self.sandbox.call("Server", (method, *args))
+        with warnings.catch_warnings(record=True, action="always") as caught:
+            if self.kind == "Desk":
+                reply = getattr(self.actor, method)(*args).result()
+            else:
+                reply = self.sandbox.call("Server", (method, *args))
+        self.warnings += [one.message for one in caught]
+        return reply
 
     def upgrade(self):
         """Install another version and restart; if that is refused, go back and find everything."""
@@ -196,7 +204,8 @@ class PackageHistory:
         try:
             self.sandbox.restart()
         except SuperlearnerError as error:
-            self.check_refusal(error, self.expected.values(), old, new)
+            never_renamed = ENUMS if self.file.parent.name == "site-packages" else ()
+            self.check_refusal(error, self.expected.values(), old, new, never_renamed)
             self.counts["refused upgrades"] += 1
             self.file.write_text(old.source)
             self.sandbox.restart()
@@ -231,21 +240,19 @@ class PackageHistory:
                 self.counts["refused messages"] += 1
                 return
         self.compare(
-            module.describe(value), self.expected[key], version, self.versions[-1], self.sandbox.logs
+            module.describe(value), self.expected[key], version, self.versions[-1], self.warnings.copy
         )
 
     def receive(self, version, key):
         self.counts["messages"] += 1
-        with self.client(version) as module, warnings.catch_warnings(record=True, action="always") as caught:
+        with self.client(version) as module:
             try:
                 got = module.describe(self.call("get", *key))
             except NotSerializable as error:
                 self.check_refusal(error, [self.expected[key]], self.versions[-1], version)
                 self.counts["refused messages"] += 1
                 return
-        self.compare(
-            self.expected[key], got, self.versions[-1], version, lambda: [one.message for one in caught]
-        )
+        self.compare(self.expected[key], got, self.versions[-1], version, self.warnings.copy)
 
     def draw(self, cls):
         if cls.__name__ == "Status":
@@ -257,8 +264,8 @@ class PackageHistory:
     def risks(self):
         return [event.reason for event in self.sandbox.events(kind="state_at_risk")]
 
-    def check_refusal(self, error, values, sender, receiver):
-        unfit = [value[0] for value in values if not receiver.must_load(value, sender)]
+    def check_refusal(self, error, values, sender, receiver, never_renamed=()):
+        unfit = [value[0] for value in values if not receiver.must_load(value, sender, never_renamed)]
         assert any(cls in str(error) for cls in unfit), f"needless refusal: {error}\n{self.log}"
 
     def compare(self, sent, got, sender, receiver, read_warnings):
@@ -271,7 +278,7 @@ class PackageHistory:
         noun = "member" if cls in ENUMS else "field"
         due = [f"{cls} has no {noun} {name}," for name in parts if name not in receiver.names[cls]]
         assert due, difference
-        deadline = time.monotonic() + scaled(5)  # events and output may arrive after the reply
+        deadline = time.monotonic() + scaled(5)  # events may arrive after the reply
         while not all(warning in str(read_warnings()) for warning in due):
             assert time.monotonic() < deadline, difference
             time.sleep(0.02)
