@@ -294,6 +294,14 @@ def test_a_renamed_field_warns(lenient, script, account):
         reload(account.format("balance"))
 
 
+def test_a_hook_that_is_left_from_an_earlier_edit_does_not_count(lenient, script):
+    bank, reload = open_bank(lenient, script, BEFORE + KEEPS + BANK)
+    with pytest.warns(UserWarning, match=f"{RENAME}, and its __setstate__ is unchanged"):
+        reload(RENAMED + KEEPS)
+    reload(RENAMED + MOVES)
+    assert bank.account.balance == 5
+
+
 def test_an_unchanged_hook_of_the_holder_does_not_count_and_the_advice_works(lenient, script):
     bank, reload = open_bank(lenient, script, BEFORE + BANK + KEEPS)
     with pytest.warns(UserWarning, match=f"{RENAME}.*__setstate__ that moves the value"):

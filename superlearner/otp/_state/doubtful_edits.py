@@ -32,7 +32,7 @@ def possible_renames(survey: Survey) -> Iterator[str]:
         after = field_names(new)
         removed = ", ".join(name for name in before if name not in after)
         added = ", ".join(name for name in after if name not in before)
-        if not (removed and added) or has_setstate(new) or _has_reduce(old):
+        if not (removed and added) or _gets_new_hook(old, new) or _has_reduce(old):
             continue
         if _objects_of(survey, old) <= _passed_to_new_hooks(survey):
             continue
@@ -42,6 +42,11 @@ def possible_renames(survey: Survey) -> Iterator[str]:
             yield (
                 f"{edit}, and its stored values keep their positions. That is right for a rename. Otherwise, "
                 "roll_back(), and then remove and add fields in separate reloads."
+            )
+        elif has_setstate(new):
+            yield (
+                f"{edit}, and its __setstate__ is unchanged. If that is a rename which the method does not handle, "
+                "make it move the value, and reload."
             )
         else:
             yield (
