@@ -403,6 +403,18 @@ class TestDynamic:
             assert len({c.id for c in await rt.which_children("root")}) == 3
         assert sorted(log[-3:]) == ["-a", "-b", "-c"]
 
+    @asynchronous
+    async def test_children_survive_a_checkpoint_but_not_a_later_restart(self):
+        app = supervisor([supervisor([], id="jobs", name="jobs", kind="dynamic")])
+        async with running(app) as rt:
+            await rt.start_child("jobs", child(Stack))
+            snapshot = rt.snapshot()
+        async with Runtime(app, asynchronous=True, restore=snapshot) as rt:
+            assert len(await rt.which_children("jobs")) == 1
+            await rt.terminate("jobs")
+            await until(rt, "process_restarted", name="jobs")
+            assert await rt.which_children("jobs") == []
+
 
 class TestPartition:
     @asynchronous

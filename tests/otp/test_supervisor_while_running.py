@@ -124,6 +124,17 @@ class TestPause:
             await until(rt, "supervisor_gave_up")
             await until(rt, "process_restarted", name="inner")
 
+    @asynchronous
+    async def test_restarts_on_resume_stop_counting_after_max_seconds(self):
+        async with running(inner(stack("a"), max_restarts=1, max_seconds=0.01)) as rt:
+            for restarts in (1, 2):
+                await rt.pause_supervision("inner")
+                await rt.terminate("a")
+                await rt.resume_supervision("inner")
+                await until(rt, "process_restarted", restarts)
+                await asyncio.sleep(0.05)
+            assert not await rt.events(kind="supervisor_gave_up")
+
 
 class TestTerminate:
     @asynchronous

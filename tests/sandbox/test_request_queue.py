@@ -109,6 +109,20 @@ async def test_replies_after_a_migrations_checkpoint_wait_for_its_rollback():
 
 
 @in_a_loop
+async def test_a_rollback_releases_only_the_durable_replies_that_are_stored():
+    line = Line(DurableRequestQueue)
+    queue = line.queue
+    line.call(1, 2)
+    queue.freeze()
+    queue.hold_response(line.host, 1, OK, b"stored")
+    queue.settle(queue.mark(), None)
+    queue.hold_response(line.host, 2, OK, b"not stored")
+    assert not line.responses
+    queue.thaw()
+    assert line.responses == {1: [OK, b"stored"]}
+
+
+@in_a_loop
 async def test_a_crash_is_blamed_on_the_first_call_to_each_process():
     line = Line()
     line.call(1, 2)

@@ -101,6 +101,21 @@ def test_a_mark_that_is_cleared_on_canvas_stays_so_until_its_assignment_is_delet
     assert mark_for(canvas, {ANN: RIGHT, BOB: RIGHT})["entered"] == 2
 
 
+def test_a_student_who_is_absent_from_one_export_has_not_had_a_mark_cleared():
+    canvas = Canvas(STUDENTS, "Lab 1")
+    for _ in range(2):
+        mark_for(canvas, {ANN: RIGHT})
+        canvas.upload(load())
+    canvas.students = {BOB: "bob"}
+    mark_for(canvas, {BOB: RIGHT})
+    canvas.upload(load())
+
+    canvas.students = STUDENTS
+    del canvas.grades[901, ANN]  # enrolled again, without her mark
+    assert mark_for(canvas, {ANN: RIGHT})["kept"] == []
+    assert column(4)[1] == "2.5"
+
+
 def test_a_mark_from_canvas_is_replaced_once_it_is_cleared_in_the_table():
     canvas = Canvas(STUDENTS, "Lab 1")
     canvas.grades[901, ANN] = "1.00"

@@ -22,8 +22,9 @@ from superlearner.core.durability.stamps import Stamps
 from superlearner.errors import NoSandbox
 from superlearner.sandbox.instance.backlog import Backlog
 from superlearner.sandbox.pickling.payload import loads
-from superlearner.sandbox.protocol.statuses import process_died
+from superlearner.sandbox.protocol.statuses import REFUSED, process_died, stale_epoch
 from tests.support.cluster.cluster_kit import run
+from tests.support.cluster.replica_kit import in_a_loop
 
 
 class Box:
@@ -618,3 +619,23 @@ async def _at_random(world, seed, cuts):
 @pytest.mark.parametrize("seed", range(50))
 def test_no_fault_reorders_or_duplicates_messages(seed, cuts):
     _at_random(seed=seed, cuts=cuts)
+
+
+@in_a_loop
+async def test_a_late_refusal_lets_no_message_overtake_a_refused_one():
+    def receive(generation, seq):
+        receiver.handle(("ask", 0, 1, generation, seq, "bank", "shop", 1, seq, b"", None))
+
+    box = Box()
+    receiver = MessageReceiver(lambda *_: box, lambda: True, lambda _: None)
+    receive(generation=1, seq=1)
+    box.moved = True
+    receive(generation=2, seq=2)
+    box.answer_all(REFUSED, stale_epoch("moving"))
+    box.moved = False
+    box.order.clear()
+
+    receive(generation=2, seq=3)
+    for seq in (1, 2, 3):
+        receive(generation=3, seq=seq)
+    assert box.order == [1, 2, 3]

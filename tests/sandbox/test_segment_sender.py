@@ -1,0 +1,23 @@
+"""A host sends each segment to its node once, unless the node has lost one."""
+
+from superlearner import DurableDict
+from superlearner.sandbox.host.segment_sender import SegmentSender
+
+
+def test_lost_segments_are_sent_again_although_the_state_is_unchanged():
+    frames = []
+    sender = SegmentSender(b"", None, frames.append)
+    table = DurableDict({number: str(number) * 50 for number in range(2000)})
+
+    def checkpoint():
+        frames.clear()
+        saving = sender.begin()
+        saving.reduce(table)
+        sender.send(saving)
+        return [kind for kind, *_ in frames]
+
+    first = checkpoint()
+    assert first[-2:] == ["segment", "manifest"]
+    assert checkpoint() == []
+    sender.forget()
+    assert checkpoint() == first
