@@ -397,7 +397,10 @@ class SandboxSpec:
         if self.env is not None:
             object.__setattr__(self, "env", _validate_env(self.env))
         _require_type(self.resources, "resources", Resources, 'memory="64 MiB"')
-        _require_type(self.checkpoint, "checkpoint", Checkpoint, "every=2.0")
+        example = (
+            f"durability={self.checkpoint!r}" if self.checkpoint in get_args(Durability) else "every=2.0"
+        )
+        _require_type(self.checkpoint, "checkpoint", Checkpoint, example)
 
     def without_group(self) -> SandboxSpec:
         """Return the same spec without a group."""

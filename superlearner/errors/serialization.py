@@ -29,7 +29,9 @@ class NotSerializable(SuperlearnerError, TypeError):
         super().__post_init__()
         # The handler has returned before its reply is pickled.
         self.definite = self.what_is not in _REPLIES
-        if self.what_is == "the application":
+        if "cannot pickle 'coroutine'" in str(self.reason):
+            self.advice = "An async function returns a coroutine, not its result. Is an await missing?"
+        elif self.what_is == "the application":
             self.advice = (
                 "Create locks, sockets and open files in the sandbox: in a GenServer's init(), or in the __init__ "
                 "of an actor's class."

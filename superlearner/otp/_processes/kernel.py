@@ -274,7 +274,7 @@ class Kernel:
             address = parse_address(target)
             if address is None or address.sandbox != self.sandbox or address.target == target:
                 self.misuse.check_address(target)
-                raise NoProcess(target, self._similar_names(target)) from None
+                raise self._no_process(target) from None
         return self.find(address.target)
 
     def remote_address(self, target: Any) -> SandboxAddress | None:
@@ -284,6 +284,21 @@ class Kernel:
         if address is None or self.gateway is None or address.sandbox == self.sandbox:
             return None
         return address
+
+    def _no_process(self, target: Any) -> NoProcess:
+        """Return the error for an unknown address, which may be a child's id or a misspelt name."""
+        error = NoProcess(target, self._similar_names(target))
+        if type(target) is not str:
+            return error
+        for process in itertools.islice(self.processes.values(), _MAX_SIMILAR):
+            if process.id == target and process.path:
+                name = next(iter(process.names), None)
+                advice = (
+                    f"Pass name={target!r} in its child spec." if name is None else f"Its name is {name!r}."
+                )
+                error.hint = f"A child has that id, but an id is not an address. {advice}"
+                break
+        return error
 
     def _similar_names(self, target: Any) -> list[str]:
         """Return candidates for a "did you mean" suggestion; none if `target` is a pid."""
@@ -363,6 +378,13 @@ class Kernel:
         timeout = optional_timeout(timeout)
         address = self.remote_address(target)
         if address is None:
+            try:
+                self.find(target)
+            except NoProcess:
+                raise InvalidSpec(
+                    f"request_id= is for calls to another sandbox, and {str(target)!r} is not the address of a "
+                    'process there; nothing was sent. Such an address has the form "sandbox/name".'
+                ) from None
             raise InvalidSpec(
                 f"request_id= is for calls to another sandbox, and {str(target)!r} is in this one; nothing was "
                 "sent. Omit it: within a sandbox a call is never sent twice."

@@ -29,6 +29,8 @@ def explained(exercise: Exercise, seen: Observation) -> Verdict:
     verdict = replace(judge(exercise, seen), output=seen.output, began=seen.began)
     traces = tuple(read(exercise.traces, seen) or ()) if exercise.traces else ()
     failed = verdict.outcome in ("wrong", "crashed")
+    if verdict.mistake is not None:
+        verdict = _with_exception(verdict, seen)
     if seen.run is not None:
         name = partial(local_names, id=seen.run.id)
         if (found := verdict.mismatch) is not None:
@@ -44,6 +46,15 @@ def explained(exercise: Exercise, seen: Observation) -> Verdict:
         traces=traces,
         evidence=story(seen, verdict.evidence) if failed else in_causal_order(seen, verdict.evidence),
     )
+
+
+def _with_exception(verdict: Verdict, seen: Observation) -> Verdict:
+    """Say what the learner's line has raised, which the message of a known mistake cannot know."""
+    if seen.died is None or seen.crash is not None or seen.died in verdict.evidence:
+        return verdict
+    # Only its type: the error's text is for an operator, and would compete with the lesson's hint.
+    error, _, _ = str(seen.died.reason).removeprefix("superlearner.errors.").partition(":")
+    return replace(verdict, message=f"{verdict.message} Your line raised {error}.")
 
 
 def story(seen: Observation, evidence: Evidence) -> tuple[Event | Operation, ...]:

@@ -18,8 +18,9 @@ from superlearner.core.checking.protocol_trace import UNKNOWN_MEMBER, ProtocolTr
 from superlearner.otp import GenServer, NoReply
 from superlearner.otp.lowlevel import Finding, class_findings
 from superlearner.otp.supervisor import is_subclass
-from superlearner.teaching.definition.check import Observation, Verdict
+from superlearner.teaching.definition.check import Observation, Raised, Verdict
 from superlearner.teaching.grading.learner_traceback import FRAME
+from superlearner.teaching.grading.lost_results import discarded_results, kept_nones
 from superlearner.teaching.grading.missing_await import await_warnings, missing_awaits, without_warnings
 from superlearner.teaching.grading.solution_source import Definition, definitions
 from superlearner.teaching.grading.verdicts import is_code_error
@@ -37,6 +38,8 @@ def with_findings(given: Any, run: Callable[[], Observation]) -> Observation:
     source = definitions(given)
     in_class = class_findings(given) if is_subclass(given, GenServer) else ()
     sleeps = list(_blocking_sleeps(source))
+    discarded = list(discarded_results(source))
+    nones = list(kept_nones(source))
     with await_warnings() as warned:
         seen = run()
 
@@ -45,11 +48,20 @@ def with_findings(given: Any, run: Callable[[], Observation]) -> Observation:
         seen = replace(seen, unawaited=unawaited[0].line, output=without_warnings(seen.output))
     # A protocol may ignore a call on purpose, so this counts only if the check has waited in vain.
     unanswered = _lost_callers(source) if "did not answer" in (seen.aborted or "") else ()
+    if not _has_failed_on_none(seen):  # the source does not tell that the object is a built-in container
+        nones = []
     distinct: list[Finding] = []
-    for found in (*in_class, *unawaited, *seen.findings, *sleeps, *unanswered):
+    for found in (*in_class, *unawaited, *nones, *seen.findings, *discarded, *sleeps, *unanswered):
         if not any(found.text == one.text or (found.line and found.line == one.line) for one in distinct):
             distinct.append(found)
     return replace(seen, findings=tuple(distinct))
+
+
+def _has_failed_on_none(seen: Observation) -> bool:
+    raised = [answer for answer in seen.answers.values() if isinstance(answer, Raised)]
+    reasons = [event.reason for event in seen.of("process_exited")]
+    errors = map(str, [seen.crash, seen.aborted, *raised, *reasons])
+    return any("NoneType" in error or "returned None" in error for error in errors)
 
 
 def _lost_callers(source: list[Definition]) -> Iterator[Finding]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import asyncio
 import inspect
 import re
 import warnings
@@ -15,6 +16,7 @@ from superlearner.otp.lowlevel import Finding
 from superlearner.teaching.grading.solution_source import Definition, definitions
 
 NOT_AWAITED = "A call in your code never ran, because it is missing an await."
+_NOT_RESULTS = "as_completed yields awaitables, not results, and this loop is missing an await for each one."
 #: Functions that never run a coroutine that they are given.
 _TAKE_VALUES = (
     *(otp.Reply, otp.NoReply, otp.Stop, otp.call, otp.cast, otp.send, otp.reply),
@@ -86,6 +88,19 @@ def missing_awaits(source: Collection[Definition], warned: str = "") -> Iterator
             if is_coroutine and not _may_be_awaited(call, definition):
                 advice = "" if definition.is_async_at(call) else " Only an async def can await."
                 yield definition.finding(NOT_AWAITED + advice, call)
+            elif function is asyncio.as_completed and (use := _unawaited_item(call, definition)):
+                yield definition.finding(_NOT_RESULTS, use)
+
+
+def _unawaited_item(call: ast.Call, definition: Definition) -> ast.expr | None:
+    """Return where a plain ``for`` over `call` first uses its item, if its coroutine never waits from there on."""
+    loop = definition.parents[call]
+    if not (isinstance(loop, ast.For) and isinstance(loop.target, ast.Name) and definition.is_async_at(loop)):
+        return None
+    for node in ast.walk(definition.scope_of(loop)):
+        if isinstance(node, ast.Await | ast.Yield) and node.lineno >= loop.lineno:
+            return None
+    return next((use for use in definition.uses_of(loop.target.id) if use.lineno >= loop.lineno), None)
 
 
 def _may_be_awaited(value: ast.AST, definition: Definition, *, is_held: bool = False) -> bool:

@@ -31,6 +31,7 @@ from superlearner.teaching.grading.printed import printed_by_members
 from superlearner.teaching.grading.real_clock import REAL_CLOCK, reads_real_clock
 from superlearner.teaching.grading.thorough import effort
 from superlearner.teaching.grading.trial import CheckAborted, Trial
+from superlearner.teaching.protocols.spent_timers import SPENT_TIMERS, timers_fired_once
 from superlearner.testing.exploration.batches import Tally
 from superlearner.testing.exploration.caveats import caveats
 from superlearner.testing.exploration.network_search import NetworkCounterexample, NetworkSearch
@@ -312,6 +313,8 @@ def _keep(suite: Suite, trial: Trial, title: str, run: NetworkRun) -> None:
         return
     if violation.property != "crash":
         trial.findings += unnoticed_errors(shown.trace)
+    if timers_fired_once(shown.trace):
+        answers["warnings"].append(SPENT_TIMERS)
     if violation.property != "endless_loop" and reads_real_clock(shown.branch):
         answers["warnings"].append(REAL_CLOCK)
     if violation.property in ("crash", "endless_loop"):
