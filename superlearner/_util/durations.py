@@ -146,6 +146,9 @@ def _parse(text: str) -> float:
 
     unit = match["unit"].lower() or "s"
     if unit not in _SECONDS_PER:
+        if match["number"]:
+            symbols = ", ".join(symbol for symbol, _, _ in _UNITS)
+            raise _Ambiguous(f"Use seconds, or one of the units {symbols}, as in '5m' or '5 minutes'.")
         raise ValueError(text)
     number = _THOUSANDS_SEPARATOR.sub("", match["number"] or "1")
     return float(number) * _SECONDS_PER[unit]

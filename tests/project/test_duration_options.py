@@ -27,6 +27,7 @@ from superlearner import otp, setting
 from superlearner.arsenal.registry import shared
 from superlearner.cli.app import main
 from superlearner.cli.op import from_words
+from superlearner.teaching.content.retry_storm import Scenario
 from superlearner.teaching.grading.recorder import ClusterRecorder
 from superlearner.teaching.grading.trial import CheckAborted, Trial
 from superlearner.teaching.ui.experiment import Experiment
@@ -256,6 +257,22 @@ def test_a_new_option_is_found():
 
     assert [option for _, option in find_options([linger]).values()] == ["patience", "grace", "read_timeout"]
     assert {"Manager.actor(start_timeout)", "supervisor(shutdown)", "Reply(timeout)"} <= OPTIONS.keys()
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_the_intervals_of_a_retry_storm_take_every_form(form):
+    assert Scenario(stall=(form, "1m"), outages=[(0, form)]) == Scenario(stall=(1, 60), outages=((0, 1),))
+
+
+@pytest.mark.parametrize("option", [{"stall": "5s"}, {"stall": 5}, {"outages": (3, 7)}])
+def test_an_interval_needs_both_ends(option):
+    with pytest.raises(sl.InvalidSpec, match="a start and an end"):
+        Scenario(**option)
+
+
+def test_an_unknown_unit_is_refused_with_the_valid_ones():
+    with pytest.raises(sl.InvalidSpec, match="ms, s, m, h"):
+        sl.Checkpoint(every="5 min")
 
 
 def settings_in_seconds(schema, prefix=""):

@@ -9,6 +9,7 @@ from dataclasses import replace
 from math import inf
 from typing import Any, NamedTuple
 
+from superlearner._util.durations import Duration, in_seconds
 from superlearner.core.checking.network_steps import FAULTS
 from superlearner.teaching.protocols.runner import LATENCY, MAJORITY, MAX_RATE, NODES, names
 from superlearner.testing import Cell, Row
@@ -257,11 +258,12 @@ def network(voter: type, *, disk: bool = False) -> Network:
     )
 
 
-def watch(voter: type, *, loss: float, seconds: int = 20) -> list[list[Status]]:
+def watch(voter: type, *, loss: float, seconds: Duration = 20) -> list[list[Status]]:
     """Elect a leader, then lose a share of all messages; return the status of every voter, ten times a second.
 
     Raises `AssertionError` if the voters break a rule of the election.
     """
+    seconds = in_seconds(seconds, "seconds")
     reliable = network(voter)
     first = NetworkRun(reliable)
     if first.violation is None:
@@ -281,6 +283,6 @@ def watch(voter: type, *, loss: float, seconds: int = 20) -> list[list[Status]]:
     return samples
 
 
-def watch_election(cluster: Any, voter: type, *, loss: float, seconds: int = 20) -> list[list[Status]]:
+def watch_election(cluster: Any, voter: type, *, loss: float, seconds: Duration = 20) -> list[list[Status]]:
     """Call `watch`, as the notebooks of release 0.2.0 do. The cluster is not used."""
     return watch(voter, loss=loss, seconds=seconds)

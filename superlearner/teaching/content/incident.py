@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any
 
+from superlearner._util.durations import Duration
 from superlearner.core.spec import Checkpoint
 from superlearner.errors import NoProcess, ProcessDied, SuperlearnerError
 from superlearner.teaching.content.halls import application
@@ -88,7 +89,7 @@ class Incident:
         self._cluster.run(everywhere())
         return sorted({hall for hall, sold in self.orders[before:] if not sold})
 
-    def wait_for_page(self, pause: float = 1.5) -> None:
+    def wait_for_page(self, pause: Duration = 1.5) -> None:
         """Serve rounds of orders, `pause` seconds apart, until an alert fires for every hall that fails."""
         for _ in range(_FLAPPING):
             failing = set(self.serve())

@@ -172,14 +172,15 @@ def perform(run: NetworkRun, client: str, *request: Any) -> float:
     return run.time - began
 
 
-def latencies(client: type, *, slow: int, delay: float) -> dict[str, float]:
+def latencies(client: type, *, slow: int, delay: Duration) -> dict[str, float]:
     """Return the seconds that a write and a read take when `slow` replicas reply `delay` seconds late.
 
     Raises `AssertionError` if an operation does not return, or returns a wrong value.
     """
+    seconds = in_seconds(delay, "delay")
 
     def link(source: str, *_: Any) -> float:
-        return delay if source in NODES[:slow] else 0.0
+        return seconds if source in NODES[:slow] else 0.0
 
     run = network(client, model=Register(), link=link).run()
     took = {}
@@ -193,5 +194,4 @@ def latencies(client: type, *, slow: int, delay: float) -> dict[str, float]:
 
 def time_operations(cluster: Any, client: type, *, slow: int, delay: Duration) -> dict[str, float]:
     """Call `latencies`, as the notebooks of release 0.2.0 do. The cluster is not used."""
-    delay = in_seconds(delay, "delay")
     return latencies(client, slow=slow, delay=delay)

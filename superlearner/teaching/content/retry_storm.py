@@ -11,13 +11,14 @@ import hashlib
 import random
 import time
 from collections import Counter
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Collection, Coroutine
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from superlearner._util.durations import Seconds, convert_fields
+from superlearner._util.durations import Seconds, convert_fields, in_seconds
 from superlearner._util.immutable import immutable
+from superlearner.errors import InvalidSpec
 from superlearner.otp import Down, GenServer, Reply, child, self_, send, spawn
 
 #: Seconds that the ledger needs for one request.
@@ -44,6 +45,15 @@ class Request:
     deadline: float
 
 
+def _interval(times: Any, option: str) -> tuple[float, ...]:
+    """Return a start and an end in seconds. An integer stays one, as in `convert_fields`."""
+    if isinstance(times, str) or not isinstance(times, Collection) or len(times) != 2:
+        raise InvalidSpec(
+            f"{option} has {times!r} in place of a start and an end, such as (3, 7); nothing was done."
+        )
+    return tuple(one if type(one) is int else in_seconds(one, option) for one in times)
+
+
 @immutable
 class Scenario:
     """The load and the faults of one run. Times are seconds from its start."""
@@ -52,9 +62,9 @@ class Scenario:
     #: Customers per second; they arrive at random, however slow the bank is.
     rate: float = 12
     #: The interval in which the ledger does no work, but still queues requests.
-    stall: tuple[float, float] = (0, 0)
+    stall: tuple[Seconds, Seconds] = (0, 0)
     #: The intervals in which no request reaches the bank.
-    outages: tuple[tuple[float, float], ...] = ()
+    outages: tuple[tuple[Seconds, Seconds], ...] = ()
     #: Whether an attempt in an outage times out; otherwise it is refused.
     silent: bool = False
     #: The share of requests that fail in the ledger, half of them after the charge.
@@ -71,6 +81,8 @@ class Scenario:
 
     def __post_init__(self) -> None:
         convert_fields(self, "seconds")
+        object.__setattr__(self, "stall", _interval(self.stall, "stall"))
+        object.__setattr__(self, "outages", tuple(_interval(one, "outages") for one in self.outages))
 
     def __str__(self) -> str:
         parts = [f"{self.rate:g} customers per second for {self.seconds:g} s"]
