@@ -147,6 +147,31 @@ def test_only_repetitions_are_folded(items, folds):
     assert Steps(run.trace).folds() == folds
 
 
+@pytest.mark.parametrize("novelty", ["timer", "value"])
+def test_another_timer_or_a_new_word_is_no_repetition(novelty):
+    class Counting(GenServer):
+        def init(self):
+            send_after(self_(), ("tick", 1), 1)
+            return {"status": ("waiting", 0)}
+
+        def handle_info(self, timer, state):
+            _, count = timer
+            send_after(self_(), ("expire" if (novelty, count) == ("timer", 29) else "tick", count + 1), 1)
+            return {"status": ("expired" if (novelty, count) == ("value", 30) else "waiting", count)}
+
+    run = Network(Counting, nodes=1).run()
+    run.sleep(60.5)
+    assert Steps(run.trace).folds() == [(2, 29), (31, 60)]
+
+
+def test_a_shortened_text_lists_a_late_timer():
+    run = waiting_run()
+    run.take("timer", "alpha", "next", at=601)
+    for item in range(30):
+        order(run, item)
+    assert "alpha's call to gamma times out, 600 s late." in transcript(run.trace)
+
+
 def test_a_shortened_text_lists_the_faults():
     run = waiting_run()
     run.timeout("alpha")

@@ -138,6 +138,8 @@ class Frame:
     queued: int = 0
     #: Whether it changed what a member does later, as by setting a timer or leaving a handler at an ``await``.
     defers: bool = False
+    #: The seconds by which its timer was overdue.
+    lateness: float = 0.0
 
 
 @dataclass(frozen=True)

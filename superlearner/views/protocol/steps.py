@@ -27,6 +27,9 @@ _BEFORE_STALL = 8
 MAX_LANES = 12
 #: A timer that is early by fewer seconds is not described as early: the number would round to zero.
 _VISIBLE_JUMP = 0.005
+#: Nor is one that is late by fewer seconds described as late: a search delays most timers a little.
+_VISIBLE_LATENESS = 10
+_NUMBER = re.compile(r"-?\d+(?:\.\d+)?")
 
 _VERBS = {
     "timer": "fires timer",
@@ -229,6 +232,8 @@ class Steps:
             return "repeated delivery"
         if frame.clock_jump >= _VISIBLE_JUMP:
             return "early timer"
+        if frame.lateness >= _VISIBLE_LATENESS:
+            return "late timer"
         # A loss to a partition or to a stopped member only follows from an earlier fault.
         is_lossy = any(one.id in frame.lost and one.target not in self.down for one in frame.sent)
         return _FAULTS["drop"] if is_lossy and not self._is_partitioned else ""
@@ -287,7 +292,7 @@ class Steps:
             text=f"the reply {text}" if message.kind == "reply" else text,
             sent=self.sent.get(message.id, "?"),
             again=" again" if again else "",
-            jump=f", {frame.clock_jump:.2f} s early" if frame.clock_jump >= _VISIBLE_JUMP else "",
+            jump=_timing(frame),
             groups=" | ".join(", ".join(group) for group in frame.groups),
         )
 
@@ -354,6 +359,13 @@ def _template(frame: Frame) -> str:
     return STEP_KINDS[frame.kind].sentence
 
 
+def _timing(frame: Frame) -> str:
+    """Return the end of the sentence for a timer that is early or late."""
+    if frame.clock_jump >= _VISIBLE_JUMP:
+        return f", {frame.clock_jump:.2f} s early"
+    return f", {frame.lateness:,.0f} s late" if frame.lateness >= _VISIBLE_LATENESS else ""
+
+
 def is_queued(frame: Frame) -> bool:
     """Return whether a step's message has arrived, but waits in a mailbox."""
     return any(map(_queues_delivery, frame.effects))
@@ -372,14 +384,18 @@ def queue_text(queued: list[Queued]) -> str:
 def _signature(
     frame: Frame, message: TracedMessage | None, effects: list[EffectLine], changes: _Changes
 ) -> Hashable:
-    """Return what a step has in common with a repetition of it; timers and the variables' values may differ."""
+    """Return what a step has in common with a repetition of it; numbers in timers and variables may differ."""
     received = None if message is None else (message.source, message.text, message.id in frame.lost)
     done = tuple((effect.verb, effect.text) for effect in effects if effect.kind not in {"timer", "dequeue"})
     awaited = tuple(
         (one.kind, one.text) for one in frame.effects if one.kind in {*_IN_SENTENCE, "queue", "dequeue"}
     )
-    changed = tuple((name, tuple(values or ())) for name, values in changes.items())
-    return frame.kind, frame.member, received, done, awaited, changed
+    timers = frozenset(_NUMBER.sub("0", effect.text) for effect in effects if effect.kind == "timer")
+    changed = tuple(
+        (name, tuple((key, _NUMBER.sub("0", text)) for key, text in (values or {}).items()))
+        for name, values in changes.items()
+    )
+    return frame.kind, frame.member, received, timers, done, awaited, changed
 
 
 def lost_in(frame: Frame) -> list[str]:

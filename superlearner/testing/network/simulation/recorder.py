@@ -119,6 +119,7 @@ class TraceRecorder:
             frame.groups = step.detail
         elif step.kind == "timer":
             self._offset = world.members[step.member].offset
+            frame.lateness = max(0.0, round(world.time - world.next_timer_of(step.member), 4))
         self._frame = frame
         self.trace.frames.append(frame)
 
