@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 
 import pytest
@@ -48,3 +49,44 @@ def test_idle_members_pause_only_if_timers_may_be_late(faults, pauses):
     run = Network(Idle, faults=faults).run()
     outlast_timers(run, ["alpha"])
     assert (run.time > 500) == pauses
+
+
+@pytest.mark.parametrize("period", [1, 60])
+def test_a_heartbeat_does_not_hide_a_slow_timer(period):
+    class TwoTimers(GenServer):
+        def init(self):
+            fired = {0.1: 0, period: 0}
+            for seconds in fired:
+                send_after(self_(), seconds, seconds)
+            return fired
+
+        def handle_info(self, seconds, fired):
+            send_after(self_(), seconds, seconds)
+            fired[seconds] += 1
+            return fired
+
+    run = Network(TwoTimers, nodes=1).run()
+    outlast_timers(run, ["alpha"])
+    assert run.states["alpha"][period] > 200
+    assert run.time > 24 * 3600
+
+
+def test_a_timer_that_can_catch_up_only_after_the_outage_is_no_flood():
+    class Waiting(ticker(0.5, catches_up=True)):
+        waits = 2
+
+        async def handle_info(self, tick, ticks):
+            for _ in range(self.waits):
+                await asyncio.sleep(0.2)
+            return super().handle_info(tick, ticks)
+
+        def handle_cast(self, message, ticks):
+            self.waits = 0
+            return ticks
+
+    run = Network(Waiting, nodes=2).run()
+    run.partition([["alpha"]])
+    outlast_timers(run, ["alpha"])
+    run.heal()
+    run.sleep(2)
+    assert run.violation is None
