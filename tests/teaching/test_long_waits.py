@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import signal
 import time
 
 import pytest
@@ -49,6 +50,22 @@ def test_idle_members_pause_only_if_timers_may_be_late(faults, pauses):
     run = Network(Idle, faults=faults).run()
     outlast_timers(run, ["alpha"])
     assert (run.time > 500) == pauses
+
+
+def test_an_interrupt_leaves_the_run_usable():
+    pending = [signal.SIGINT]
+
+    def interrupts(run):
+        if run.time > 1000 and pending:
+            signal.raise_signal(pending.pop())
+
+    run = Network(ticker(1, catches_up=False), nodes=2, always=[interrupts]).run()
+    run.partition([["alpha"]])
+    with pytest.raises(KeyboardInterrupt):
+        outlast_timers(run, ["alpha"])
+    before = run.states["alpha"]
+    run.sleep(5)
+    assert run.states["alpha"] > before
 
 
 @pytest.mark.parametrize("period", [1, 60])

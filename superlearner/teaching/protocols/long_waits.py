@@ -31,8 +31,10 @@ def outlast_timers(run: NetworkRun, members: Collection[str]) -> None:
     periods, or if `members` includes a client, whose calls would all time out.
     """
     may_pause = "clock_jump" in run.network.allowed
-    if may_pause and run.network.clients.keys().isdisjoint(members) and _keep_pausing(run, members):
-        return
+    if may_pause and run.network.clients.keys().isdisjoint(members):
+        with run._world.active():  # noqa: SLF001 - entering it for each action would cost as much as the steps
+            if _keep_pausing(run, members):
+                return
 
     fired = Counter[str]()
     pause: float = _LONGEST_PAUSE
