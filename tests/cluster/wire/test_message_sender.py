@@ -360,7 +360,9 @@ async def _in_doubt(world):
     world.refusal = NoSandbox("shop")
     world.route.cut()
     await world.settle()
-    assert world.answers == {1: [2, ["no_connection", False, "its node is gone"]]}
+    assert world.answers == {
+        1: [2, ["no_connection", False, "its node is gone, or the connection to it broke"]]
+    }
 
 
 def test_failed_lookup_keeps_unknown_outcome_unknown():
