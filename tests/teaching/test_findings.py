@@ -8,7 +8,8 @@ import superlearner as sl
 from superlearner.teaching import Progress, Questions
 from superlearner.teaching.definition.exercise_script import run_source, standalone
 from superlearner.teaching.definition.lesson import find_lesson
-from superlearner.teaching.grading.missing_await import line_without_await
+from superlearner.teaching.grading.missing_await import missing_awaits
+from superlearner.teaching.grading.solution_source import definitions
 from superlearner.testing import VirtualCluster
 from tests.support.teaching.judge_solution import LESSONS, verdict_on
 
@@ -102,7 +103,7 @@ def test_finding_does_not_fail_code_that_works():
 )
 def test_coroutine_that_is_handed_on_is_not_missing_an_await(body):
     work = run_source(f"import asyncio\nasync def work():\n    {body}", f"<{body}>")["work"]
-    assert line_without_await(work) == ""
+    assert list(missing_awaits(definitions(work))) == []
 
 
 def test_check_under_a_forgotten_fault_is_not_judged_until_it_is_healed(cluster):

@@ -15,7 +15,8 @@ from test_examples import STAGES
 from superlearner.teaching.definition.check import Exercise, Prediction, Puzzle
 from superlearner.teaching.definition.exercise_script import plain, run_source, standalone
 from superlearner.teaching.definition.lesson import find_lessons
-from superlearner.teaching.grading.missing_await import line_without_await
+from superlearner.teaching.grading.missing_await import missing_awaits
+from superlearner.teaching.grading.solution_source import definitions
 from superlearner.teaching.ui.choices import arranged
 from tests.support.teaching.lesson_kit import cells_of
 
@@ -83,9 +84,9 @@ def test_shop_can_be_opened_repeatedly(module):
 )
 def test_a_forgotten_await_is_found_in_every_exercise(lesson, exercise):
     source, own = standalone(lesson, exercise.id), lesson.solution(exercise.id)
-    assert line_without_await(run_source(source, "<solved>")[exercise.defines]) == ""
+    assert list(missing_awaits(definitions(run_source(source, "<solved>")[exercise.defines]))) == []
     for line in own.splitlines():
         if "await call(" in line:
             forgetful = source.replace(line, line.replace("await ", "", 1))
             given = run_source(forgetful, "<forgetful>")[exercise.defines]
-            assert line_without_await(given) == line.replace("await ", "", 1).strip()
+            assert next(missing_awaits(definitions(given))).line == line.replace("await ", "", 1).strip()

@@ -13,7 +13,7 @@ from typing import Any
 
 from superlearner import otp
 from superlearner.otp.lowlevel import Finding
-from superlearner.teaching.grading.solution_source import Definition, definitions
+from superlearner.teaching.grading.solution_source import Definition
 
 NOT_AWAITED = "A call in your code never ran, because it is missing an await."
 _NOT_RESULTS = "as_completed yields awaitables, not results, and this loop is missing an await for each one."
@@ -59,23 +59,18 @@ def await_warnings() -> Iterator[list[str]]:
         yield collected
 
 
-def line_without_await(given: Any) -> str:
-    """Return the learner's first line that creates a coroutine and never awaits it; empty if there is none.
-
-    >>> from superlearner.otp import call
-    >>> async def forgetful(): return call("hall", "buy")
-    >>> async def careful(): return await call("hall", "buy")
-    >>> async def patient(): asked = [call("hall", "buy")]; asked.append(call("bar", "buy")); await gather(*asked)
-    >>> line_without_await(forgetful), line_without_await(careful), line_without_await(patient)
-    ('async def forgetful(): return call("hall", "buy")', '', '')
-    """
-    return next((finding.line for finding in missing_awaits(definitions(given))), "")
-
-
 def missing_awaits(source: Collection[Definition], warned: str = "") -> Iterator[Finding]:
     """Yield the calls that make a coroutine which is neither awaited nor handed to something that may await it.
 
     The source cannot tell whether a method of another object is ``async``. Python's warnings in `warned` can.
+
+    >>> from superlearner.otp import call
+    >>> from superlearner.teaching.grading.solution_source import definitions
+    >>> async def forgetful(): return call("hall", "buy")
+    >>> async def careful(): return await call("hall", "buy")
+    >>> async def patient(): asked = [call("hall", "buy")]; asked.append(call("bar", "buy")); await gather(*asked)
+    >>> [found.line for one in (forgetful, careful, patient) for found in missing_awaits(definitions(one))]
+    ['async def forgetful(): return call("hall", "buy")']
     """
     names = _NEVER_AWAITED.findall(warned)
     for definition in source:
