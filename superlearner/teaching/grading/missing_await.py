@@ -115,6 +115,8 @@ def _may_be_awaited(value: ast.AST, definition: Definition, *, is_held: bool = F
             # A use that is itself assigned is not followed further, since that could go in a circle.
             if isinstance(value, ast.Name) or is_held:
                 return True
+            if _is_assigned_once(name, parent, definition) and any(_is_sent(use, definition) for use in uses):
+                return False
             return any(_may_be_awaited(use, definition) for use in uses)
         case ast.Dict() | ast.List() | ast.Tuple() | ast.Set():
             return _may_be_awaited(parent, definition, is_held=True)
@@ -125,3 +127,18 @@ def _may_be_awaited(value: ast.AST, definition: Definition, *, is_held: bool = F
         case ast.Expr() | ast.Compare() | ast.UnaryOp() | ast.FormattedValue() | ast.If() | ast.While():
             return False
     return not isinstance(parent, ast.Match)
+
+
+def _is_assigned_once(name: str, assignment: ast.AST, definition: Definition) -> bool:
+    names = (node for node in ast.walk(definition.scope_of(assignment)) if isinstance(node, ast.Name))
+    return sum(node.id == name and isinstance(node.ctx, ast.Store) for node in names) == 1
+
+
+def _is_sent(value: ast.AST, definition: Definition) -> bool:
+    """Return whether a value becomes part of a message. For a coroutine, that is a mistake whatever else uses it."""
+    match definition.parents[value]:
+        case ast.Dict() | ast.List() | ast.Tuple() | ast.Set() as container:
+            return _is_sent(container, definition)
+        case ast.Call(func=called):
+            return any(definition.resolve(called) is verb for verb in (otp.call, otp.cast, otp.send))
+    return False
