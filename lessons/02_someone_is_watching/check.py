@@ -160,7 +160,8 @@ HALL = Exercise(
             "not-watching",
             heard(A3="taken", A2="taken", A1="taken"),
             "Customers have left, but their seats are still on hold.",
-            "handle_info waits for a Down message. Did the hall ask for one? Which seats does it release then?",
+            "handle_info waits for a Down message. Did the hall ask for one? If so, it must release the seats "
+            "whose holder is the pid that exited. What do you compare that pid with?",
             {"monitor(sender.pid)": "pass"},
         ),
         Mistake(

@@ -258,8 +258,8 @@ DETECT = exercise(
             "missed",
             broke("completeness"),
             "A peer had been unreachable for 1.5 s, and your detector did not suspect it.",
-            "A silent peer triggers no handler. Do you consider every peer, even one that has never sent anything, and "
-            "is your timeout short enough?",
+            "A silent peer triggers no handler. Print how long each peer has been silent: does that number grow, "
+            "and pass your timeout soon enough? Do you consider every peer, even one that has never sent anything?",
             {"TIMEOUT = 1.0": "TIMEOUT = 3.0"},
         ),
         Mistake(

@@ -67,7 +67,8 @@ GOSSIP = exercise(
             "reply",
             broke("valid_reply"),
             'The reply to "refunds" was not a set of refunded tickets.',
-            "Reply immediately, with the ticket numbers alone. Can you tell a peer's message from a refund?",
+            "Reply immediately, with a set of the ticket numbers alone. An empty set is `set()`, because `{}` is a "
+            "dictionary. If the set holds anything else, can you tell a peer's message from a refund?",
             {'Reply(gate["refunds"], gate)': "Reply(gate, gate)"},
         ),
         Mistake(

@@ -188,7 +188,10 @@ class NotInProcess(SuperlearnerError):
     """A process operation was used outside a process, or awaited in a handler that is not async."""
 
     code = "not_in_process"
-    advice = "Inside a process, use an `async def` handler to wait; outside, use the runtime's methods, e.g. rt.call()."
+    advice = (
+        "Inside a process, use an `async def` handler to wait; outside, use the methods of your sandbox or "
+        "runtime, e.g. box.call(name, request)."
+    )
 
 
 @with_fields

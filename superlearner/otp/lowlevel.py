@@ -30,7 +30,11 @@ from superlearner.otp._classes.successors import find_definition
 from superlearner.otp._classes.variables import unpickling
 from superlearner.otp._pid import Pid
 from superlearner.otp._processes.brief import head
-from superlearner.otp._processes.callback_check import class_findings, explain_refusal
+from superlearner.otp._processes.callback_check import (
+    class_findings,
+    explain_missing_attribute,
+    explain_refusal,
+)
 from superlearner.otp._processes.class_host import ClassHost
 from superlearner.otp._processes.deadlines import Deadline, Deadlines
 from superlearner.otp._processes.gateway import Gateway, OnDown, SandboxAddress

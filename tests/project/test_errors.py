@@ -110,8 +110,8 @@ ERRORS = [
         True,
         "What happened.",
         (
-            "Inside a process, use an `async def` handler to wait; outside, use the runtime's methods, e.g. "
-            "rt.call()."
+            "Inside a process, use an `async def` handler to wait; outside, use the methods of your sandbox or "
+            "runtime, e.g. box.call(name, request)."
         ),
     ),
     (

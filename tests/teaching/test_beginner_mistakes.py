@@ -137,3 +137,49 @@ def test_coroutine_in_a_message_suggests_await(cluster):
     coroutine.close()
     with pytest.raises(NotSerializable, match="Is an await missing"):
         box.call("kiosk", coroutine)
+
+
+def test_call_to_a_class_explains_names(cluster):
+    box = cluster.create_sandbox("shop", supervisor([child(Kiosk, id="till", name="desk")]))
+    with pytest.raises(sl.NoProcess, match=r"a class is not an address\. Its name is 'desk'"):
+        box.call("Kiosk", "hall")
+
+
+@pytest.mark.parametrize("message", ["secret", ("secret", 5)])
+def test_unmatched_string_suggests_a_tuple_and_is_not_quoted(cluster, message):
+    class Bank(GenServer):
+        def handle_call(self, request, sender, state):
+            return None
+
+    box = cluster.create_sandbox("shop", child(Bank, name="bank"))
+    with pytest.raises(sl.ProcessDied) as raised:
+        box.call("bank", message, 5)
+    assert ("send a tuple" in str(raised.value)) == isinstance(message, str)
+    assert "secret" not in str(raised.value)
+
+
+def test_misspelt_constructor_is_blamed_only_for_its_own_attributes(cluster):
+    class Cart:
+        def _init_(self):
+            self.items = []
+
+        def get(self, name):
+            return getattr(self, name)
+
+    cart = cluster.actor(Cart)
+    assert "two underscores" in str(cart.get("items").exception())
+    assert "two underscores" not in str(cart.get("owner").exception())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("lesson", "id", "right", "wrong", "hint"),
+    [
+        ("02", "hall", "holder != gone", "seat != gone", "compare that pid"),
+        ("15", "detector", "now - heard", "heard - now", "does that number grow"),
+        ("19", "lamport", "self.tick()", "self.tick", "parentheses"),
+        ("20", "gossip", "or set()", "or {}", "is a dictionary"),
+    ],
+)
+def test_hint_covers_the_slip(lesson, id, right, wrong, hint):
+    assert hint in verdict_with(lesson, id, right, wrong).hint

@@ -133,6 +133,15 @@ def test_mistake_hint_repeats_after_another_mistake(q):
     assert "Twice, not thrice." in shown
 
 
+def test_hint_about_replaced_code_is_marked(q):
+    q.check("double", six=9)
+    q.hint()
+    assert "Earlier hint: Twice, not thrice." in repr(q.hint())
+    shown = repr(q.check("double", six=5))
+    assert "Hint for an earlier attempt: Twice, not thrice." in shown
+    assert "Earlier hint: Think of addition." in shown
+
+
 def test_hints_can_be_asked_for_before_anything_was_checked(q):
     assert "Hint 1 of 2" in repr(q.hint("double"))
 

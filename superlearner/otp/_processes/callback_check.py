@@ -147,6 +147,19 @@ def explain_refusal(cls: object, error: BaseException, *, is_server: bool = True
     return finding
 
 
+def explain_missing_attribute(cls: object, error: BaseException) -> None:
+    """If an instance of `cls` lacks an attribute because ``__init__`` is misspelt, add that to the error."""
+    if type(error) is not AttributeError or type(error.obj) is not cls:
+        return
+    members = _members(type(error.obj))
+    method = members.get("_init_")
+    if "__init__" in members or not isinstance(method, FunctionType):
+        return
+    advice = "Its _init_ is not a constructor. Write __init__, with two underscores on each side."
+    if error.name in method.__code__.co_names and advice not in str(error):
+        error.args = (f"{error}. {advice}",)
+
+
 def _why_refused(cls: type, message: str, *, is_server: bool) -> Finding | None:
     # The method never ran, so only the message says which one it was.
     called, _, complaint = message.partition("() ")

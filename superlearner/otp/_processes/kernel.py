@@ -286,17 +286,18 @@ class Kernel:
         return address
 
     def _no_process(self, target: Any) -> NoProcess:
-        """Return the error for an unknown address, which may be a child's id or a misspelt name."""
+        """Return the error for an unknown address, which may be a child's id or class, or a misspelt name."""
         error = NoProcess(target, self._similar_names(target))
         if type(target) is not str:
             return error
         for process in itertools.islice(self.processes.values(), _MAX_SIMILAR):
-            if process.id == target and process.path:
+            if target in (process.id, process.behaviour) and process.path:
                 name = next(iter(process.names), None)
                 advice = (
                     f"Pass name={target!r} in its child spec." if name is None else f"Its name is {name!r}."
                 )
-                error.hint = f"A child has that id, but an id is not an address. {advice}"
+                mix_up = "that id, but an id" if process.id == target else "that class, but a class"
+                error.hint = f"A child has {mix_up} is not an address. {advice}"
                 break
         return error
 

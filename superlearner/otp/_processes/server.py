@@ -63,6 +63,7 @@ _ANSWER = (
     "Reply(value, state), NoReply(state) or Stop(reason, reply=...); a request that no case matches also causes "
     "this error"
 )
+_ONE_VALUE = 'This request was a single string; if it needs arguments, send a tuple, such as ("add", 5)'
 _FIRST = "the initial state (a state of None is NoReply(None)), NoReply(state), Ignore() or Stop(reason)"
 _CHANGED = "the new state (a state of None is NoReply(None)), or Stop(reason) to keep the old one"
 #: Types that can only be a new state, which needs no further checks.
@@ -386,6 +387,9 @@ class ServerProcess(Process):
                     self._end(reason)
                 else:
                     self._reply_and_end(reason, partial(self.kernel.reply, sender, reply))
+                return False
+            case None if type(request) is str:  # in call(name, "add", 5), the 5 is the timeout
+                self._bad_return("handle_call", result, f"{_ANSWER}. {_ONE_VALUE}", request)
                 return False
             case _:
                 self._bad_return("handle_call", result, _ANSWER, request)

@@ -14,6 +14,7 @@ from typing import Any
 from superlearner.errors import ClassMismatch, NotSerializable
 from superlearner.otp.lowlevel import (
     Conflict,
+    explain_missing_attribute,
     explain_refusal,
 )
 from superlearner.otp.messages import explain
@@ -74,6 +75,7 @@ def for_caller(error: BaseException, cls: type) -> BaseException:
     if isinstance(raised, _ENDING):
         return RuntimeError(f"{cls.__name__} raised {type(raised).__name__}: {raised}".removesuffix(": "))
     explain_refusal(cls, raised, is_server=False)
+    explain_missing_attribute(cls, raised)
     explain(raised)
     return raised
 

@@ -57,6 +57,8 @@ RAISED_HINTS = {
     "string indices must be integers": "Your code looks up a key in a string. Was it a string from the start? Look "
     "at what each Reply keeps as the state.",
     "unexpected keyword argument": "This function has no such option. `help()` on the function lists its options.",
+    "'method'": "Your code uses a method where its result is needed. Is a call missing its parentheses, or does it "
+    "have square brackets in their place?",
     "TypeError": "A value has an unexpected type. Where does it come from, and which type is needed here?",
     "UnboundLocalError": "This variable is only assigned on some code paths. Which path led here?",
     "already_started": "Two children register the same name, but a name can refer to only one process.",

@@ -43,8 +43,14 @@ def hint(context: LessonContext, about: str | None = None) -> Shown:
 
 
 def so_far(context: LessonContext, about: str, *, but: str = "") -> list[str]:
-    """Return the hints that the learner has read."""
-    return [f"Earlier hint: {hint}" for hint in context.memory.hints_read.get(about, ()) if hint != but]
+    """Return the hints that the learner has read, and mark those about code that may have changed since."""
+    verdict = context.memory.verdicts.get(about)
+    current = {*getattr(context.question(about), "hints", ()), verdict.hint if verdict else ""}
+    return [
+        f"Earlier hint: {hint}" if hint in current else f"Hint for an earlier attempt: {hint}"
+        for hint in context.memory.hints_read.get(about, ())
+        if hint != but
+    ]
 
 
 def solution(context: LessonContext, about: str | None = None, *, reveal: bool = False) -> Shown:
