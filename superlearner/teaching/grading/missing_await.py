@@ -115,7 +115,7 @@ def _may_be_awaited(value: ast.AST, definition: Definition, *, is_held: bool = F
             # A use that is itself assigned is not followed further, since that could go in a circle.
             if isinstance(value, ast.Name) or is_held:
                 return True
-            if _is_assigned_once(name, parent, definition) and any(_is_sent(use, definition) for use in uses):
+            if _is_tested_next(name, parent, definition):
                 return False
             return any(_may_be_awaited(use, definition) for use in uses)
         case ast.Dict() | ast.List() | ast.Tuple() | ast.Set():
@@ -129,16 +129,13 @@ def _may_be_awaited(value: ast.AST, definition: Definition, *, is_held: bool = F
     return not isinstance(parent, ast.Match)
 
 
-def _is_assigned_once(name: str, assignment: ast.AST, definition: Definition) -> bool:
-    names = (node for node in ast.walk(definition.scope_of(assignment)) if isinstance(node, ast.Name))
-    return sum(node.id == name and isinstance(node.ctx, ast.Store) for node in names) == 1
-
-
-def _is_sent(value: ast.AST, definition: Definition) -> bool:
-    """Return whether a value becomes part of a message. For a coroutine, that is a mistake whatever else uses it."""
-    match definition.parents[value]:
-        case ast.Dict() | ast.List() | ast.Tuple() | ast.Set() as container:
-            return _is_sent(container, definition)
-        case ast.Call(func=called):
-            return any(definition.resolve(called) is verb for verb in (otp.call, otp.cast, otp.send))
+def _is_tested_next(name: str, assignment: ast.AST, definition: Definition) -> bool:
+    """Return whether the next statement begins by testing the variable, which makes sense only for a result."""
+    block = getattr(definition.parents[assignment], "body", None)
+    if not isinstance(block, list) or assignment not in block[:-1]:
+        return False
+    following = block[block.index(assignment) + 1]
+    match getattr(following, "test", getattr(following, "value", None)):
+        case ast.Compare(left=ast.Name(id=tested)) | ast.BoolOp(values=[ast.Name(id=tested), *_]):
+            return tested == name
     return False
