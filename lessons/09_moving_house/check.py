@@ -205,6 +205,7 @@ TRAVEL = Exercise(
             "unprinted",
             tickets(lambda sold, paper: seats(sold) and sold and not paper),
             "The seats were sold, but the file is empty.",
+            "Without `file=`, `print` writes to the screen. "
             "Which file do you print to, and when is it closed? Buffered text is written only then. Also, `init` "
             "runs again after each migration, so it must not empty the file.",
             {", file=paper": ""},

@@ -412,8 +412,8 @@ ASK = exercise(
             "no-retry",
             broke("operations_return", "never_raises"),
             "A majority was reachable, but the request did not finish in time.",
-            "A lost request never gets a reply. Do you retry it, and is your timeout longer than a round trip but "
-            "well under 3 s?",
+            "If replies arrive, does your code stop asking and `return` them? If a request is lost, do you "
+            "retry it? And is your timeout longer than a round trip but well under 3 s?",
             {"timeout=0.3": "timeout=5"},
         ),
         Mistake(

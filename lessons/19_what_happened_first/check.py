@@ -206,7 +206,8 @@ LAMPORT = exercise(
             broke("higher_than_the_send"),
             "A message was received no later than it was sent.",
             "The receiver may have counted far fewer events than the sender. It must catch up with the message's "
-            "timestamp, and then go past it. And does `<` order your timestamps as you intend?",
+            "timestamp, and then go past it. Do you store the result on `self`? "
+            "And does `<` order your timestamps as you intend?",
             {"return self.tick()": "return self.time"},
         ),
         Mistake(
@@ -287,7 +288,8 @@ VECTOR = exercise(
             "total-order",
             broke("invents_no_order"),
             "`before` claimed an order that no chain of messages supports.",
-            "Does `before` look at every entry? Python's `<` on tuples stops at the first difference. And does each "
+            "Does `before` require its condition of `all` entries, not just of `any`? "
+            "Python's `<` on tuples stops at the first difference. And does each "
             "entry count the events of one kiosk, the same in every timestamp, and none of them twice?",
             {"all(a[kiosk] <= b[kiosk] for kiosk in a)": "sorted(a.items()) < sorted(b.items())"},
         ),

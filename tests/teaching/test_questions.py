@@ -451,6 +451,14 @@ def test_function_instead_of_class_is_reported():
     assert "Counter must be a class." in repr(q.check("counter", lambda state: state))
 
 
+def test_undefined_name_in_an_exercise_is_not_taken_for_a_choice(q):
+    crash = replace(DIED, reason="NameError: name 'gone' is not defined")
+    shown = repr(q.check("double", events=[crash]))
+    assert "[crashed]" in shown
+    assert "name 'gone' is not defined" in shown
+    assert "one of the choices" not in shown
+
+
 def test_last_hint_points_to_solution(q):
     shown = [repr(q.hint("double")) for _ in range(2)]
     assert ['q.solution("double")' in text for text in shown] == [False, True]

@@ -176,7 +176,11 @@ class SandboxHandle(HasMode[Mode]):
         >>> shop.call("counter", "increment", request_id="order-17")            # doctest: +SKIP
         2
         """
-        limit = setting.get("call-timeout") if timeout is None else wait_seconds(timeout)
+        try:
+            limit = setting.get("call-timeout") if timeout is None else wait_seconds(timeout)
+        except InvalidSpec as error:
+            error.add_note("The third argument is the timeout. To send several values, put them in a tuple.")
+            raise
         if request_id is None:
             work = self._request("call", process_address(target), request, limit, idempotent=idempotent)
         else:

@@ -93,9 +93,7 @@ def replies_heard(run: World) -> Iterator[Row]:
             note = f"wrote {text_of(operation.argument)}"
         else:
             note = "returned"
-        yield Row(
-            client, cells, note, heading="replica", legend={"dashed": "asked, but no reply has arrived"}
-        )
+        yield Row(client, cells, note, heading="replica", legend={"dashed": "no reply to the latest request"})
 
 
 def versions_and_values(run: World) -> Iterator[Row]:

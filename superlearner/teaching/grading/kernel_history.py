@@ -154,8 +154,11 @@ class Notebook:
         shell = ipython_shell()
         return None if shell is None else shell.user_ns.get(name)
 
-    def explain_name(self, name: str | None) -> str:
-        """Return advice about an undefined name; empty if the opened lessons do not explain it."""
+    def explain_name(self, name: str | None, *, in_exercise: bool = False) -> str:
+        """Return advice about an undefined name; empty if the opened lessons do not explain it.
+
+        An exercise answers no prediction, so a name in it matches a choice only by coincidence.
+        """
         if name is None:
             return ""
         cells = [
@@ -165,7 +168,7 @@ class Notebook:
             if name in bound_by(source):
                 first = source.lstrip().partition("\n")[0]
                 return f"{name} is defined in another cell. Run the one that begins with “{first}”, then this one."
-        if name in self.words:
+        if name in self.words and not in_exercise:
             return f'{name} is one of the choices. It is a string, so it needs quotes: "{name}".'
         if any(f'"{name}"' in source for source in cells):
             return f'{name} is a string, so it needs quotes: "{name}".'

@@ -309,7 +309,7 @@ def _next_step(question: Exercise, verdict: Verdict) -> str | None:
     if verdict.outcome == "passed" or verdict.label:
         return None
     unknown = re.search(r"NameError: name '(\w+)'", verdict.message)
-    if unknown and (about := NOTEBOOK.explain_name(unknown[1])):
+    if unknown and (about := NOTEBOOK.explain_name(unknown[1], in_exercise=True)):
         return about
     return results.HINT if verdict.hint or question.hints else None
 

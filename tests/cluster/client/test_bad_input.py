@@ -315,6 +315,11 @@ def test_invalid_timeout_sends_nothing(answers, timeout):
     assert answers.call("answers", "handled") == before
 
 
+def test_request_in_two_arguments_is_explained(answers):
+    with pytest.raises(sl.InvalidSpec, match="put them in a tuple"):
+        answers.call("answers", "add", "milk")
+
+
 @pytest.mark.parametrize("timeout", [1e12, math.inf, None, 30], ids=repr)
 def test_timeout_may_be_very_long(answers, timeout):
     assert answers.call("answers", "hello", timeout=timeout) == "hello"
