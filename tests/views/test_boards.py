@@ -169,14 +169,14 @@ def test_dashboard_shows_graphics_and_text(cluster):
 
 
 def test_cluster_renders_rich_only_in_notebook(cluster, monkeypatch):
+    with sl.connect(cluster.address, security=cluster.security) as other:
+        pass
     assert cluster._repr_mimebundle_() == {"text/plain": repr(cluster)}
     monkeypatch.setattr("IPython.get_ipython", lambda: SimpleNamespace(kernel=True))
     assert cluster.sandbox("shop")._repr_mimebundle_()["text/plain"].startswith("(real) All is well")
     assert "image/svg+xml" in cluster._repr_mimebundle_()
     for board in list(_LIVE.values()):
         board.close()
-    with sl.connect(cluster.address, security=cluster.security) as other:
-        pass
     assert "has been closed" in other._repr_mimebundle_()["text/plain"]
 
 
