@@ -84,6 +84,8 @@ class TracedCall:
     waiting: bool = False
     #: Whether it ran after the step, because a property asked the member. Recorded only in a step that fails.
     asked: bool = False
+    #: The last exception on each line that had one, whether or not it was caught.
+    raised: dict[int, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)

@@ -292,8 +292,11 @@ class Questions:
         return results.replay(self._context, about)
 
     def hint(self, about: str | None = None) -> Shown:
-        """Show the next hint: first the one for the latest mistake, then the general ones in order."""
-        return hints.hint(self._context, about)
+        """Show the next hint: first the one for the latest mistake, then the general ones in order.
+
+        After a failed check, it also lists the lines of your code that ran, with their values.
+        """
+        return results.hint_with_listing(self._context, about)
 
     def solution(self, about: str | None = None, *, reveal: bool = False) -> Shown:
         """Show the worked solution. Pass ``reveal=True`` to confirm."""

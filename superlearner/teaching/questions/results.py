@@ -7,8 +7,10 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from superlearner.cluster.client import cell_output
 from superlearner.errors import SuperlearnerError
 from superlearner.teaching.definition.check import Exercise, Observation, Question, Verdict, title_of
+from superlearner.teaching.grading.kernel_history import interruptible
 from superlearner.teaching.grading.verdicts import not_judged
 from superlearner.teaching.learner.progress import is_done
 from superlearner.teaching.questions import hints
@@ -17,6 +19,7 @@ from superlearner.teaching.ui.choices import stacked, with_actions
 from superlearner.teaching.ui.feedback import Shown, debugger_verdict, show_note, show_verdict
 from superlearner.teaching.ui.replay import ProtocolReplay, replace_widget, replay_of
 from superlearner.teaching.ui.stage_layers import layers_of
+from superlearner.teaching.ui.written_code import written_for
 from superlearner.views.stage.predictions import MARKS
 from superlearner.views.text.error_text import explain
 
@@ -77,7 +80,7 @@ def show(
 ) -> Shown:
     """Show a verdict; where widgets are available, the commands in its notes become buttons."""
     remarks = [note for note in notes if note]
-    typed = {HINT: ("Hint", hints.hint), REPLAY: ("Replay", replay)}
+    typed = {HINT: ("Hint", hint_with_listing), REPLAY: ("Replay", replay)}
     actions = {
         name: partial(act, context, question.id) for note, (name, act) in typed.items() if note in remarks
     }
@@ -135,6 +138,33 @@ def _heal(cluster: Any) -> Shown:
     except SuperlearnerError as error:  # a button's exception would only reach the server's log
         return show_note("Not healed", explain(error))
     return show_note("Healed", "No fault is active now. Run this cell again.")
+
+
+@cell_output.hidden("all")
+def hint_with_listing(context: LessonContext, about: str | None = None) -> Shown:
+    """Reveal the next hint. After a failed check, add what the learner's code did in that case."""
+    about = context.resolve(about)
+    exercise = context.question(about)
+    if not isinstance(exercise, Exercise) or not _has_just_failed(context, about):
+        return hints.hint(context, about)
+    from superlearner.teaching.grading.traced_run import traced_failure
+    from superlearner.teaching.ui.code_listing import with_listing
+
+    with interruptible():  # first, so that an interrupt does not use up a hint
+        run = traced_failure(exercise, *context.memory.failures[about])
+    shown = hints.hint(context, about)
+    if run is None:
+        return shown
+    return with_listing(shown, run, written_for(context.lesson, exercise, run.sources))
+
+
+def _has_just_failed(context: LessonContext, about: str) -> bool:
+    """Return whether the case that is kept for `rerun` is that of the latest verdict."""
+    verdict = context.memory.verdicts.get(about)
+    if verdict is None or about not in context.memory.failures:
+        return False
+    seen, _ = context.memory.failures[about]
+    return verdict.outcome in ("wrong", "crashed") and verdict.began == seen.began
 
 
 def _hint_lines(context: LessonContext, about: str) -> list[tuple[str, str]]:

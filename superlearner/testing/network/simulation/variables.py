@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import enum
+import inspect
+import re
 import reprlib
 from collections.abc import Mapping
 from itertools import islice
@@ -12,7 +14,9 @@ from typing import Any
 
 from superlearner._util.cpython_compat import event_loops
 from superlearner.core.checking.protocol_trace import EffectKind
+from superlearner.core.childspec import ChildSpec, SupervisorSpec
 from superlearner.otp.lowlevel import Deadlines, Kernel
+from superlearner.otp.messages import ABSENT, NoReply, Reply, Stop
 from superlearner.testing.guard import acts_for_user
 
 #: The most variables of one member that a search compares, and the most that the debugger lists.
@@ -84,8 +88,29 @@ class _Ends(_Text):
         return f"{head[:-1]}, …{len(x) - 2 * _END} more…, {tail[1:]}"
 
 
+class _Listed(_Ends):
+    """Leaves out memory addresses, and the options of this package's values that a lesson's code rarely sets."""
+
+    def repr_instance(self, x: Any, level: int) -> str:
+        match x:
+            case Reply() | NoReply() | Stop():
+                fields = {name: value for name, value in (fields_of(x) or {}).items() if value is not ABSENT}
+                if fields.get("timeout") is None:
+                    fields.pop("timeout", None)
+                inside = ", ".join(f"{name}={self.repr1(value, level - 1)}" for name, value in fields.items())
+                return f"{type(x).__name__}({inside})"
+            case SupervisorSpec():
+                return f"<supervisor, {x.strategy}: {self.repr1(list(x.children), level - 1)}>"
+            case ChildSpec():
+                return f"<child {x.id!r}, {x.restart}>"
+        if inspect.isroutine(x):
+            return f"<function {x.__name__}>"
+        return re.sub(r" at 0x\w+", "", super().repr_instance(x, level))
+
+
 _text = _Text()
 _ends = _Ends()
+_listed = _Listed()
 
 
 def text_of(value: Any) -> str:
@@ -107,6 +132,15 @@ def shown_text(value: Any, limit: int = _MAX_TEXT) -> str:
     text = _written(_ends, value)
     half = (limit - 1) // 2
     return text if len(text) <= limit else f"{text[:half]}…{text[-half:]}"
+
+
+def listed_text(value: Any) -> str:
+    """Return a value for a listing of the lines that ran, which shortens it further.
+
+    >>> listed_text(Reply(len, None))
+    'Reply(value=<function len>, state=None)'
+    """
+    return _written(_listed, value)
 
 
 def _written(writer: _Text, value: Any) -> str:

@@ -5,21 +5,25 @@ from __future__ import annotations
 import inspect
 import linecache
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from functools import lru_cache, partial
 from pathlib import PurePath
-from textwrap import dedent
+from textwrap import dedent, shorten
 from tokenize import TokenError
 from types import CodeType, FrameType
 from typing import Any, NamedTuple, TypeVar
 
+from superlearner._util.clocks import unix_time
+from superlearner._util.cpython_compat.event_loops import running_loop
 from superlearner._util.garbage import gc_paused
 from superlearner._util.user_code import is_solution_file, is_user_code
 from superlearner.core.checking.protocol_trace import TracedCall, TracedSource
-from superlearner.testing.network.simulation.variables import shown_text
+from superlearner.otp.messages import safe_repr
+from superlearner.testing.network.simulation.variables import listed_text, shown_text
 from superlearner.testing.network.tracing.field_names import FieldNames, parameters_of
 from superlearner.testing.network.tracing.instructions import (
     inlined_comprehensions,
+    is_at_return,
     is_at_yield,
     is_resumed,
     own_lines,
@@ -29,6 +33,8 @@ from superlearner.testing.virtual.runaway_handlers import NeverEnds
 #: The most calls that a step records, in all and of one function.
 _MAX_CALLS = 40
 _MAX_REPEATS = 5
+#: The most calls that are recorded of a whole run.
+_MAX_RUN_CALLS = 5000
 #: After this many lines of a step, values are no longer recorded, and after `_MAX_LINES` nothing is.
 _MAX_LINES_WITH_VALUES = 400
 _MAX_LINES = 20_000
@@ -138,7 +144,7 @@ class StepTracer:
             return None
         activation = self._stack[-1]
         if event == "exception":
-            activation.raised_at = frame.f_lasti
+            activation.note_exception(argument[1])
             return self._on_event
         comprehension = activation.comprehensions.get(frame.f_lasti)
         if event == "line" and comprehension is not None and comprehension.line == activation.line:
@@ -196,7 +202,7 @@ class StepTracer:
         notes = caller.notes() if caller is not None and self._has_values else None
         if call is None and notes is None:
             return
-        result = "" if value is None or id(value) in self._states else _short_text(value)
+        result = "" if value is None or id(value) in self._states else self._text(value)
         if call is not None:
             call.result = result
         if notes is not None:
@@ -209,14 +215,63 @@ class StepTracer:
     def _has_values(self) -> bool:
         return _MAX_LINES - self._budget <= _MAX_LINES_WITH_VALUES
 
+    def _text(self, value: Any) -> str:
+        return shown_text(value, _MAX_TEXT)
+
     def _values(self, frame: FrameType) -> dict[str, str]:
         comprehension = inlined_comprehensions(frame.f_code).get(frame.f_lasti)
         hidden = ("self", "__class__", *(comprehension.variables if comprehension else ()))
         return {
-            name: _short_text(value)
+            name: self._text(value)
             for name, value in frame.f_locals.items()
             if name not in hidden and id(value) not in self._states
         }
+
+
+class RunTracer(StepTracer):
+    """Traces the functions of some files through a whole run. The limits of a step apply to each outermost call."""
+
+    def __init__(self, files: Collection[str]) -> None:
+        self.sources: dict[str, TracedSource] = {}
+        super().__init__(self.sources, running=lambda: "", states=())
+        self._files = files
+        #: Each call with its Unix time; that of a call outside an event loop is unknown, and 0.
+        self.timed_calls: list[tuple[float, TracedCall]] = []
+
+    @property
+    def has_stopped(self) -> bool:
+        """Whether the tracing ended early, because the run was too long."""
+        return self._budget <= 0
+
+    def _on_call(
+        self, frame: FrameType, _event: str, _argument: Any, paused: _Pause | None = None
+    ) -> _Trace | None:
+        if frame.f_code.co_filename not in self._files:
+            return None
+        if not self._stack:
+            self.calls = []
+            self._budget = _MAX_LINES if len(self.timed_calls) < _MAX_RUN_CALLS else 0
+        return super()._on_call(frame, _event, _argument, paused)
+
+    def _record(self, activation: _Activation, member: str, paused: _Pause | None, *, resumed: bool) -> None:
+        super()._record(activation, member, paused, resumed=resumed)
+        if activation.call is not None:
+            self.timed_calls.append((unix_time() if running_loop() else 0.0, activation.call))
+
+    def _finish(self, activation: _Activation, value: Any) -> None:
+        super()._finish(activation, value)
+        call = activation.call
+        if call is not None and call.name != "__init__" and value is None and is_at_return(activation.frame):
+            call.result = "None"
+
+    def _text(self, value: Any) -> str:
+        return listed_text(value)
+
+    def _values(self, frame: FrameType) -> dict[str, str]:
+        """Add the attributes that the function names, since no picture shows them."""
+        attributes = getattr(frame.f_locals.get("self"), "__dict__", {})
+        named = (name for name in frame.f_code.co_names if name in attributes)
+        return super()._values(frame) | {f"self.{name}": self._text(attributes[name]) for name in named}
 
 
 class _Activation:
@@ -245,6 +300,13 @@ class _Activation:
         self.line = line or self.current_line()
         earlier = self.call.lines.get(self.line, {})
         self.call.lines[self.line] = {name: text for name, text in earlier.items() if not name.endswith("()")}
+
+    def note_exception(self, error: BaseException) -> None:
+        """Record an exception on the running line. Those that end an ``await`` or a loop are not the user's."""
+        self.raised_at = self.frame.f_lasti
+        if self.call is not None and not isinstance(error, StopIteration | StopAsyncIteration):
+            summary = f"{type(error).__name__}: {safe_repr(error, str)}".removesuffix(": ")
+            self.call.raised[self.current_line()] = shorten(summary, _MAX_TEXT, placeholder="…")
 
     def notes(self) -> dict[str, str] | None:
         """Return what is written beside the running line; None if it is not recorded."""
@@ -322,7 +384,3 @@ def _source_of(code: CodeType, file: str) -> TracedSource:
         lines=tuple(dedent("".join(block)).rstrip().splitlines()),
         executable=tuple(sorted(own_lines(code) - {code.co_firstlineno})),
     )
-
-
-def _short_text(value: Any) -> str:
-    return shown_text(value, _MAX_TEXT)

@@ -84,6 +84,11 @@ def is_resumed(frame: FrameType) -> bool:
     return frame.f_lasti > first_resume
 
 
+def is_at_return(frame: FrameType) -> bool:
+    """Return whether a frame is being left with a result, and not by an exception."""
+    return dis.opname[frame.f_code.co_code[frame.f_lasti]] in ("RETURN_VALUE", "RETURN_CONST")
+
+
 def is_at_yield(frame: FrameType) -> bool:
     """Return whether a frame is being left at an ``await`` or a ``yield``. Since Python 3.13 it points after that."""
     return frame.f_code.co_code[frame.f_lasti] in (_YIELD, _RESUME)
