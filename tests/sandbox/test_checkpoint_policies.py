@@ -354,3 +354,34 @@ def test_the_loss_of_such_a_timer_is_reported_unless_it_is_a_timeout(cluster):
     cluster.sleep(2)
     (loss,) = cluster.events(kind="state_lost")
     assert loss.reason == "the actor was restored without its timer setattr"
+
+
+class Deferring:
+    count = 0
+
+    def add(self):
+        self.count += 1
+
+    async def by_timer(self):
+        asyncio.get_running_loop().call_later(0.01, self.add)
+
+    async def by_task(self):
+        async def add_soon():
+            await asyncio.sleep(0.01)
+            self.add()
+
+        asyncio.create_task(add_soon())  # noqa: RUF006 - a task cannot be in the state
+
+
+@pytest.mark.parametrize("durable", [False, True])
+@pytest.mark.parametrize("method", ["by_timer", "by_task"])
+def test_a_change_by_brief_background_work_is_saved(cluster, method, durable):
+    counter = cluster.actor(Deferring, name="counter", durable=durable)
+    counter.add().result()
+    cluster.sleep(2.3)
+    getattr(counter, method)().result()
+    cluster.sleep(4)
+    cluster.chaos.kill_sandbox("counter")
+    assert counter.count == 2
+    cluster.sleep(1)
+    assert not cluster.events(kind="state_lost")

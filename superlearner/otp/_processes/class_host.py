@@ -49,6 +49,10 @@ class ClassHost(GenServer):
         """Withdraw a queued call; return False if it has started, or is unknown."""
         raise NotImplementedError
 
+    def running_work(self) -> list[str]:
+        """Describe the part of `background_work` that can change the object: threads, tasks and timers."""
+        raise NotImplementedError
+
     def background_work(self) -> list[str]:
         """Describe what the object has set up outside its state, which no checkpoint restores."""
         raise NotImplementedError

@@ -300,6 +300,11 @@ class ActorServer(ClassHost):
     def _threads(self, cls: type) -> Iterable[str]:
         return background_work.threads(cls) if self._has_thread.is_set() else ()
 
+    def running_work(self) -> list[str]:
+        """Describe the object's threads, tasks and timers."""
+        cls = type(self._process.state)
+        return [*self._threads(cls), *background_work.on_loop(cls).values(), *background_work.data_timers()]
+
     def background_work(self) -> list[str]:
         """Describe the object's resources outside its state."""
         state = self._process.state
@@ -308,9 +313,7 @@ class ActorServer(ClassHost):
         cls = type(state)
         return sorted(
             {
-                *self._threads(cls),
-                *background_work.on_loop(cls).values(),
-                *background_work.data_timers(),
+                *self.running_work(),
                 *background_work.attributes(state),
                 *background_work.decimal_context(self._context),
                 *self._class_data.changes(cls),

@@ -35,7 +35,7 @@ from superlearner.sandbox.host.deduplication import OnceCalls
 from superlearner.sandbox.host.forked_task import ForkedTask
 from superlearner.sandbox.host.held_actors import held_actors
 from superlearner.sandbox.host.segment_sender import SegmentSender
-from superlearner.sandbox.host.state_losses import background_work
+from superlearner.sandbox.host.state_losses import actor_of, background_work
 from superlearner.sandbox.host.timers import Timers
 from superlearner.sandbox.host.unsaved_states import UnsavedStates, path_name
 from superlearner.sandbox.pickling.payload import cut, dumps_snapshot
@@ -207,6 +207,10 @@ class Checkpointer:
         self._listed_at = self._kernel.handled
         self._has_running_work = passive(self._background) != self._background
 
+    def _finds_running_work(self) -> bool:
+        actor = actor_of(self._kernel)
+        return actor is not None and bool(actor.running_work())
+
     def _on_time(self) -> None:
         if not self._dirty and self._config["every"] >= _PING_INTERVAL:
             # An idle host is woken only by pings. One that has new state to save resumes this timer.
@@ -327,8 +331,10 @@ class Checkpointer:
             if isinstance(process, ServerProcess) and process.task is not None:
                 process.task.remove_done_callback(self._mark_dirty)
                 process.task.add_done_callback(self._mark_dirty)
-        # Too slow for every durable reply; there, `resume` notices new background work.
-        if number or self._has_running_work or not self._saves or not self._config["durable"]:
+        # The whole list is too slow for every durable reply, so `resume` notices new passive data. Running work cannot
+        # wait for that: it may have changed the state and ended by then.
+        is_for_reply = self._config["durable"] and self._saves and not number
+        if not is_for_reply or self._has_running_work or self._finds_running_work():
             self._list_background()
         self._saves += 1
         held_actors.before_checkpoint()
