@@ -198,6 +198,22 @@ def test_host_restarts_even_if_state_cannot_be_saved(outcomes):
     assert node.run(node.state.restart("restart")) == {"pid": 7, "restored": None, "restored_at": None}
 
 
+@pytest.mark.parametrize(
+    ("outcomes", "first"),
+    [
+        ({}, [to_do.SaveState, to_do.FreezeReplies, to_do.SaveState]),
+        ({to_do.SaveState: CheckpointFailed("shop", "stuck")}, [to_do.SaveState, to_do.FreezeReplies]),
+        ({to_do.CheckHost: lambda _: False}, [to_do.FreezeReplies]),
+    ],
+)
+def test_no_reply_follows_the_last_checkpoint_of_a_restart(outcomes, first):
+    node = running()
+    node.outcomes |= {to_do.DrainRequests: lambda _: False} | outcomes
+    node.run(node.state.restart("restart"))
+    order = [*first, to_do.StopHost, to_do.FailRequests, to_do.ThawReplies, to_do.StartHost]
+    assert [type(one) for one in node.done if type(one) in {*order, to_do.SaveState}] == order
+
+
 def test_failed_restart_gives_up():
     node = running()
     node.outcomes[to_do.StartHost] = StartFailed("init crashed")

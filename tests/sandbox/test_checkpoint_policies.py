@@ -385,3 +385,37 @@ def test_a_change_by_brief_background_work_is_saved(cluster, method, durable):
     assert counter.count == 2
     cluster.sleep(1)
     assert not cluster.events(kind="state_lost")
+
+
+@pytest.mark.parametrize("policy", [BY_HAND, DURABLE])
+@pytest.mark.parametrize(("second", "handled", "reported"), [(0.05, 4, []), (3600, 1, [3])])
+def test_a_restart_handles_queued_casts_or_reports_them(cluster, policy, second, handled, reported):
+    shop = start(cluster, policy)
+    for seconds in (0.05, second, 0, 0):
+        shop.cast("tally", seconds)
+    cluster.sleep(0.01)
+    shop.restart()
+    assert shop.get_state("tally") == handled
+    assert dropped(cluster) == reported
+
+
+class Slow:
+    count = 0
+
+    async def add(self, seconds):
+        await asyncio.sleep(seconds)
+        self.count += 1
+
+    def __actor_stop__(self):
+        """With this hook, queued calls still run while the actor stops."""
+
+
+@pytest.mark.parametrize("durable", [False, True])
+@pytest.mark.parametrize(("calls", "seconds"), [(30, 0.2), (1, 3)])
+def test_a_restart_keeps_the_effect_of_every_call_that_returns(cluster, durable, calls, seconds):
+    counter = cluster.actor(Slow, name="counter", durable=durable)
+    futures = [counter.add(seconds) for _ in range(calls)]
+    cluster.sleep(0.1)
+    cluster.sandbox("counter").restart()
+    returned = sum(future.exception() is None for future in futures)
+    assert 0 < returned <= counter.count <= calls

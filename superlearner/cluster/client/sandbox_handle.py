@@ -709,6 +709,9 @@ class SandboxHandle(HasMode[Mode]):
     def restart(self) -> SandboxInfo:
         """Restart the sandbox's OS process from a new checkpoint, or from the newest one if it does not respond.
 
+        Calls that do not finish in time raise `ProcessDied`. A ``messages_dropped`` event counts the casts and sends
+        that the new checkpoint lacks.
+
         Examples
         --------
         >>> shop.restart().status                                               # doctest: +SKIP

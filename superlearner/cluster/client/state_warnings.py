@@ -92,8 +92,8 @@ class StateWarnings:
         elif event.kind == "messages_dropped" and event.kind not in logged:
             logged.add(event.kind)
             self._log(
-                f"Casts or sends to sandbox {event.sandbox} were dropped, because it was migrating or not running. "
-                "Its story has the numbers. Use calls for messages that must arrive."
+                f"Casts or sends to sandbox {event.sandbox} were dropped, because it was migrating, restarting or not "
+                "running. Its story has the numbers. Use calls for messages that must arrive."
             )
         elif (risk := risk_of(event)) is not None and risk.key not in logged:
             logged.add(risk.key)

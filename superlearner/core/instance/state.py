@@ -15,10 +15,12 @@ from superlearner.core.instance.decisions import (
     AwaitRecovery,
     CancelSleeps,
     CheckHost,
+    DrainRequests,
     EndCheckpoint,
     FailRequests,
     FlushReports,
     ForwardRequests,
+    FreezeReplies,
     HoldRequests,
     HostCheckpoint,
     Interrupted,
@@ -36,6 +38,7 @@ from superlearner.core.instance.decisions import (
     StartHost,
     Steps,
     StopHost,
+    ThawReplies,
     WatchHost,
 )
 from superlearner.core.instance.restore_candidates import (
@@ -51,6 +54,8 @@ from superlearner.errors import CheckpointFailed, StaleEpoch, StartFailed, Super
 Status = Literal["starting", "running", "restarting", "migrating", "stopping", "stopped", "failed"]
 #: Seconds that the control plane has to handle the report of a restart before requests are passed to the new host.
 REPORT_TIMEOUT = 0.25
+#: Seconds that a restart gives the requests in flight, and then the queued messages. It is short, as they may be stuck.
+RESTART_GRACE = 0.5
 _LAUNCHES = "launches"
 _RESTARTS = "restarts"
 _INTERRUPTED = "it was stopped meanwhile"
@@ -291,16 +296,31 @@ class InstanceState:
         # From here on, the host's exit is expected, and the next checkpoint covers all replies.
         self.status = "restarting"
         yield HoldRequests()
-        if (yield CheckHost()):
-            with suppress(CheckpointFailed):  # a host that cannot save needs the restart most
-                yield from self.checkpoint()
+        yield from self._save_for_restart()
         yield StopHost(reason)
         yield FailRequests(reason)
+        yield ThawReplies()  # only now, so that the frozen ones are discarded
         try:
             return (yield from self._launch(reason, version))
         except StartFailed as error:
             yield from self._exited(error.reason, gave_up=True)
             raise
+
+    def _save_for_restart(self) -> Steps[None]:
+        """Take the host's last checkpoint, if possible: a host that cannot save needs the restart most."""
+        can_save = yield CheckHost()
+        # The host works until it stops. Durable replies wait for their checkpoints; no other may follow the last.
+        if not self.checkpoints.durable and not (yield DrainRequests(RESTART_GRACE)):
+            if can_save:
+                try:
+                    yield SaveState(0.0)  # waits for the running method, whose caller still gets its reply
+                except (CheckpointFailed, StaleEpoch):
+                    can_save = False
+            yield FreezeReplies()
+        if can_save:
+            with suppress(CheckpointFailed):
+                yield from self.checkpoint(settle=RESTART_GRACE)
+                yield from self.report_unhandled()
 
     def stop(self, reason: str) -> Steps[None]:
         """Stop gracefully, or by force after the spec's ``shutdown`` seconds; idempotent."""

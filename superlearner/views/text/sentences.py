@@ -126,7 +126,10 @@ SENTENCES: dict[str, Row] = {
     ),
     "events_dropped": (WARNING, "{sandbox} is emitting events too fast{on}; {dropped:event} dropped."),
     "slow_call": (NOTE, "A call of {method}() in {sandbox} was slow: it waited {waited:s} and ran {ran:s}."),
-    "messages_dropped": (WARNING, "{sandbox} was migrating or not running{on}: {dropped:message} dropped."),
+    "messages_dropped": (
+        WARNING,
+        "{sandbox} was migrating, restarting or not running{on}: {dropped:message} dropped.",
+    ),
     "sandbox_overloaded": (
         WARNING,
         "The queue of {sandbox} is full{on}: {refused:call} refused, {dropped:message} dropped.",
