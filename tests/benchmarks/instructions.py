@@ -10,14 +10,9 @@ from __future__ import annotations
 import asyncio
 import json
 import sys
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from control_figures import Machine
-
-from superlearner._util.garbage import gc_paused
 from superlearner.arsenal.json_output import to_json
 from superlearner.arsenal.operations.sandboxes import ListedSandbox, SandboxList
 from superlearner.arsenal.results.listing import node_summary
@@ -26,43 +21,14 @@ from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.rows import Rows
 from superlearner.otp import GenServer, Reply, Runtime, child, supervisor
 from superlearner.sandbox.pickling import payload
+from tests.benchmarks.control_figures import Machine
+from tests.support.instruction_count import Count
 
 STORED = Path(__file__).with_suffix(".json")
 VERSION = f"{sys.version_info.major}.{sys.version_info.minor}"
 #: How much more than the stored count is worth a warning.
 TOLERANCE = 0.10
 TIMES = 100
-
-
-class Count:
-    """The instructions that were counted so far."""
-
-    def __init__(self) -> None:
-        self.value = 0
-
-    @contextmanager
-    def counting(self) -> Iterator[None]:
-        """Count the instructions that this thread executes in functions called or resumed within the block."""
-        before = sys.gettrace()
-        # Python 3.12 reports instructions only if some frame has asked for them before `settrace`.
-        sys._getframe().f_trace_opcodes = True
-        with gc_paused():  # a collection would add the instructions of its callbacks, such as Hypothesis's
-            sys.settrace(self._enter)
-            try:
-                yield
-            finally:
-                sys.settrace(before)
-
-    def _enter(self, frame: Any, event: str, argument: Any) -> Callable[..., Any]:
-        frame.f_trace = self._step  # otherwise Python 3.14 does not count a function's first call
-        frame.f_trace_opcodes = True
-        frame.f_trace_lines = False
-        return self._step
-
-    def _step(self, frame: Any, event: str, argument: Any) -> Callable[..., Any]:
-        if event == "opcode":
-            self.value += 1
-        return self._step
 
 
 def control_events(count: Count) -> None:

@@ -15,6 +15,7 @@ from superlearner.cluster.storage.connection_file import ConnectionInfo
 from superlearner.cluster.wire import channel
 from superlearner.cluster.wire.names import node_names
 from tests.support.cluster.cluster_kit import destroy_all
+from tests.support.cluster.program_kit import Program
 
 #: Modules that leave a cluster unchanged. They share one, because starting it takes seconds.
 SHARING = {
@@ -117,3 +118,12 @@ def s3_endpoint(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 
     with s3_server(find_weed(), tmp_path_factory.mktemp("s3")) as endpoint:
         yield endpoint
+
+
+@pytest.fixture(scope="module")
+def programs(cluster, shared_cluster, tmp_path_factory):
+    """Two clients of the shared cluster, each in its own process."""
+    both = [Program(tmp_path_factory.mktemp("program"), shared_cluster) for _ in range(2)]
+    yield both
+    for program in both:
+        program.process.communicate()

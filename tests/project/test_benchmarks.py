@@ -1,6 +1,5 @@
 """The benchmarks run and produce well-formed output. The measured values are not checked."""
 
-import importlib
 import json
 import os
 import subprocess
@@ -9,6 +8,8 @@ from pathlib import Path
 from xml.etree import ElementTree as ET
 
 import pytest
+
+from tests.benchmarks import instructions
 
 RUN = Path(__file__).parents[1] / "benchmarks" / "run.py"
 
@@ -70,19 +71,14 @@ def test_unknown_benchmark_lists_known_ones():
     assert "call_latency_p99" in ended.stderr
 
 
-def test_a_hot_path_that_has_grown_is_a_warning(monkeypatch):
-    monkeypatch.syspath_prepend(RUN.parent)
-    compare = importlib.import_module("instructions").compare
-    lines = compare({"calls": 111, "events": 109, "lists": 5}, {"calls": 100, "events": 100})
+def test_a_hot_path_that_has_grown_is_a_warning():
+    lines = instructions.compare({"calls": 111, "events": 109, "lists": 5}, {"calls": 100, "events": 100})
     assert [line.startswith("WARNING") for line in lines] == [True, False, False, True]
     assert lines[0] == "WARNING: calls: 111 instructions, +11% to the stored 100"
     assert "none stored" in lines[2]
 
 
-def test_instruction_counts_are_repeatable(monkeypatch):
-    monkeypatch.syspath_prepend(RUN.parent)
-    instructions = importlib.import_module("instructions")
-
+def test_instruction_counts_are_repeatable():
     def counted():
         count = instructions.Count()
         instructions.calls(count)
@@ -93,19 +89,28 @@ def test_instruction_counts_are_repeatable(monkeypatch):
     assert counted() > 0
 
 
-def test_costs_by_size_are_shown_as_tables_and_curves(monkeypatch, tmp_path):
-    monkeypatch.syspath_prepend(RUN.parent)
-    growth = importlib.import_module("growth")
-    monkeypatch.setattr(growth, "STORED", tmp_path / "growth.json")
-    assert growth.load()["sizes"] == {"sandboxes": {}, "nodes": {}}
-    for size in (300, 30):  # in any order, each in a run of its own
-        growth.store("sandboxes", size, dict.fromkeys(growth.STEPS["sandboxes"], size / 10) | {"others": 2.0})
-    measured = growth.load()
-    heading, _, first, *_ = growth.page(measured).splitlines()
+SHOW_GROWTH = """
+import json, pathlib, sys
+import growth
+
+growth.STORED = pathlib.Path(sys.argv[1])
+steps = growth.STEPS["sandboxes"]
+assert growth.load()["sizes"] == {"sandboxes": {}, "nodes": {}}
+for size in (300, 30):  # in any order, each in a run of its own
+    growth.store("sandboxes", size, dict.fromkeys(steps, size / 10) | {"others": 2.0})
+measured = growth.load()
+print(json.dumps([steps, growth.page(measured), growth.plot(measured)]))
+"""
+
+
+def test_costs_by_size_are_shown_as_tables_and_curves(tmp_path):
+    command = [sys.executable, "-c", SHOW_GROWTH, tmp_path / "growth.json"]
+    steps, page, plot = json.loads(subprocess.check_output(command, cwd=RUN.parent))
+    heading, _, first, *_ = page.splitlines()
     assert heading == "| sandboxes | 30 | 300 | 300 to 30 |"
     assert first == "| create all | 3 s | 30 s | 10 times |"
-    picture = ET.fromstring(growth.plot(measured))
+    picture = ET.fromstring(plot)
     curves = picture.findall(".//{*}path[@class='curve']")
-    assert len(curves) == len(growth.STEPS["sandboxes"])
+    assert len(curves) == len(steps)
     linear = picture.findall(".//{*}path[@class='linear']")
     assert [curve.get("d") for curve in curves] == [line.get("d") for line in linear]

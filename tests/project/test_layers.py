@@ -1,4 +1,4 @@
-"""The import rules between layers, and unique names for test modules."""
+"""The import rules between layers, and between test modules."""
 
 from __future__ import annotations
 
@@ -319,3 +319,10 @@ def test_test_module_names_are_unique():
         path.name for path in modules if path.name not in ("__init__.py", "conftest.py", "sitecustomize.py")
     ]
     assert len(names) == len(set(names)), sorted(name for name in set(names) if names.count(name) > 1)
+
+
+def test_no_test_module_imports_another():
+    """What they share belongs in `tests.support`."""
+    sibling = re.compile(r"^(from|import) test_", re.MULTILINE)
+    modules = (ROOT / "tests").rglob("test_*.py")
+    assert not [path for path in modules if sibling.search(path.read_text("utf-8"))]

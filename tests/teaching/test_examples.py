@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import ast
 import inspect
-import re
 from importlib import import_module
 from pathlib import Path
 
@@ -13,10 +12,9 @@ import pytest
 from superlearner import examples
 from superlearner.teaching.definition.check import Exercise
 from superlearner.teaching.definition.lesson import find_lesson
+from tests.support.teaching.lesson_kit import STAGES
 
 LESSONS = Path(__file__).parents[2] / "lessons"
-#: Module and lesson, as the package's table has them.
-STAGES = re.findall(r"^``(\w+)`` +(\d+)", examples.__doc__, re.MULTILINE)
 
 
 class Bare(ast.NodeTransformer):

@@ -6,9 +6,9 @@ import re
 import shutil
 
 import pytest
-from test_lessons_in_lab import running_lab, wait_until_in_view
 
 from tests.support.pace import scaled
+from tests.support.teaching.course_lab import running_lab, wait_until_in_view
 from tests.support.views import lab
 from tests.support.views.accessibility import violations
 

@@ -10,7 +10,6 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from test_examples import STAGES
 
 from superlearner.teaching.definition.check import Exercise, Prediction, Puzzle
 from superlearner.teaching.definition.exercise_script import plain, run_source, standalone
@@ -18,7 +17,7 @@ from superlearner.teaching.definition.lesson import find_lessons
 from superlearner.teaching.grading.missing_await import missing_awaits
 from superlearner.teaching.grading.solution_source import definitions
 from superlearner.teaching.ui.choices import arranged
-from tests.support.teaching.lesson_kit import cells_of
+from tests.support.teaching.lesson_kit import STAGES, cells_of
 
 LESSONS = find_lessons(Path(__file__).parents[2] / "lessons")
 EXERCISES = [

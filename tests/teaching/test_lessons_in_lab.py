@@ -8,18 +8,13 @@ from __future__ import annotations
 import json
 import os
 import re
-import socket
-import subprocess
-import sys
-from contextlib import contextmanager
-from pathlib import Path
 
 import pytest
 
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.definition.notebook import render
-from superlearner.teaching.definition.progress_path import PROGRESS_VARIABLE
 from tests.support.pace import scaled
+from tests.support.teaching.course_lab import IN_VIEW, running_lab, wait_until_in_view
 from tests.support.views import lab
 
 pytestmark = [*lab.marks(), pytest.mark.full]
@@ -40,11 +35,6 @@ FAILURES = {
     },
 }
 NOTEBOOK = "jupyterapp.shell.currentWidget.content"
-IN_VIEW = """element => {
-    const box = element.getBoundingClientRect();
-    const window = element.closest(".jp-WindowedPanel-outer").getBoundingClientRect();
-    return box.height > 0 && box.top >= window.top - 2 && box.bottom <= window.bottom + 2;
-}"""
 #: Collects each sentence that a cell's stage shows while the whole stage is in view, and whether it was live.
 WATCH = f"""cell => {{
     window.seen = {{}};
@@ -75,30 +65,6 @@ def served(tmp_path_factory):
         yield found
 
 
-@contextmanager
-def running_lab(home: Path):
-    (home / "jupyter_server_config.json").write_text(json.dumps({"LabApp": {"expose_app_in_browser": True}}))
-    environment = os.environ | dict.fromkeys(
-        ("JUPYTER_CONFIG_DIR", "JUPYTER_DATA_DIR", "IPYTHONDIR"), str(home)
-    )
-    environment |= {
-        PROGRESS_VARIABLE: str(home / "progress.json"),
-        "SUPERLEARNER_STATE_DIR": str(home / "state"),
-    }
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1]
-    command = [sys.executable, "-m", "superlearner", "lab", "--no-browser", f"--port={port}", home / "course"]
-    with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True) as server:
-        try:
-            yield (
-                next(line.split()[1] for line in server.stdout if line.startswith("JupyterLab: ")),
-                home / "course",
-            )
-        finally:
-            server.terminate()
-            server.communicate(timeout=60)
-
-
 @pytest.fixture
 def page():
     with lab.browser_page(1366, 850) as page:
@@ -126,10 +92,6 @@ def play(page, url: str, name: str):
                 one for one in outputs if one["output_type"] == "error" or one.get("name") == "stderr"
             ]
             yield cell, content["source"]
-
-
-def wait_until_in_view(locator) -> None:
-    locator.page.wait_for_function(IN_VIEW, arg=locator.element_handle(), timeout=10_000)
 
 
 def use_sliders(cell) -> None:

@@ -9,6 +9,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from tests.support.views.panel_kit import wait_for
+
 pytest.importorskip("anywidget")
 
 import ipywidgets
@@ -44,20 +46,6 @@ def nothing_of_a_board_is_left():
     assert not [thread.name for thread in threading.enumerate() if thread.name.startswith("superlearner-w")]
     left = [w for key, w in ipywidgets.widgets.widget._instances.items() if key not in widgets]
     assert not left
-
-
-def wait_for(widget, condition, timeout=10.0):
-    """Wait until `condition(widget.view)` holds, checking it whenever the widget changes."""
-    reached = threading.Event()
-
-    def look(_change=None):
-        if condition(widget.view):
-            reached.set()
-
-    widget.observe(look, "view")
-    look()
-    assert reached.wait(timeout), widget.text()
-    widget.unobserve(look, "view")
 
 
 def toolbar(dashboard, condition, timeout=10.0):

@@ -6,76 +6,20 @@ import asyncio
 
 import pytest
 
-import superlearner as sl
 from superlearner.otp import GenServer, cast, self_, send_after
-from superlearner.teaching.authoring.selftest import cases
-from superlearner.teaching.definition.exercise_script import run_source
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.definition.walkthroughs import walkthroughs_of
-from superlearner.testing import Cell, Network, Row, VirtualCluster
+from superlearner.testing import Network
 from superlearner.testing.network.simulation.violations import Contradiction
 from superlearner.views.protocol import display
 from superlearner.views.protocol.picture import captioned
 from tests.support.views import accessibility, lab
-from tests.support.views.debugger_page import PANE, mount
+from tests.support.views.debugger_page import PANE, mount, press
+from tests.support.views.debugger_runs import EXERCISES, Copier, captioned_run, first_mistake_checked, words
 
 pytestmark = lab.marks()
 expect = pytest.importorskip("playwright.sync_api").expect
 DebuggerWidget = pytest.importorskip("superlearner.views.protocol.widget").DebuggerWidget
-
-#: An exercise of each protocol lesson.
-EXERCISES = [
-    ("15", "votes"),
-    *(
-        pytest.param(lesson, id, marks=pytest.mark.full)
-        for lesson, id in [
-            ("16", "atomic"),
-            ("19", "board"),
-            ("20", "set"),
-            ("21", "append"),
-            ("21", "backtrack"),
-            ("22", "retries"),
-            ("23", "handover"),
-            ("24", "commit"),
-            ("24", "undo"),
-        ]
-    ),
-]
-
-
-class Copier(GenServer):
-    """Keeps words, and passes on those that are requested of it."""
-
-    def init(self, me, peers):
-        return {"peer": peers[0], "words": []}
-
-    def handle_cast(self, message, state):
-        match message:
-            case ("copy", word):
-                return state | {"words": [*state["words"], word]}
-            case "typo":
-                cast("Beta", ("copy", "lost"))
-            case word:
-                cast(state["peer"], ("copy", word))
-        return state
-
-
-def words(run):
-    for name, state in run.states.items():
-        cells = {place: Cell(word) for place, word in enumerate(state["words"], 1)}
-        yield Row(name, cells, heading="place")
-
-
-def captioned_run():
-    run = Network(Copier, picture=words).run()
-    run.request("alpha", "set-up")
-    run.deliver(run.in_flight[0])
-    run.request("alpha", "<i>b</i>")
-    run.say("Alpha **sends** <u>a word</u>.", ("gamma", 2))
-    run.request("alpha", "c")
-    run.deliver(run.in_flight[0])
-    run.say("Beta has it.", ("beta", 2))
-    return run
 
 
 @pytest.fixture(scope="module")
@@ -101,19 +45,6 @@ def show(page, request):
         return mount(page, widget)
 
     return show
-
-
-def press(debugger, name):
-    debugger.get_by_role("button", name=name).first.click()
-    expect(debugger).not_to_have_attribute("aria-busy", "true")
-
-
-def first_mistake_checked(name, id):
-    lesson = find_lesson(name, lab.ROOT / "lessons")
-    case = next(case for case in cases(lesson) if case.exercise.id == id and case.mistake)
-    given = run_source(case.source, f"<{name} {id}>")[case.exercise.defines]
-    with VirtualCluster() as cluster:
-        return sl.lesson(lesson.name, cluster).check(id, given)
 
 
 @pytest.mark.parametrize(("name", "id"), EXERCISES)

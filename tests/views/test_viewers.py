@@ -3,15 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from test_boards import wait_for
-from test_debugger_screen import (
-    EXERCISES,
-    Copier,
-    DebuggerWidget,
-    captioned_run,
-    first_mistake_checked,
-    press,
-)
 
 from superlearner._util.assets import asset
 from superlearner.core.message_reports import TRACED
@@ -35,10 +26,13 @@ from tests.support.views.accessibility import (
     violations,
     violations_in_both_themes,
 )
-from tests.support.views.debugger_page import PANE, mount
+from tests.support.views.debugger_page import PANE, mount, press
+from tests.support.views.debugger_runs import EXERCISES, Copier, captioned_run, first_mistake_checked
+from tests.support.views.panel_kit import wait_for
 
 pytestmark = lab.marks()
 expect = pytest.importorskip("playwright.sync_api").expect
+DebuggerWidget = pytest.importorskip("superlearner.views.protocol.widget").DebuggerWidget
 
 VIEWERS = ["walkthrough", "replay", "dashboard"]
 #: Rules such as those of a site's theme.

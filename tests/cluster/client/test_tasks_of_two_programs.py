@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from test_two_programs import programs  # noqa: F401 - a fixture
 
 pytestmark = pytest.mark.slow
 
@@ -77,7 +76,7 @@ shop = cluster.actor(Shop, name={name!r}, get_if_exists=True)
 
 
 @pytest.fixture
-def both(programs, fresh):  # noqa: F811
+def both(programs, fresh):
     for rate, program in enumerate(programs, 1):
         program.run(SHOP.format(rate=rate, name=fresh))
     return programs

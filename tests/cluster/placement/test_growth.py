@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import importlib
 import itertools
-from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -24,8 +22,7 @@ from superlearner.core.history import Event
 from superlearner.core.spec import GroupSpec, SandboxSpec
 from tests.support.cluster.cluster_kit import run
 from tests.support.cluster.plane_kit import Plane
-
-BENCHMARKS = Path(__file__).parents[2] / "benchmarks"
+from tests.support.instruction_count import Count
 
 
 def sandboxes(plane, number):
@@ -107,21 +104,14 @@ def test_full_snapshots_get_rarer_with_more_sandboxes(monkeypatch):
     assert 1 <= sum(whole) <= 2
 
 
-@pytest.fixture
-def count(monkeypatch):
-    """The class that counts instructions."""
-    monkeypatch.syspath_prepend(BENCHMARKS)
-    return importlib.import_module("instructions").Count
-
-
-def test_sample_costs_the_same_however_many_sandboxes_have_changed_before(count):
+def test_sample_costs_the_same_however_many_sandboxes_have_changed_before():
     async def counted(number):
         plane = Plane()
         sandboxes(plane, number)
         for id in plane.state.sandboxes:
             plane.tell(CheckpointStored, id, 1, 1, 10, ("alpha",))
         assert len(plane.snapshots.measure("alpha", {}).sandboxes) == number
-        counter = count()
+        counter = Count()
         with counter.counting():
             plane.snapshots.measure("beta", {})
         await plane.alert_monitor.close()
@@ -149,14 +139,14 @@ def test_control_plane_keeps_working_while_it_plans_a_rebalance():
     assert moves == 200
 
 
-def test_spare_count_does_not_scan_sandboxes(count):
+def test_spare_count_does_not_scan_sandboxes():
     def counted(number):
         agent = NodeAgent()
         agent.instances = {(f"s-{n}", 1): None for n in range(number)}
         agent.checkpoints = CheckpointStore()
         for n in range(3 * number):
             agent.checkpoints.put(CheckpointVersion.of(f"s-{n}", 1, 1, b""))
-        counter = count()
+        counter = Count()
         with counter.counting():
             assert spares_needed(agent) == 16
         return counter.value
@@ -166,12 +156,12 @@ def test_spare_count_does_not_scan_sandboxes(count):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("beside", [sandboxes, groups, members, draining, alerts, callers])
-def test_event_cost_is_independent_of_cluster_size(beside, count):
+def test_event_cost_is_independent_of_cluster_size(beside):
     async def counted(number):
         plane = Plane()
         beside(plane, number)
         plane.live_and_die()
-        counter = count()
+        counter = Count()
         with counter.counting():
             plane.live_and_die()
         await plane.alert_monitor.close()

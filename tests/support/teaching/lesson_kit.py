@@ -4,8 +4,12 @@ from __future__ import annotations
 
 import re
 
+from superlearner import examples
 from superlearner.teaching.definition.check import Exercise, Prediction
 from superlearner.teaching.definition.notebook import notebook
+
+#: The module and lesson of each example, as the table in `examples` has them.
+STAGES = re.findall(r"^``(\w+)`` +(\d+)", examples.__doc__, re.MULTILINE)
 
 
 def cells_of(lesson, *, solution: bool) -> list[str]:

@@ -48,3 +48,11 @@ def mount(page: Any, widget: Any) -> Any:
     debugger = page.locator(".sl-debugger")
     debugger.locator(".position", has_text="Step").wait_for()
     return debugger
+
+
+def press(debugger: Any, name: str) -> None:
+    """Click a button, and wait for its effect."""
+    from playwright.sync_api import expect
+
+    debugger.get_by_role("button", name=name).first.click()
+    expect(debugger).not_to_have_attribute("aria-busy", "true")

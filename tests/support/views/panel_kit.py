@@ -1,7 +1,8 @@
-"""Sends the details panel's requests to a widget, as its page does."""
+"""Sends the details panel's requests to a widget, as its page does, and waits for what the widget shows."""
 
 import json
 import queue
+import threading
 from unittest.mock import patch
 
 
@@ -13,3 +14,17 @@ def ask(dashboard, kind, **fields):
         while "answer" not in (message := sent.get(timeout=30)):
             pass
     return json.loads(message["body"])
+
+
+def wait_for(widget, condition, timeout=10.0):
+    """Wait until `condition(widget.view)` holds, checking it whenever the widget changes."""
+    reached = threading.Event()
+
+    def look(_change=None):
+        if condition(widget.view):
+            reached.set()
+
+    widget.observe(look, "view")
+    look()
+    assert reached.wait(timeout), widget.text()
+    widget.unobserve(look, "view")

@@ -1,0 +1,47 @@
+"""`superlearner lab` with its own copy of the course, and what is in view in its notebooks."""
+
+from __future__ import annotations
+
+import json
+import os
+import socket
+import subprocess
+import sys
+from contextlib import contextmanager
+from pathlib import Path
+
+from superlearner.teaching.definition.progress_path import PROGRESS_VARIABLE
+
+IN_VIEW = """element => {
+    const box = element.getBoundingClientRect();
+    const window = element.closest(".jp-WindowedPanel-outer").getBoundingClientRect();
+    return box.height > 0 && box.top >= window.top - 2 && box.bottom <= window.bottom + 2;
+}"""
+
+
+@contextmanager
+def running_lab(home: Path):
+    (home / "jupyter_server_config.json").write_text(json.dumps({"LabApp": {"expose_app_in_browser": True}}))
+    environment = os.environ | dict.fromkeys(
+        ("JUPYTER_CONFIG_DIR", "JUPYTER_DATA_DIR", "IPYTHONDIR"), str(home)
+    )
+    environment |= {
+        PROGRESS_VARIABLE: str(home / "progress.json"),
+        "SUPERLEARNER_STATE_DIR": str(home / "state"),
+    }
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        port = probe.getsockname()[1]
+    command = [sys.executable, "-m", "superlearner", "lab", "--no-browser", f"--port={port}", home / "course"]
+    with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True) as server:
+        try:
+            yield (
+                next(line.split()[1] for line in server.stdout if line.startswith("JupyterLab: ")),
+                home / "course",
+            )
+        finally:
+            server.terminate()
+            server.communicate(timeout=60)
+
+
+def wait_until_in_view(locator) -> None:
+    locator.page.wait_for_function(IN_VIEW, arg=locator.element_handle(), timeout=10_000)
