@@ -150,7 +150,11 @@ __all__ = [
 
 def __getattr__(name: str) -> Any:
     if name not in _WHERE:
-        raise AttributeError(f"module 'superlearner' has no attribute {name!r}")
+        message = f"module 'superlearner' has no attribute {name!r}"
+        # Not imported here, because `from superlearner import submodule` also asks for a missing attribute.
+        if name in getattr(sys.modules.get("superlearner.otp"), "__all__", ()):
+            message += f". Write: from superlearner.otp import {name}"
+        raise AttributeError(message)
     return getattr(importlib.import_module(f"superlearner.{_WHERE[name]}"), name)
 
 

@@ -40,6 +40,8 @@ _NUMBER_AND_UNIT = re.compile(r"(?P<number>[\d.].*?)? *(?P<unit>[A-Za-z]*)")
 _THOUSANDS_SEPARATOR = re.compile(r"(?<=\d) (?=\d{3}(?!\d))")
 _USE_SECONDS = "Use seconds, or a string such as '5s'."
 
+_ABOUT_CALLS = "The third argument of call() is the timeout. To send several values, put them in a tuple."
+
 
 class _Ambiguous(ValueError):
     """A duration has no definite length; the message says what to write instead."""
@@ -87,6 +89,18 @@ def optional_timeout(value: Any, option: str = "timeout") -> float | None:
     if value is None:
         return None
     seconds = wait_seconds(value, option)
+    return value if type(value) is int else seconds
+
+
+def call_timeout(value: Any) -> float | None:
+    """Like `optional_timeout`, for ``call(target, request, timeout)``, where it may be meant as part of the request."""
+    if value is None:
+        return None
+    try:
+        seconds = wait_seconds(value)
+    except InvalidSpec as error:
+        error.args = (f"{error} {_ABOUT_CALLS}",)
+        raise
     return value if type(value) is int else seconds
 
 

@@ -39,6 +39,8 @@ class Cells:
         self.latest: Cell | None = None
         #: Magics such as ``%%capture`` run a cell within a cell.
         self._depth = 0
+        #: Called when a cell has ended, with its exception if it has failed.
+        self.on_end: list[Callable[[BaseException | None], None]] = []
 
     def track(self) -> None:
         """Follow the cells from the current one on, if this process is a kernel; idempotent."""
@@ -55,10 +57,12 @@ class Cells:
         if previous is not None:
             previous.replaced.set_result(None)
 
-    def _end(self, _result: object) -> None:
+    def _end(self, result: object) -> None:
         self._depth = max(self._depth - 1, 0)  # an empty cell ends without beginning
         if self._depth == 0 and self.latest is not None:
             self.latest.ended = time.monotonic()
+            for callback in self.on_end:
+                callback(getattr(result, "error_in_exec", None))
 
 
 cells = Cells()

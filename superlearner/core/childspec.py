@@ -249,6 +249,10 @@ def _children(children: Any) -> tuple[ChildSpec | SupervisorSpec, ...]:
                 raise InvalidSpec(
                     f"{item!r} is a string, not a child spec: pass a spec, such as child(Counter, id={item!r})."
                 )
+            if not callable(item):
+                raise InvalidSpec(
+                    f"{item!r} is not a child spec: each child must be the result of child(...) or supervisor([...])."
+                )
             shown = getattr(item, "__name__", repr(item))
             raise InvalidSpec(f"{shown} is not a child spec: write child({shown}).")
     return tuple(children)

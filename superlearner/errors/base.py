@@ -26,8 +26,17 @@ def did_you_mean(word: Any, known: Iterable[str]) -> str:
         known = [other for other in known if other.rpartition("-")[0] != series]
     if word in GREEK:
         known = [other for other in known if other not in GREEK]
-    found = get_close_matches(str(word), list(known), n=1, cutoff=0.65)
+    found = get_close_matches(
+        str(word), [other for other in known if not _is_sibling(str(word), other)], n=1, cutoff=0.65
+    )
     return f"Did you mean {found[0]!r}?" if found else ""
+
+
+def _is_sibling(word: str, other: str) -> bool:
+    """Return whether two names are alike only in their common prefix, as ``my-shop-cards`` and ``my-shop-hall``."""
+    prefix, _, last = word.rpartition("-")
+    other_prefix, _, other_last = other.rpartition("-")
+    return bool(prefix) and prefix == other_prefix and not get_close_matches(last, [other_last])
 
 
 def in_words(reason: Any) -> str:

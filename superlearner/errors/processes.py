@@ -68,7 +68,9 @@ class CallTimeout(SuperlearnerError, TimeoutError):
     code = "call_timeout"
     template = "{target!q} did not reply within {timeout} s."
     definite = False
-    advice = "It may still take effect. Pass a longer timeout=, or check the mailbox in processes()."
+    advice = (
+        "It may still take effect. If it is only slow, pass a longer timeout=; processes() shows its mailbox."
+    )
     plain_advice = (
         "It may still take effect: check the state. Use a longer `timeout` to wait out a migration."
     )

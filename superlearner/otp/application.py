@@ -139,11 +139,13 @@ def _explain_invalid(obj: Any) -> str:
         write = "child(Task, function)"
     elif isinstance(obj, type):
         shown = f"The class {obj.__name__}"
-        write = f"class {obj.__name__}(GenServer), or any other GenServer or Supervisor class"
+        write = (
+            f"class {obj.__name__}(GenServer), or run an ordinary class with cluster.actor({obj.__name__})"
+        )
     elif callable(obj):
         name = getattr(obj, "__name__", "function").replace("<lambda>", "function")
         shown = f"The function {name}"
-        write = f"child({name})"
+        write = f"child({name}) to run it as a process, or {name}() if it returns the application"
     elif isinstance(obj, list | tuple):
         shown = f"A {type(obj).__name__}"
         write = "supervisor([...])"

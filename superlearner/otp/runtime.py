@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, 
 from contextlib import contextmanager, suppress
 from typing import Any, Self
 
-from superlearner._util.durations import Duration, in_seconds, optional_timeout, wait_seconds
+from superlearner._util.durations import Duration, call_timeout, in_seconds, optional_timeout, wait_seconds
 from superlearner.core.childspec import Strategy
 from superlearner.core.history import Event, EventLog
 from superlearner.core.info import ProcessInfo
@@ -336,7 +336,7 @@ class Runtime:
         ...     rt.call("Doubler", 21)
         42
         """
-        timeout = optional_timeout(timeout)
+        timeout = call_timeout(timeout)
         return self._do(lambda engine: engine.call(target, request, timeout), "call", target, timeout)
 
     def cast(self, target: Any, message: Any) -> Any:

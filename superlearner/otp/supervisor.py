@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import inspect
 import logging
 import math
+from collections.abc import Iterable
 from dataclasses import fields, replace
 from typing import Any
 
@@ -94,6 +96,7 @@ def child(target: Any, *args: Any, **options: Any) -> ChildSpec | SupervisorSpec
     superlearner.errors.InvalidSpec: child has no option 'nmae': did you mean 'name'? ...
     """
     unknown = {k: v for k, v in options.items() if k not in _CHILD_OPTIONS}
+    _refuse_misplaced(target, unknown)
     refuse_unknown("child", unknown, _CHILD_OPTIONS)
     _warn_about_milliseconds(options.get("shutdown"))
 
@@ -184,6 +187,21 @@ def supervisor(children: Any = (), **options: Any) -> SupervisorSpec:
     if isinstance(children, list | tuple):
         children = tuple(_as_child(item) for item in children)
     return SupervisorSpec(children, **options)
+
+
+def _refuse_misplaced(target: Any, keywords: Iterable[str]) -> None:
+    """Reject the keywords of `child` that belong to the target itself, or to its supervisor."""
+    start = target.init if is_behaviour(target) else target
+    for keyword in keywords:
+        if inspect.isfunction(start) and keyword in start.__code__.co_varnames[: start.__code__.co_argcount]:
+            raise InvalidSpec(
+                f"child has no option {keyword!r}. Pass the arguments of {start.__name__} by position: "
+                f"child({target.__name__}, ...)."
+            )
+        if keyword in _SUPERVISOR_OPTIONS:
+            raise InvalidSpec(
+                f"child has no option {keyword!r}. Pass it to supervisor([...], {keyword}=...)."
+            )
 
 
 def _warn_about_milliseconds(shutdown: Any) -> None:

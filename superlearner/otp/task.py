@@ -14,6 +14,7 @@ from superlearner.otp._processes.process import (
     SYSTEM,
     Entry,
     Process,
+    discard,
     is_async,
     without_stamp,
 )
@@ -61,6 +62,12 @@ class FunctionProcess(Process):
         self.run_async(self._main(), lambda _: self.die("normal"))
 
     async def _main(self) -> None:
+        if not callable(self._function):
+            discard(self._function)
+            raise TypeError(
+                f"spawn needs a function, not a value of type {type(self._function).__name__}. Pass the function "
+                "and its arguments separately: spawn(function, *args)."
+            )
         result = self._function(*self._args)
         if is_async(result):
             await result

@@ -15,7 +15,7 @@ from superlearner._util.durations import Duration
 from superlearner.core.childspec import refuse_unknown
 from superlearner.core.durability.request_ids import validate_request_id
 from superlearner.core.info import ChildCounts, ChildInfo
-from superlearner.errors import NoProcess, NotInProcess, Unsupported
+from superlearner.errors import InvalidSpec, NoProcess, NotInProcess, Unsupported
 from superlearner.otp._pid import DONE, Done, Pid, Ref, SecondsLeft, Timer
 from superlearner.otp._processes.gateway import parse_address
 from superlearner.otp._processes.process import Process, Sender, this_process
@@ -150,7 +150,13 @@ def reply(sender: Sender, value: Any) -> Done:
     value
         What the caller's `call` returns.
     """
-    this_process("reply").kernel.reply(sender, value)
+    kernel = this_process("reply").kernel
+    if not isinstance(sender, Sender):
+        raise InvalidSpec(
+            f"reply(sender, value) needs the sender that handle_call received, not a value of type "
+            f"{type(sender).__name__}; nothing was sent. To reply from handle_call itself, return Reply(value, state)."
+        )
+    kernel.reply(sender, value)
     return DONE
 
 

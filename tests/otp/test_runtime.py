@@ -232,7 +232,7 @@ class TestApplication:
             (lambda: child(counter, 1), "already has its arguments"),
             (lambda: child(Counter, restrat="x"), "did you mean 'restart'"),
             (lambda: supervisor([], strategie="x"), "did you mean 'strategy'"),
-            (lambda: supervisor([3]), "write child(3)"),
+            (lambda: supervisor([3]), "3 is not a child spec"),
         ],
     )
     def test_invalid_specs_are_rejected_at_construction(self, make, message):

@@ -50,7 +50,7 @@ ERRORS = [
         "call_timeout",
         False,
         "'shop/countr' did not reply within 2.5 s.",
-        "It may still take effect. Pass a longer timeout=, or check the mailbox in processes().",
+        "It may still take effect. If it is only slow, pass a longer timeout=; processes() shows its mailbox.",
     ),
     (
         errors.NoTrace("t3", ("t1", "t2")),

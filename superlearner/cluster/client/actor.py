@@ -37,6 +37,10 @@ from superlearner.sandbox.host.held_actors import held_actors
 from superlearner.sandbox.pickling import payload
 from superlearner.sandbox.pickling.parcel import Payload
 
+ABOUT_PROXIES = (
+    "Actor is only the type of a proxy, not a base class or a decorator. Write an ordinary class, and pass it to "
+    "cluster.actor()."
+)
 #: The source of `Invoke.ticket` for the calls on each event loop.
 _tickets: WeakKeyDictionary[asyncio.AbstractEventLoop, Iterator[int]] = WeakKeyDictionary()
 #: This process's fork depth.
@@ -174,8 +178,10 @@ class Actor:
     identify their cluster by its address.
     """
 
-    def __new__(cls, sandbox: str, described: ActorClass, *_: Any, **__: Any) -> Actor:  # noqa: ARG004, PYI034
+    def __new__(cls, sandbox: str = "", described: Any = None, *_: Any, **__: Any) -> Actor:  # noqa: ARG004, PYI034
         """Return a proxy that is callable only if the object is: Dask treats any callable in a tuple as a task."""
+        if not hasattr(described, "methods"):
+            raise TypeError(f"{cls.__name__}(...) does not create an actor. {ABOUT_PROXIES}")
         return super().__new__(_CallableActor if "__call__" in described.methods else cls)
 
     def __init__(
@@ -230,7 +236,10 @@ class Actor:
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_"):
             # Includes the names that notebooks and pickle probe for.
-            raise AttributeError(f"{type(self).__name__!r} object has no attribute {name!r}")
+            raise AttributeError(
+                f"{type(self).__name__!r} object has no attribute {name!r}. "
+                "A proxy does not forward names that begin with an underscore."
+            )
         described = self._described
         if name in described.methods:
             return self._method(name)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
+import sys
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Generator
 from concurrent.futures import CancelledError, Future, InvalidStateError
@@ -21,6 +22,7 @@ from superlearner._util.cpython_compat.stdlib import lock_of, replace_result, re
 from superlearner._util.durations import Duration, in_seconds
 from superlearner._util.running_cell import in_running_cell
 from superlearner.cluster.client.cancelled_calls import Withdrawn, stop_sending
+from superlearner.cluster.client.future_misuse import warn_at
 from superlearner.cluster.client.unread_errors import UnreadError
 from superlearner.errors import ClusterClosed, NoConnection, NotSerializable, ProcessDied, SuperlearnerError
 from superlearner.otp.lowlevel import Conflict, class_copies
@@ -42,6 +44,12 @@ _BEFORE_CANCEL = (
 )
 _AFTER_CANCEL = "cancel() does not interrupt a running method. To end it, restart the actor's sandbox."
 _NOT_RETRIED = "The call was cancelled, so it was not retried. It may have taken effect: check the state."
+_ALWAYS_TRUE = (
+    "An ActorFuture is always true, whatever its method returns. Test future.result() for the return value, or "
+    "`future is not None` for the future itself."
+)
+_NEVER_EQUAL = "An ActorFuture equals only itself. To compare its method's return value, use future.result()."
+_PLAIN_VALUES = (bool, int, float, str, list, tuple, dict, set)
 
 
 class ActorCalls(Protocol):
@@ -95,7 +103,8 @@ class ActorFuture(Future[T]):
 
     ``asyncio.gather`` and ``wait_for`` accept it; for ``asyncio.wait``, use ``asyncio.wrap_future``.
 
-    An exception that is never retrieved is logged when the future is garbage collected, or when the program exits.
+    An exception that is never retrieved is logged when the future is garbage collected, a notebook cell ends, or the
+    program exits.
     """
 
     #: The name of the method; set by the proxy, and empty if an attribute is read.
@@ -124,7 +133,18 @@ class ActorFuture(Future[T]):
             replace_waiting(self, partial(_wait_in_simulated_time, self._loop))
 
     def __repr__(self) -> str:
-        return "<ActorFuture>"
+        return "<ActorFuture: call .result() for its value>"
+
+    def __bool__(self) -> bool:
+        warn_at(sys._getframe().f_back, _ALWAYS_TRUE)  # noqa: SLF001 - documented, despite the underscore
+        return True
+
+    def __eq__(self, other: object) -> bool:
+        if type(other) in _PLAIN_VALUES:
+            warn_at(sys._getframe().f_back, _NEVER_EQUAL)
+        return NotImplemented  # Python then compares by identity
+
+    __hash__ = object.__hash__
 
     def _repr_pretty_(self, printer: Any, _cycle: bool) -> None:
         # IPython keeps a cell's value for good, so garbage collection would never log its exception.

@@ -49,7 +49,14 @@ from superlearner.core.message_reports import TRACED
 from superlearner.core.scheduling.rebalance import Suggestion
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.spec import GroupSpec, Resources, SandboxSpec, validate_id
-from superlearner.errors import InvalidSpec, NotDurable, SandboxExists, SuperlearnerError, unsaved_advice
+from superlearner.errors import (
+    InvalidSpec,
+    NoProcess,
+    NotDurable,
+    SandboxExists,
+    SuperlearnerError,
+    unsaved_advice,
+)
 from superlearner.otp import as_application
 from superlearner.otp.application import to_send
 from superlearner.sandbox.host.actor import ActorClass, Describe, described_by
@@ -133,7 +140,8 @@ class Manager(HasMode[Mode]):
     def __reduce__(self) -> NoReturn:
         name = type(self).__name__
         raise TypeError(
-            f"a {name} cannot be sent to another process: in a sandbox, use call('sandbox/process', ...)"
+            f"a {name} cannot be sent to another process: pass an actor's proxy instead, or, "
+            "in a sandbox, use call('sandbox/process', ...)"
         )
 
     def __await__(self) -> Generator[Any, None, Self]:
@@ -892,6 +900,12 @@ class Manager(HasMode[Mode]):
             done, _ = await asyncio.wait([running], timeout=_DESCRIBED_WITHIN)
             described = None if done else await self._stored_description(name)
             actor = await running if described is None else self._proxy(name, described)
+        except NoProcess as error:
+            if error.code == NoProcess.code:  # the sandbox exists
+                error.hint = (
+                    f"Sandbox {name!r} does not run an actor. cluster.sandbox({name!r}) returns its handle."
+                )
+            raise
         finally:
             running.cancel()
         await self._session.state_warnings.catch_up(name, self._session.transport.ask)
@@ -950,5 +964,7 @@ def _spec(id: str, application: bytes, options: dict[str, Any]) -> SandboxSpec:
         if option not in _OPTIONS:
             near = difflib.get_close_matches(option, _OPTIONS, 1)
             hint = f" Did you mean {near[0]!r}?" if near else f" Valid options: {', '.join(_OPTIONS)}."
+            if option == "durable":  # an option of actors
+                hint = ' Use checkpoint=Checkpoint(durability="reply").'
             raise InvalidSpec(f"A sandbox has no option {option!r}; nothing was created.{hint}")
     return SandboxSpec(id, application, **options)

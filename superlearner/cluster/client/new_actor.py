@@ -17,15 +17,15 @@ from weakref import WeakSet
 from superlearner._util.durations import as_seconds
 from superlearner._util.immutable import immutable
 from superlearner._util.signatures import options_of, signature_of
+from superlearner.cluster.client.actor import ABOUT_PROXIES, Actor
 from superlearner.cluster.client.dask_arguments import find_futures, results_of, with_results
 from superlearner.cluster.client.validation import serialized_application
 from superlearner.cluster.wire.addresses import location
-from superlearner.core.childspec import nearest
 from superlearner.core.info import NodeInfo
 from superlearner.core.spec import Checkpoint, Resources, SandboxSpec, validate_id
-from superlearner.errors import InvalidSpec, no_such_node
+from superlearner.errors import InvalidSpec, did_you_mean, no_such_node
 from superlearner.otp.messages import safe_repr
-from superlearner.otp.supervisor import is_behaviour
+from superlearner.otp.supervisor import is_behaviour, is_subclass
 from superlearner.sandbox.host.actor import ActorClass, actor_application
 from superlearner.sandbox.host.actor_class import why_code_change_is_unused
 
@@ -212,7 +212,7 @@ def _check_options(keywords: Mapping[str, Any]) -> None:
         if key not in OPTIONS:
             raise InvalidSpec(
                 f"An actor has no option {key!r}; nothing was created. Pass the keywords of the class to "
-                f"functools.partial. {_FOREIGN.get(key) or nearest(key, [*OPTIONS])}".rstrip()
+                f"functools.partial. {_FOREIGN.get(key) or did_you_mean(key, [*OPTIONS])}".rstrip()
             )
 
 
@@ -341,6 +341,8 @@ def _check_class(cls: Any) -> None:
             f"{safe_repr(cls)} is not a class or a function; nothing was created. Use actor(Counter, 41) to create "
             'an actor, or actor("counter") to look one up by name.'
         )
+    if is_subclass(cls, Actor):
+        raise InvalidSpec(f"{name} inherits from Actor; nothing was created. {ABOUT_PROXIES}")
     if hasattr(cls, "result"):
         raise InvalidSpec(
             f"{name} has an attribute 'result', which is reserved by the actor proxy; nothing was created. "
@@ -371,7 +373,7 @@ def _check_arguments(
         unknown = next((name for name in kwargs if name not in takes.parameters), None)
         hint = ""
         if unknown is not None:
-            hint = _FOREIGN.get(unknown) or nearest(unknown, [*takes.parameters, *OPTIONS])
+            hint = _FOREIGN.get(unknown) or did_you_mean(unknown, [*takes.parameters, *OPTIONS])
         hint = hint or _about_constructor(cls)
         raise InvalidSpec(
             f"{cls.__name__} cannot be instantiated: {error}; nothing was created. {hint}".rstrip()

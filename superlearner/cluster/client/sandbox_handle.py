@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, NotRequired, TypedDict
 from superlearner import setting
 from superlearner._util.call_mode import HasMode, Mode, awaitable_if_async
 from superlearner._util.clocks import unix_time
-from superlearner._util.durations import Duration, as_seconds, wait_seconds
+from superlearner._util.durations import Duration, as_seconds, call_timeout, wait_seconds
 from superlearner.cluster.client import call_reports, validation
 from superlearner.cluster.client.reload_request import reload_request
 from superlearner.cluster.client.session import Session
@@ -176,11 +176,8 @@ class SandboxHandle(HasMode[Mode]):
         >>> shop.call("counter", "increment", request_id="order-17")            # doctest: +SKIP
         2
         """
-        try:
-            limit = setting.get("call-timeout") if timeout is None else wait_seconds(timeout)
-        except InvalidSpec as error:
-            error.add_note("The third argument is the timeout. To send several values, put them in a tuple.")
-            raise
+        seconds = call_timeout(timeout)
+        limit = setting.get("call-timeout") if seconds is None else float(seconds)
         if request_id is None:
             work = self._request("call", process_address(target), request, limit, idempotent=idempotent)
         else:

@@ -644,7 +644,7 @@ class ClusterTransport:
             return "the connection to the cluster was closed"
         if place is not None and place.address in self._lost:
             return "its node is gone"
-        return "its node is gone, or the connection to it broke"
+        return "the network or its node failed"
 
     async def _not_sent(self, sandbox: str, target: Any, limit: float) -> SuperlearnerError:
         status = (await self.ask("sandbox", sandbox=sandbox)).status

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import atexit
 import math
-from weakref import WeakKeyDictionary, WeakSet
+from weakref import WeakKeyDictionary, ref
 
 from superlearner._util.running_cell import CellLogger, cells
 
@@ -27,7 +27,7 @@ class _LimitedLog:
         self._logged: set[tuple[str, str]] = set()
         self._omitted = 0
 
-    def add(self, call: str, error: BaseException, now: float) -> None:
+    def add(self, call: str, error: BaseException, now: float, status: str) -> None:
         if now >= self._until or self._cell is not cells.latest:
             self._until = now + INTERVAL
             self._cell = cells.latest
@@ -38,9 +38,10 @@ class _LimitedLog:
         if kind not in self._logged and len(self._logged) < MAX_LOGGED:
             self._logged.add(kind)
             logger.error(
-                "superlearner: %s failed, and its exception was never retrieved. "
+                "superlearner: %s failed, and its exception %s. "
                 "To handle it, call result() on the future, or await it.",
                 call,
+                status,
                 exc_info=(type(error), error, None),  # its notes have the frames that matter
             )
         else:
@@ -57,7 +58,8 @@ class _LimitedLog:
 
 
 _logs: WeakKeyDictionary[asyncio.AbstractEventLoop, _LimitedLog] = WeakKeyDictionary()
-_unread: WeakSet[UnreadError] = WeakSet()
+#: Unlike a `WeakSet`, this can be copied while a connection's thread adds to it.
+_unread: dict[ref[UnreadError], None] = {}
 
 
 class UnreadError:
@@ -70,7 +72,7 @@ class UnreadError:
         self._call = call
         self._error: BaseException | None = error
         self._loop = loop
-        _unread.add(self)
+        _unread[ref(self, _unread.pop)] = None
 
     def __del__(self) -> None:
         self.log()
@@ -79,18 +81,37 @@ class UnreadError:
         """Note that the exception was retrieved."""
         self._error = None
 
-    def log(self) -> None:
+    def log(self, status: str = "was never retrieved") -> None:
         """Log the exception, at most once."""
         error = self._error
         self._error = None
         if error is not None and getattr(self._loop, "can_log", True):  # see `HostLoop`
-            _logs.setdefault(self._loop, _LimitedLog()).add(self._call, error, self._loop.time())
+            _logs.setdefault(self._loop, _LimitedLog()).add(self._call, error, self._loop.time(), status)
+
+    @property
+    def is_in_simulated_sandbox(self) -> bool:
+        """Whether its future belongs to a sandbox that runs in this process."""
+        return hasattr(self._loop, "can_log")
+
+
+def _held() -> list[UnreadError]:
+    return [unread for reference in list(_unread) if (unread := reference()) is not None]
+
+
+def _log_held(_error: BaseException | None) -> None:
+    """Log what a notebook holds after a cell: its variables live until the kernel exits, when no one reads the log."""
+    for unread in _held():
+        if not unread.is_in_simulated_sandbox:
+            unread.log("has not been retrieved yet")
+
+
+cells.on_end.append(_log_held)
 
 
 @atexit.register
 def _log_remaining() -> None:
     """Log what the program still holds; a finalizer would run too late to format a traceback."""
-    for unread in list(_unread):
+    for unread in _held():
         unread.log()
     for log in list(_logs.values()):
         log.log_omitted()

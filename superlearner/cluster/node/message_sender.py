@@ -40,7 +40,7 @@ MAX_QUEUED_BYTES = 256 * 2**20
 #: Above this many bytes of unconfirmed casts and sends, the host must pause.
 HIGH_WATER = 16 * 2**20
 _OVERLOADED = overloaded("too many messages from this sandbox are on their way to it")
-_LOST = no_connection("its node is gone, or the connection to it broke")
+_LOST = no_connection("the network, its node or its OS process failed")
 
 
 class PeerChannel(Protocol):

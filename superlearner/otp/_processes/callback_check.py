@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import inspect
+import re
 from collections.abc import Iterator
 from difflib import get_close_matches
-from types import CodeType, FunctionType
+from types import CodeType, FunctionType, NoneType
 from typing import Any
 from weakref import WeakKeyDictionary
 
 from superlearner._util.user_code import is_user_code
 from superlearner.otp._processes.misuse import Finding
+from superlearner.otp.messages import safe_repr
 
 #: The arguments of each callback but ``init``, which gets those of its child spec.
 _ARGUMENTS = {
@@ -43,8 +45,10 @@ def missing_handler(cls: type, handler: str, consequence: str) -> Finding:
     """Say that a class lacks a handler, and which of its methods may have been meant for it."""
     text = f"{cls.__name__} has no {handler}, {consequence}."
     members = _members(cls)
-    advice = f"Define {handler}(self, {', '.join(_ARGUMENTS[handler])}) in the class."
-    if "handle_cast" in members or handler == "handle_cast":
+    advice = f"If it should handle that, define {handler}(self, {', '.join(_ARGUMENTS[handler])})."
+    if handler == "handle_continue":
+        advice += " It receives continue_, which is the third argument of Reply and the second of NoReply."
+    elif "handle_cast" in members or handler == "handle_cast":
         advice += " A call goes to handle_call, a cast to handle_cast, and any other message to handle_info."
     return _near_miss(members, handler, text) or Finding(f"{text} {advice}")
 
@@ -152,12 +156,37 @@ def explain_missing_attribute(cls: object, error: BaseException) -> None:
     if type(error) is not AttributeError or type(error.obj) is not cls:
         return
     members = _members(type(error.obj))
-    method = members.get("_init_")
-    if "__init__" in members or not isinstance(method, FunctionType):
+    if "__init__" in members:
         return
-    advice = "Its _init_ is not a constructor. Write __init__, with two underscores on each side."
-    if error.name in method.__code__.co_names and advice not in str(error):
-        error.args = (f"{error}. {advice}",)
+    for name, method in members.items():
+        is_near = name.lower().strip("_") in ("init", "innit", "inti", "ini")
+        if is_near and isinstance(method, FunctionType) and error.name in method.__code__.co_names:
+            _append(
+                error, f"Its {name} is not a constructor. Write __init__, with two underscores on each side."
+            )
+
+
+def explain_state(error: BaseException, initial: type, current: type) -> None:
+    """If an error names the type of a server's state, and a handler has changed that type, add this to the error.
+
+    The handler that has replaced the state is not in the traceback. Only types are named, as values may be secret.
+    """
+    if type(error) not in (TypeError, AttributeError) or initial in (current, NoneType):
+        return
+    if {initial, current} != {int, float} and re.search(
+        rf"\b{re.escape(current.__name__)}(ing)?\b", safe_repr(error, str)
+    ):
+        now = "None" if current is NoneType else f"a value of type {current.__name__}"
+        _append(
+            error,
+            f"The state began with the type {initial.__name__}, but an earlier handler returned {now} as the new "
+            "state. In Reply(value, state), that is the second argument.",
+        )
+
+
+def _append(error: BaseException, text: str) -> None:
+    if len(error.args) == 1 and isinstance(error.args[0], str) and text not in str(error):
+        error.args = (f"{str(error).removesuffix('.')}. {text}",)
 
 
 def _why_refused(cls: type, message: str, *, is_server: bool) -> Finding | None:

@@ -12,7 +12,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from superlearner._util.clocks import call_clock, unix_time
-from superlearner._util.durations import Duration, optional_timeout, wait_seconds
+from superlearner._util.durations import Duration, call_timeout, optional_timeout, wait_seconds
 from superlearner.core.childspec import validate_name
 from superlearner.core.durability.state_versions import StateVersion
 from superlearner.core.history import Event, EventLog
@@ -41,6 +41,8 @@ if TYPE_CHECKING:
 _WITH_TRACEBACK = {"process_exited", "start_failed"}
 #: Maximum number of names that are searched for similar ones.
 _MAX_SIMILAR = 1000
+#: Maximum number of names that an error lists.
+_MAX_LISTED = 8
 #: Seconds that the cancelled tasks of dead processes have to finish at shutdown.
 _LEFTOVER_TIMEOUT = 1.0
 
@@ -287,9 +289,15 @@ class Kernel:
 
     def _no_process(self, target: Any) -> NoProcess:
         """Return the error for an unknown address, which may be a child's id or class, or a misspelt name."""
-        error = NoProcess(target, self._similar_names(target))
+        names = self._similar_names(target)
+        error = NoProcess(target, names)
         if type(target) is not str:
             return error
+        if self.misuse.was_registered(target):
+            error.hint = "The process that had that name has exited, or has unregistered it."
+            return error
+        if not error.hint and 0 < len(names) <= _MAX_LISTED:
+            error.hint = f"The registered names are: {', '.join(map(repr, names))}."
         for process in itertools.islice(self.processes.values(), _MAX_SIMILAR):
             if target in (process.id, process.behaviour) and process.path:
                 name = next(iter(process.names), None)
@@ -363,7 +371,7 @@ class Kernel:
         return reply
 
     async def call(self, target: Any, request: Any, timeout: Duration | None, caller: Pid) -> Any:
-        timeout = optional_timeout(timeout)
+        timeout = call_timeout(timeout)
         if timeout == DEFAULT_TIMEOUT:
             future = self.post_call(target, request, caller, timeout)
             waiting = self._deadlines.add(future, target)
@@ -376,7 +384,7 @@ class Kernel:
     async def call_once(
         self, target: Any, request: Any, timeout: Duration | None, caller: Pid, request_id: str
     ) -> Any:
-        timeout = optional_timeout(timeout)
+        timeout = call_timeout(timeout)
         address = self.remote_address(target)
         if address is None:
             try:
@@ -513,6 +521,7 @@ class Kernel:
     def cancel_timer(self, timer: Timer) -> SecondsLeft | None:
         """Cancel a timer; return the seconds left, or None if it has fired or was cancelled."""
         if timer not in self._timers:
+            self.misuse.check_timer(timer)
             return None
         handle, target = self._timers.pop(timer)
         self._disown(timer, target)

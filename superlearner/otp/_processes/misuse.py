@@ -112,10 +112,21 @@ class MisuseReporter:
         if len(self._names) < _MAX_NAMES:
             self._names.add(name)
 
+    def was_registered(self, name: str) -> bool:
+        """Return whether a process is known to have had this name."""
+        return name in self._names
+
     def check_address(self, target: Any) -> None:
         """Report a target that no process can have."""
         if problem := why_not_address(target):
             self.report(_at_caller(problem), problem)
+
+    def check_timer(self, timer: Any) -> None:
+        """Report a value that was never a timer. None and other false values may stand for "no timer"."""
+        if timer and not (isinstance(timer, str) and timer.startswith("#Timer<")):
+            self.report(
+                _at_caller("cancel_timer cancelled nothing: it takes the timer that send_after has returned.")
+            )
 
     def check_name(self, target: Any, *, logs: bool = True) -> None:
         """Report a name that was never registered. That of a process which has exited is no mistake."""

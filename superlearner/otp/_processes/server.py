@@ -20,7 +20,7 @@ from superlearner.errors import BadReturn
 from superlearner.otp._pid import Done, Pid
 from superlearner.otp._processes.attribute_check import AttributeCheck
 from superlearner.otp._processes.brief import brief, head
-from superlearner.otp._processes.callback_check import class_findings, explain_refusal
+from superlearner.otp._processes.callback_check import class_findings, explain_refusal, explain_state
 from superlearner.otp._processes.class_host import ClassHost
 from superlearner.otp._processes.code_change import after_code_change, converts, why_doubtful, why_unfit
 from superlearner.otp._processes.kernel import Kernel, label
@@ -59,11 +59,9 @@ _TURN = 500
 _WITHOUT_CALLER = ("handle_cast", "handle_info", "handle_continue")
 
 _NEW_STATE = "the new state (a state of None is NoReply(None)), NoReply(state) or Stop(reason)"
-_ANSWER = (
-    "Reply(value, state), NoReply(state) or Stop(reason, reply=...); a request that no case matches also causes "
-    "this error"
-)
-_ONE_VALUE = 'This request was a single string; if it needs arguments, send a tuple, such as ("add", 5)'
+_ANSWER = "Reply(value, state), NoReply(state) or Stop(reason, reply=...)"
+_WHY_NONE = "None can come from a missing return, a message that no case matches, or a call such as append()"
+_ONE_VALUE = "This request was a single string; where a case expects several values, send a tuple"
 _FIRST = "the initial state (a state of None is NoReply(None)), NoReply(state), Ignore() or Stop(reason)"
 _CHANGED = "the new state (a state of None is NoReply(None)), or Stop(reason) to keep the old one"
 #: Types that can only be a new state, which needs no further checks.
@@ -78,6 +76,8 @@ class ServerProcess(Process):
         self.spec = spec
         self.trapping = bool(getattr(spec.start, "trap_exit", False))
         self.state: Any = None
+        #: The type of the last state that did not come from a handler.
+        self.initial_type: type = type(None)
         self.version = StateVersion(getattr(spec.start, "version", None))
         if path in kernel.state_versions and kernel.state_versions[path].is_current(self.version.current):
             self.version = kernel.state_versions[path]
@@ -210,6 +210,7 @@ class ServerProcess(Process):
 
     def _run(self) -> None:
         self.attribute_check = AttributeCheck(self)
+        self.initial_type = type(self.state)
         self.status = "running"
         self.current = None
         self.set_outcome(("ok", None))
@@ -388,9 +389,6 @@ class ServerProcess(Process):
                 else:
                     self._reply_and_end(reason, partial(self.kernel.reply, sender, reply))
                 return False
-            case None if type(request) is str:  # in call(name, "add", 5), the 5 is the timeout
-                self._bad_return("handle_call", result, f"{_ANSWER}. {_ONE_VALUE}", request)
-                return False
             case _:
                 self._bad_return("handle_call", result, _ANSWER, request)
                 return False
@@ -441,6 +439,11 @@ class ServerProcess(Process):
         return True
 
     def _bad_return(self, handler: str, result: Any, allowed: str, message: Any) -> None:
+        if result is None and message is not ABSENT:
+            allowed = f"{allowed}. {_WHY_NONE}"
+            # In call(name, "add", 5), the 5 is the timeout.
+            if handler == "handle_call" and type(message) is str:
+                allowed = f"{allowed}. {_ONE_VALUE}"
         self.crash(BadReturn(f"{self.behaviour}.{handler}", short_repr(result), allowed), message)
 
     # -- Exit -------------------------------------------------------------------------------------
@@ -449,6 +452,8 @@ class ServerProcess(Process):
         if self.dead:
             return
         self._explain(self.spec.start, error)
+        if self.outcome is not None and not isinstance(self.server, ClassHost):
+            explain_state(error, self.initial_type, type(self.state))
         reason = exit_reason(error)
         if isinstance(reason, Exit):
             if self.current == "handle_call" and isinstance(self._caller, PrivateCaller):

@@ -150,6 +150,7 @@ class AsyncRuntime:
                     f"The state of {process.behaviour} cannot be replaced; nothing was changed."
                 )
             process.state = value
+            process.initial_type = type(value)
             return value
 
         return await self.kernel.system(target, replace, timeout)

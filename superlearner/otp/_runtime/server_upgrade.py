@@ -119,6 +119,7 @@ def replace_code(
 
     process.spec = spec
     process.state = state
+    process.initial_type = type(state)
     process.adopt(server)
     process.set_version(version)
     process.trapping = process.trapping or bool(server.trap_exit)

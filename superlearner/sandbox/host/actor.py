@@ -33,6 +33,7 @@ from superlearner.otp.lowlevel import (
     ClassHost,
     Conflict,
     Conversion,
+    Finding,
     Sender,
     ServerProcess,
     check_hooks,
@@ -96,6 +97,10 @@ _TICKET_BITS = 40
 _HEAD_START = 0.1
 #: Seconds that a reload waits for concurrent calls.
 _DRAIN_TIMEOUT = 2.0
+_NO_MESSAGES = (
+    "An actor receives only method calls, so a message to it was dropped. Instead of send(), call a method of its "
+    "proxy; instead of send_after(), use call_later()."
+)
 _ONLY_METHODS = (
     "An actor accepts only method calls, not messages; nothing was executed. Call it through cluster.actor(name), "
     "or with the operation call_actor."
@@ -375,7 +380,8 @@ class ActorServer(ClassHost):
             return NoReply(state) if call is None else self._run_timer(call, state)
         if isinstance(message, ExitSignal):
             return NoReply(state) if message.reason == "normal" else Stop(message.reason)
-        return super().handle_info(message, state)
+        self._process.kernel.misuse.report(Finding(_NO_MESSAGES))
+        return NoReply(state)
 
     async def _run_timer(self, call: TimerCall, state: Any) -> NoReply:
         self._reads.stored_after = self._process.handled

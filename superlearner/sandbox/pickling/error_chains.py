@@ -68,7 +68,8 @@ def frames_note(error: BaseException) -> str:
     if not frames or (not users and isinstance(error, SuperlearnerError)):
         return ""
     first = users[0] if users else -1
-    lines = "".join(traceback.format_list(frames[first:])[-_MAX_FRAMES:])
+    end = users[-1] + 1 if isinstance(error, SuperlearnerError) else None
+    lines = "".join(traceback.format_list(frames[first:end])[-_MAX_FRAMES:])
     return "In the sandbox (most recent call last):\n" + lines.rstrip()
 
 

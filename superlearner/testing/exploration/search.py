@@ -21,6 +21,7 @@ from superlearner.cluster.wire.names import NodesWanted
 from superlearner.core.checking import fault_plans, network_steps
 from superlearner.core.checking.fault_plans import Boundary, Injection, Plan, PlannedFault
 from superlearner.errors import InvalidSpec
+from superlearner.otp.supervisor import is_behaviour
 from superlearner.testing.exploration.boundaries import Observation
 from superlearner.testing.exploration.network_search import NetworkSearch
 from superlearner.testing.exploration.progress import ProgressLine
@@ -206,7 +207,7 @@ def explore(
 
 def _check(scenario: Any, runs: Any, seed: Any) -> None:
     is_generator = inspect.isgeneratorfunction(scenario) or inspect.isasyncgenfunction(scenario)
-    if is_generator or not (callable(scenario) or isinstance(scenario, Network)):
+    if is_generator or is_behaviour(scenario) or not (callable(scenario) or isinstance(scenario, Network)):
         raise InvalidSpec(
             f"{scenario!r} is not a scenario; nothing was run. Pass a plain or async function that takes a cluster, "
             "or a Network."

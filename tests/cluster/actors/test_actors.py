@@ -530,7 +530,7 @@ def test_options_go_to_sandbox_and_ambiguous_ones_are_rejected(cluster, fresh):
         cluster.actor(Sums, node="beta")
     sums = cluster.actor(Sums, "the class's own", node="beta")
     assert sums.node == "the class's own"
-    with pytest.raises(sl.InvalidSpec, match="did you mean 'resources'"):
+    with pytest.raises(sl.InvalidSpec, match="Did you mean 'resources'"):
         cluster.actor(Counter, resorces=sl.Resources())
     assert "durable=False" in str(inspect.signature(cluster.actor))
 

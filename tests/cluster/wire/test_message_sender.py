@@ -361,7 +361,7 @@ async def _in_doubt(world):
     world.route.cut()
     await world.settle()
     assert world.answers == {
-        1: [2, ["no_connection", False, "its node is gone, or the connection to it broke"]]
+        1: [2, ["no_connection", False, "the network, its node or its OS process failed"]]
     }
 
 

@@ -135,7 +135,7 @@ def test_possibly_executed_request_is_never_reported_as_not_executed(at_last):
 @pytest.mark.parametrize(
     ("event", "says"),
     [
-        (None, "its node is gone, or the connection to it broke"),
+        (None, "the network or its node failed"),
         (Event("node_lost", detail={"address": "there"}), "its node is gone"),
         (Event("cluster_stopped"), "the connection to the cluster was closed"),
     ],

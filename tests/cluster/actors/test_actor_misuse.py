@@ -1,0 +1,127 @@
+"""Common mistakes with actors and their futures are explained, and code that works stays as it is."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from types import SimpleNamespace
+
+import pytest
+
+import superlearner as sl
+from superlearner._util.running_cell import Cells, cells
+from superlearner.otp import self_, send_after
+from superlearner.testing import VirtualCluster
+
+
+class Account:
+    def init(self):
+        self.total = 0
+
+    def balance(self):
+        return self.total
+
+    def echo(self, value):
+        return value
+
+    async def remind(self):
+        send_after(self_(), "tick", 0)
+
+    def schedule(self):
+        sl.call_later(1, "echo")
+
+
+@pytest.fixture
+def simulated():
+    with VirtualCluster(1) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def account(simulated):
+    return simulated.actor(Account, name="account")
+
+
+def end_cell(error=None):
+    notebook = Cells()
+    notebook.on_end = cells.on_end
+    notebook._begin()
+    notebook._end(SimpleNamespace(error_in_exec=error))
+
+
+def test_a_cell_explains_only_errors_about_a_future(account, caplog):
+    future = account.echo(1)
+    mistakes = [
+        lambda: future > 1,
+        lambda: sum([future]),
+        lambda: list(future),
+        lambda: f"{future:.2f}",
+        lambda: future.total,
+        lambda: account.echo.result(1),
+    ]
+    others = [lambda: len(5), lambda: future.result(1, 2), lambda: end_cell.result]
+    for action in mistakes + others:
+        caplog.clear()
+        with pytest.raises((TypeError, AttributeError)) as raised:
+            action()
+        end_cell(raised.value)
+        assert ("actor.method(...).result()" in caplog.text) == (action in mistakes)
+
+
+def test_a_script_explains_the_error_that_ends_it():
+    script = "from superlearner.testing import VirtualCluster\nwith VirtualCluster(1) as c: c.actor(list).count(1) + 1"
+    done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=False)
+    assert "actor.method(...).result()" in done.stderr.partition("TypeError")[2]
+
+
+def test_testing_a_future_works_as_before_and_warns_once_per_line(account, caplog):
+    futures = [account.echo(0), account.echo(0)]
+    assert futures.index(futures[1]) == 1
+    assert len(set(futures)) == 2
+    assert "ActorFuture" not in caplog.text
+    for future in futures:
+        assert future
+        assert future != 0
+    assert caplog.text.count("is always true") == 1
+    assert caplog.text.count("equals only itself") == 1
+    assert ".result()" in str(futures[0])
+
+
+def test_a_failed_future_in_a_variable_is_logged_once_after_its_cell(simulated, account, caplog):
+    end_cell()  # the futures of earlier tests
+    future = account.echo()
+    simulated.sleep(1)
+    caplog.clear()
+    end_cell()
+    end_cell()
+    assert caplog.text.count("has not been retrieved yet") == 1
+    assert isinstance(future.exception(), TypeError)
+
+
+def test_actor_is_not_a_base_class(simulated):
+    class Counter(sl.Actor):
+        pass
+
+    for mistake in (Counter, lambda: sl.Actor(Account), lambda: simulated.actor(Counter)):
+        with pytest.raises((TypeError, sl.InvalidSpec), match="Write an ordinary class"):
+            mistake()
+
+
+def test_actors_and_genservers_are_told_apart(simulated, account):
+    with pytest.raises(AttributeError, match="Its init is not a constructor"):
+        account.balance().result()
+
+    account.remind().result()
+    simulated.sleep(1)
+    [event] = simulated.events(kind="misuse")
+    assert "use call_later()" in event.detail["text"]
+
+    with pytest.raises(sl.InvalidSpec, match='durability="reply"'):
+        simulated.create_sandbox("shop", sl.GenServer, durable=True)
+    simulated.create_sandbox("shop", sl.GenServer)
+    with pytest.raises(sl.NoProcess, match="does not run an actor"):
+        simulated.actor("shop")
+
+
+def test_the_frames_of_a_refusal_end_at_the_users_line(account):
+    assert account.schedule().exception().__notes__[-1].count("  File ") == 1
