@@ -5,10 +5,11 @@ from pathlib import Path
 
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.cluster.storage.file_format import checkpoint_name, stored_versions
+from tests.support.pace import scaled
 
 
 def wait_until(condition, timeout=60):
-    deadline = time.monotonic() + timeout
+    deadline = time.monotonic() + scaled(timeout)
     while not condition():
         assert time.monotonic() < deadline, "the condition did not come true"
         time.sleep(0.02)
