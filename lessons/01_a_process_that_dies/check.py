@@ -80,6 +80,12 @@ def outlives_the_kill(seen):
     return [calls[len(REQUESTS) - 1], *finders.exits_and_restarts(seen, "counter"), *calls[len(REQUESTS) :]]
 
 
+def stops(seen):
+    """Find a counter that exits on purpose, and not because of an error."""
+    has_crashed = seen.died or "BadReturn" in str(ended(seen)[0].reason)
+    return None if has_crashed or seen.calls[0].value != 1 else ended(seen)
+
+
 def counts(seen):
     broken = until_wrong(seen) or ended(seen) or hidden_state(seen)
     return None if broken else [*seen.calls[:3], *finders.exits_and_restarts(seen, "counter")]
@@ -113,7 +119,7 @@ COUNTER = Exercise(
         Mistake(
             "forgets",
             miscounted(1, 1, 0),
-            "The second increment replies 1 instead of 2. The counter computes the new number but does not keep it.",
+            "The second increment replies 1 instead of 2, and the value after it is still 0.",
             "Reply takes two arguments: what the caller gets, and what the counter keeps. Which is unchanged?",
             {RIGHT: "Reply(state + 1, state)"},
         ),
@@ -121,7 +127,7 @@ COUNTER = Exercise(
             "old-answer",
             miscounted(0, 1, 2),
             "The first increment replies 0 instead of 1. It counts, but the caller gets the previous number.",
-            "The second argument of your Reply is right. Look at the first: what should the caller get?",
+            "The count is kept correctly. Look at the first argument of Reply: what should the caller get?",
             {RIGHT: "Reply(state, state + 1)"},
         ),
         Mistake(
@@ -135,13 +141,13 @@ COUNTER = Exercise(
         Mistake(
             "one-part",
             lambda seen: [e for e in ended(seen) if "Reply.__init__() missing" in str(e.reason)] or None,
-            'The process crashed on "increment": its Reply is missing an argument.',
+            "The process crashed: a Reply is missing an argument.",
             "Reply needs two arguments: what the caller gets, and what the counter keeps.",
             {RIGHT: "Reply(state + 1)"},
         ),
         Mistake(
             "ends-itself",
-            lambda seen: None if seen.died or seen.calls[0].value != 1 else ended(seen),
+            stops,
             "The process exited while it was counting, and its replacement started from 0.",
             "The counter must keep running after it replies. What does it return?",
             {

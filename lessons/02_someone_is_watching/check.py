@@ -160,36 +160,41 @@ HALL = Exercise(
             "not-watching",
             heard(A3="taken", A2="taken", A1="taken"),
             "Customers have left, but their seats are still on hold.",
-            "handle_info waits for a Down message. Did the hall ask for one? If so, it must release the seats "
-            "whose holder is the pid that exited. What do you compare that pid with?",
+            "Three things must happen: the hall monitors the session, handle_info gets its Down message, and it "
+            "returns a state without the seats of the pid that exited. What do you compare that pid with, and is "
+            "that what you stored?",
             {"monitor(sender.pid)": "pass"},
         ),
         Mistake(
             "errors-only",
             heard(A1="yours", A3="taken"),
             "Cid left normally, and his seat is still on hold. The killed session's seat was released.",
-            "Does the next customer care why the previous one left?",
+            "Does every Down message release its session's seats, whatever the exit reason and wherever they are in "
+            "the dictionary?",
             {"if holder != gone": 'if holder != gone or message.reason == "normal"'},
         ),
         Mistake(
             "everybody",
             heard(A1="yours", A6="yours"),
             "Gus is still holding A6 while he looks for his card. It was given away.",
-            "Others have left, and one has paid. Each time, the hall returns a new dictionary. Who is missing from it?",
+            "Follow A6 through the dictionaries that the hall returns after a hold, a payment and an exit. Is the "
+            "seat stored as a key, and does each of them keep it?",
             {" if holder != gone": " if False"},
         ),
         Mistake(
             "sold-again",
             heard(A1="yours", A6="taken", A4="yours"),
             "Dan paid for A4 and went home, and now his seat is for sale again.",
-            "How does the hall tell a paid seat from a held one?",
+            "What does the hall keep under this seat after the payment? Does that entry stay when Dan's session "
+            "exits?",
             {'held | {seat: "sold"}': "held"},
         ),
         Mistake(
             "other-seat",
             heard(A1="yours", A8="taken"),
             "Dan paid for A4 only and left, but his other seat, A8, is still on hold.",
-            "One customer can hold several seats. Which of them does a payment or an exit affect?",
+            "One customer can hold several seats. A payment affects only one of them, and an exit all that are "
+            "unpaid.",
             {'held | {seat: "sold"}': '{s: "sold" if h == sender.pid else h for s, h in held.items()}'},
         ),
         Mistake(

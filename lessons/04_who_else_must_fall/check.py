@@ -176,7 +176,8 @@ SHOP = Exercise(
             "receipt-again",
             printed_again,
             "The receipt had finished printing. Then another part died, and the receipt was printed again.",
-            "The receipt depends on nothing. Does it belong in a group that restarts together?",
+            "The receipt depends on nothing. Which supervisor is it under, and does that one's strategy restart "
+            "other children too?",
             {
                 'part("till")]': 'part("till"), part("receipt", restart="transient")]',
                 ', part("receipt", restart="transient")], strategy="one': '], strategy="one',
@@ -200,7 +201,7 @@ SHOP = Exercise(
             "receipt-takes-others",
             takes_others,
             "The paper jammed while the receipt was printing, and other parts were restarted with it.",
-            "Nothing depends on the receipt. What comes after it in its supervisor's list?",
+            "Nothing depends on the receipt. Which other children does its supervisor's strategy restart with it?",
             {
                 '[part("prices"), ': '[part("receipt", restart="transient"), part("prices"), ',
                 ', part("receipt", restart="transient")], strategy="one': '], strategy="one',
@@ -210,7 +211,8 @@ SHOP = Exercise(
             "nobody-else",
             when(lambda restarts: restarts == ALONE_EACH, "prices"),
             "When prices died, the till kept using yesterday's list.",
-            "one_for_one leaves the other children alone. Which strategies do not?",
+            "Each part was restarted alone. Do prices, seats and the till share a supervisor, and does its strategy "
+            "restart other children too?",
             {'strategy="rest_for_one"': 'strategy="one_for_one"'},
         ),
         Mistake(
@@ -226,7 +228,9 @@ SHOP = Exercise(
             "order",
             wrong_restarts,
             "The restarts after this failure do not follow the dependencies.",
-            "rest_for_one restarts the children that come later in the list. Which part must come first?",
+            "Compare the expected restarts with the observed ones. They follow from which parts share a supervisor, "
+            "from its strategy and their restart types, and from the order of its list: rest_for_one restarts the "
+            "later children.",
             {'part("prices"), part("seats"), part("till")': 'part("till"), part("seats"), part("prices")'},
         ),
     ),

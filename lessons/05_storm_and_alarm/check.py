@@ -221,30 +221,35 @@ CARDS = Exercise(
         Mistake(
             "storm",
             storm,
-            "The adapter crashed whenever the bank was closed. Its supervisor gave up, which stopped the hall too.",
-            "A closed bank is an expected condition, not a bug in the adapter. Keep running, and retry later.",
+            "The adapter kept exiting while the bank was closed. Its supervisor gave up, which stopped the hall "
+            "too.",
+            "Why did it exit? A closed bank is an expected condition, so the adapter must keep running, and retry "
+            "later.",
             {'send_after(self_(), "knock", state["wait"])': 'raise ConnectionError("closed")'},
         ),
         Mistake(
             "never-again",
             never_retried,
-            "The bank has opened, but the adapter still replies “cash only”. It did not retry during the outage.",
-            "Only the adapter can schedule its next attempt. Does it, and with the short wait that init sets?",
+            "The bank has opened, but the adapter still replies “cash only”. The bank saw no retry during the "
+            "outage.",
+            'Does each attempt send "connect" to the bank? After a failed one, does the adapter set a timer for '
+            "self_(), with the short wait that init sets?",
             {'send_after(self_(), "knock", state["wait"])': "pass"},
         ),
         Mistake(
             "no-growth",
             lambda seen: seen.calls[-2:-1] if too_many(seen) else None,
             f"The adapter retries too often: more than {BUDGET} attempts in one outage. The bank lists their times.",
-            "Each wait should be twice as long as the last, and only the timer should start an attempt. Where does "
-            "the adapter remember how long it waited?",
+            "Each wait should be twice as long as the last, and only one timer should start an attempt. Does the "
+            "state that you return have the longer wait, and does the next timer use it?",
             {'state["wait"] * 2': 'state["wait"]'},
         ),
         Mistake(
             "too-late",
             still_offline,
             f"The bank has been open for {SLACK} times as long as it was closed, and the adapter is still offline.",
-            "Start with the short wait that init sets, double it each time, and never stop retrying.",
+            "Does the adapter keep retrying, with a wait that starts short and only doubles? When the bank replies "
+            '"open", does it notice, and return a state that says so?',
             {'state["wait"] * 2': 'state["wait"] * 10'},
         ),
     ),

@@ -158,6 +158,8 @@ def forgotten(seen):
     """Find seats that were sold twice, or a program that failed to store a sale because it did so after the reply."""
     if "CheckpointFailed" in str(seen.answers["tickets"]):
         return [*seen.of("fault_injected"), *seen.calls]
+    if not all(str(ticket).startswith("seat ") for ticket in seen.answers["tickets"].values()):
+        return None
     return books(lambda orders, tickets, _sold: tickets < orders)(seen)
 
 
@@ -213,7 +215,8 @@ EVENING = Exercise(
             "one-number",
             one_number,
             "All orders got the same ticket.",
-            "To the hall, they were all retries of one order. What differs from order to order?",
+            "The hall treats calls with the same `request_id` as retries of one order. Does yours differ from order "
+            "to order, and do you store each call's own reply?",
             {"request_id=order": 'request_id="box office"'},
         ),
         Mistake(
@@ -227,7 +230,7 @@ EVENING = Exercise(
             "sold-twice",
             books(lambda orders, _tickets, sold: sold > orders),
             "The hall sold more seats than there were orders, so a customer pays for two.",
-            "An order reached the hall more than once. How could the hall have recognised the retry?",
+            "An order reached the hall more than once. Does every attempt at one order carry the same `request_id`?",
             {"request_id=order": "idempotent=True"},
         ),
         Mistake(
@@ -245,7 +248,7 @@ EVENING = Exercise(
             "incomplete",
             incomplete,
             "Your function did not return a ticket for every order.",
-            "The dictionary `tickets` is complete only after the loop. Return it there, unchanged.",
+            "Does the loop store a ticket under each order, and do you return that dictionary only after the loop?",
             {"    return tickets": "        return tickets"},
         ),
     ),
@@ -346,8 +349,9 @@ SURVIVOR = Exercise(
         Mistake(
             "not-stored",
             went_wrong(lambda seen, _call: seen.of("sandbox_restarted")),
-            "The sandbox restarted, but its checkpoint was missing a confirmed sale.",
-            "Recovery restores only what was stored. When may a reply be sent?",
+            "The sandbox restarted, and the hall had forgotten a confirmed sale.",
+            "Recovery restores only what was stored. Does the sandbox have a checkpoint, and does each reply wait "
+            "for it?",
             {'durability="reply"': "every=None"},
         ),
     ),

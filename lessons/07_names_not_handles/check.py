@@ -167,8 +167,9 @@ KIOSK = Exercise(
         Mistake(
             "noted",
             tickets(lambda _got, none: none[:1] == ["order 3"]),
-            "The hall had restarted, but your kiosk called a process that no longer existed.",
-            "What it stored at startup was valid only until the first restart. What stays valid?",
+            "The hall's OS process was killed, and the next customer got no seat.",
+            "A pid is valid only until a restart. Does your kiosk call something that stays valid, and can that "
+            "call wait and retry until the hall is back?",
             {"return hall": "return await whereis(hall)"},
         ),
         Mistake(
@@ -182,7 +183,7 @@ KIOSK = Exercise(
             "sold-twice",
             tickets(lambda got, _none: int([*got.values()][-1].split()[-1]) > len(got)),
             "The hall sold more seats than there were orders, so a customer pays twice.",
-            "A reply was lost or late, and your kiosk retried. Does every attempt carry the same `request_id`?",
+            "Does an order reach the hall more than once? If so, every attempt must carry the same `request_id`.",
             {
                 "ticket = await call(state": "for _ in range(9):\n            try:\n"
                 "                return Reply(await call(state",
@@ -192,8 +193,9 @@ KIOSK = Exercise(
         Mistake(
             "no-number",
             tickets(lambda _got, none: none[:1] == ["order 4"]),
-            "A reply was lost, and your kiosk does not know whether that seat was sold.",
-            "The order number is an idempotency key, like order 17 in lesson 6. With it, `call` can retry safely.",
+            "A reply from the hall was lost, and that customer got no seat.",
+            "Does `call` get the order number as its `request_id`, like order 17 in lesson 6? With it, and enough "
+            "time, it can retry safely.",
             {", request_id=order": ""},
         ),
         Mistake(
@@ -216,7 +218,8 @@ KIOSK = Exercise(
                 lambda got, none: none and [*got] == none and not any("Died" in got[order] for order in none)
             ),
             "No customer got a seat number.",
-            "Does your kiosk wait for the hall's reply? `cast` has none, and `call` needs an `await`.",
+            'Look at what the customers got instead. Does your kiosk `call` the hall with "buy", and pass that '
+            "reply on as the first argument of Reply?",
             {"await call(state": "cast(state", ", timeout=30, request_id=order": ""},
         ),
     ),

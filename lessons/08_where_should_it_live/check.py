@@ -237,7 +237,8 @@ ANY_NODE = Exercise(
             "misspelt",
             lost(lambda rules, standby: rules.get("anti_affinity") or standby.get("anti_affinity")),
             "A service and its standby died with the same node, although you had a rule.",
-            "Compare the label that the service avoids with the one that its own standby carries. Are they identical?",
+            "`anti_affinity` avoids the sandboxes that carry its labels. Does each service have `labels=`, and are "
+            "they identical to those that its partner avoids?",
             {'anti_affinity={"job"': 'anti_affinity={"jobs"'},
         ),
         Mistake(

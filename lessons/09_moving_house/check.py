@@ -205,23 +205,25 @@ TRAVEL = Exercise(
             "unprinted",
             tickets(lambda sold, paper: seats(sold) and sold and not paper),
             "The seats were sold, but the file is empty.",
-            "Without `file=`, `print` writes to the screen. "
-            "Which file do you print to, and when is it closed? Buffered text is written only then. Also, `init` "
-            "runs again after each migration, so it must not empty the file.",
+            "Does your code write to the file whose name init gets? Without `file=`, `print` writes to the screen, "
+            "and buffered text is written only when the file is closed. Also, `init` runs again after each "
+            "migration, so it must not empty the file.",
             {", file=paper": ""},
         ),
         Mistake(
             "left-behind",
             tickets(lambda sold, _paper: None not in sold and len(set(sold)) < len(sold)),
-            "Your hall sold a seat twice.",
-            "Only the state travels. Is the number of sold seats in the state that you return?",
+            "Two customers got the same reply.",
+            "Does each sale raise the number, and put it into both the reply and the state that you return? Only "
+            "the state travels.",
             {'{**state, "sold": seat}': "state"},
         ),
         Mistake(
             "misprinted",
             tickets(lambda sold, paper: seats(sold) and paper != sold),
             "The file does not list exactly the seats that were sold.",
-            "Print one line per sale, such as “seat 1”, before you reply. Timers and buffers do not migrate.",
+            "Compare the observed lines with the expected ones. Each sale must append one whole line, such as “seat "
+            "1”, and it must be in the file before you reply.",
             {'print("seat", seat,': 'print("seat", seat - 1,'},
         ),
     ),

@@ -265,7 +265,8 @@ BOARD = Exercise(
             "nothing-shown",
             rejected(lambda slip: slip.reply == "welcome"),
             "Your board still said “welcome” after the first note.",
-            "Its epoch starts at 0, and every hall has a higher one. Which notes does your condition reject?",
+            "The board's epoch starts at 0, and every hall has a higher one. Which branch does this note take, and "
+            "which text does that branch reply with?",
             {'note["epoch"] < shown["epoch"]': 'note["epoch"] != shown["epoch"]'},
         ),
         Mistake(
@@ -279,7 +280,8 @@ BOARD = Exercise(
             "clock",
             rejected(lambda slip: slip.note.clock < slip.before.clock),
             "Your board rejected a note from the new hall.",
-            "Its clock was slow. Whose clock is right? Is there a number that needs no clock?",
+            "Which two values does your condition compare for this note? The new hall's clock is slow, but its "
+            "epoch is higher.",
             {'note["epoch"] < shown["epoch"]': 'note["clock"] < shown["clock"]'},
         ),
         Mistake(
@@ -295,7 +297,8 @@ BOARD = Exercise(
             "forgot",
             accepted(lambda _slip, seen: board_restarted(seen)),
             "After the board had restarted from its checkpoint, it accepted a late note.",
-            "A checkpoint contains the state, and nothing else. Where does your board keep the highest epoch?",
+            "Does your condition compare the note's epoch with the highest so far? Is that in the state? A "
+            "checkpoint contains nothing else.",
             {
                 'if note["epoch"] < shown["epoch"]': 'self.top = max(note["epoch"], getattr(self, "top", 0))\n'
                 '        if note["epoch"] < self.top'
@@ -314,7 +317,8 @@ BOARD = Exercise(
             "late",
             accepted(lambda slip, _seen: slip.previous == slip.before),
             "The old hall's late note is on the board.",
-            "Which field of that note is lower than in the note before it?",
+            "That note's epoch is lower than the one before. Did the board keep the higher epoch in its state, does "
+            "your condition compare the two, and which text do you reply with when you reject a note?",
             {'note["epoch"] < shown["epoch"]': "not note"},
         ),
         Mistake(

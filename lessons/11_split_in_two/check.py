@@ -190,16 +190,17 @@ KIOSK = Exercise(
         Mistake(
             "dark",
             evening(lambda said, _: said["first ticket"] == "seat 1" and said["page"] != PROGRAMME),
-            "During the partition, nobody could read the programme.",
-            "Does the programme change tonight? Your kiosk has had it since it opened.",
+            "During the partition, a customer asked for the programme and did not get it.",
+            "The programme does not change tonight, and your kiosk has had it since it opened. Does this request "
+            "reach a branch that replies with that copy, without calling the hall?",
             {'Reply(kiosk["programme"]': 'Reply(await call(kiosk["hall"], "programme", timeout=3)'},
         ),
         Mistake(
             "error",
             evening(lambda said, _: isinstance(said["ticket"], Raised)),
             "The customer who wanted a ticket got an error, and your kiosk crashed.",
-            "To restart, it has to call the hall, so the programme is gone too. Which errors can the call "
-            "raise, before and after the cluster notices the partition?",
+            "Which errors can the call raise, before and after the cluster notices the partition? Does your kiosk "
+            "catch them all, and then reply?",
             {"sl.SuperlearnerError": "sl.NoQuorum"},
         ),
         Mistake(
@@ -225,7 +226,11 @@ KIOSK = Exercise(
         ),
         Mistake(
             "no-new-seat",
-            evening(lambda said, _: said["last ticket"] in (said["first ticket"], said["ticket"])),
+            evening(
+                lambda said, _: (
+                    said["first ticket"] == "seat 1" and said["last ticket"] in ("seat 1", said["ticket"])
+                )
+            ),
             "The partition had healed, but the last customer did not get a new seat.",
             "Does every purchase reach the hall as a new request, also after one has failed?",
             {"timeout=3": 'timeout=3, request_id="buy"'},

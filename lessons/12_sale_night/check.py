@@ -206,7 +206,8 @@ def without_a_seat(seen):
 def unserved(seen):
     """Find a customer who gave up after a fault."""
     faults = [*seen.of("fault_injected"), *finders.killed(seen)]
-    if not faults or not any(isinstance(reply, Raised) for _, reply in replies(seen)):
+    is_disturbed = any(event.kind != "restart_scheduled" for event in faults)
+    if not is_disturbed or not any(isinstance(reply, Raised) for _, reply in replies(seen)):
         return None
     return [*faults, *[call for call in seen.calls if call.outcome != "ok"][-1:]]
 
@@ -255,7 +256,8 @@ SHOP = Exercise(
             "no-seat",
             without_a_seat,
             "A customer got neither a seat nor an error, and went home. If they had paid, their money is lost.",
-            "Customers retry only after an error. What does your kiosk do with an error?",
+            'Look at what the customer got. The kiosk must pass on the hall\'s reply to "buy", and must not turn an '
+            "error into a reply: customers retry only after an error.",
             {
                 '        ticket = await call(shop["hall"], "buy", timeout=20, request_id=order)\n': """\
         try:
@@ -323,7 +325,8 @@ SHOP = Exercise(
             "empty-seat",
             night(lambda orders, _tickets, seats, _payments: seats > orders, "hall"),
             "More seats were sold than there were orders: one stays empty, and nobody else can buy it.",
-            "The payment service recognises a repeated order. Does the hall?",
+            "An order reached the hall more than once. Does it carry the same request id each time, even after the "
+            "kiosk has restarted?",
             {'"buy", timeout=20, request_id=order': '"buy", timeout=20'},
         ),
         Mistake(

@@ -170,15 +170,16 @@ RESTART = stage(
             "missed",
             differs(missing_start),
             "A child should have been started, but was not.",
-            "If no child starts at all, do you pass its arguments as *spec.args? If a restart is missing: "
-            "a restarted child has a new pid. Do you link to the new process and keep track of its pid?",
+            "If no child starts at all, do you pass its arguments as *spec.args? If a restart is missing: is every "
+            "child linked, do you store the pid that spawn returns, also after a restart, and does your loop go on?",
             {"running[start(spec)] = spec": "start(spec)"},
         ),
         Mistake(
             "ignores-parent",
             differs(still_running),
             "The parent told your supervisor to shut down, but it kept running.",
-            "Because you trap exits, the parent's signal is only a message. You have to act on it.",
+            "Because you trap exits, the parent's signal is only a message. Does your loop recognise it, and then "
+            "raise Exit?",
             {"raise Exit(reason)": "pass"},
         ),
         Mistake(
@@ -228,7 +229,8 @@ SHUTDOWN = stage(
             "needless",
             differs(extra_start),
             "Your supervisor restarted a child that should have stayed stopped.",
-            "Review the table of restart types. There are three clean exit reasons, and one of them is a tuple.",
+            "Review the table of restart types, and compare the child's type and exit reason with your condition. "
+            "There are three clean exit reasons, and one of them is a tuple.",
             {' | ("shutdown", _):': ":"},
         ),
         Mistake(
@@ -340,8 +342,9 @@ INTENSITY = stage(
         Mistake(
             "ignores-parent",
             differs(lambda yours, _: f"{SUPERVISOR} still runs" in yours),
-            "The parent's signal arrived during a restart, and your supervisor kept running.",
-            "While you wait for one child, every other signal must stay in the mailbox, including the parent's.",
+            "Your supervisor should have exited, but it kept running.",
+            "Does it exit on the parent's signal, even if that arrives during a restart? While you wait for one "
+            "child, every other signal must stay in the mailbox.",
             {"pids |= {": "await receive(lambda one: one.pid == parent, timeout=0)\n        pids |= {"},
         ),
         Mistake(

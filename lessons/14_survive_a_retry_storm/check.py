@@ -191,7 +191,8 @@ BUDGET = stage(
             unmasked,
             "When 5% of requests fail, at least 98% of payments get a reply, even 20 s after an outage.",
             "Only 5% of requests failed, but more than 2% of payments did.",
-            "Rare errors should be retried. Does your budget refill after an outage has emptied it?",
+            "Rare errors should be retried. Does a failed attempt lead to another one, and does your budget refill "
+            "after an outage has emptied it?",
             {"self.tokens + self.TOKENS_PER_PAYMENT": "self.tokens"},
         ),
         rule(
@@ -278,8 +279,9 @@ BREAKER = stage(
             "too-sensitive",
             too_sensitive,
             "When 5% of requests fail and many cards are declined, at least 98% of calls reach the bank.",
-            "Your breaker opened although the bank was healthy, apart from a few errors.",
-            "Count consecutive failures, and reset the count after any reply. One or two failures prove nothing.",
+            "Your breaker rejected calls although the bank was healthy, apart from a few errors.",
+            "Does a closed breaker let every call through? Count consecutive failures, and reset the count after "
+            "any reply. One or two failures prove nothing.",
             {"MAX_FAILURES = 5": "MAX_FAILURES = 1"},
         ),
         rule(
@@ -350,7 +352,8 @@ SHEDDING = stage(
             expired,
             "The ledger never starts a request whose deadline has passed.",
             "The ledger worked on a request whose caller had already timed out.",
-            "A deadline can pass while the request is queued. At which point do you compare it with the clock?",
+            "A deadline can pass while the request is queued. Do you compare it with time.monotonic() after the "
+            "wait, and reject the request if it is too late?",
             {"time.monotonic() + self.SERVICE_TIME > request.deadline": "False"},
         ),
         rule(
@@ -358,8 +361,9 @@ SHEDDING = stage(
             needless_rejections,
             "At twelve requests per second, at least 99% reach the ledger, even after errors and a stall.",
             "The bank had capacity to spare, but more than 1% of requests were rejected.",
-            "Random arrivals come in bursts, so allow a queue. If you count requests, does the count also go down "
-            "after an exception? Deadlines use time.monotonic(), not time.time().",
+            "Which of your conditions rejects them? Random arrivals come in bursts, so allow a queue. If you count "
+            "requests, does the count always go down again, even after an exception? Deadlines use "
+            "time.monotonic(), not time.time().",
             {"MAX_ADMITTED = 12": "MAX_ADMITTED = 2"},
         ),
         rule(

@@ -243,7 +243,8 @@ DETECT = exercise(
             "starts-suspicious",
             broke("accuracy", during="startup"),
             "Your detector suspected a peer before its first heartbeat could arrive.",
-            "A node that has just started has heard from nobody. From when should it count a peer's silence?",
+            "A node that has just started has heard from nobody. From when does it count a peer's silence, and does "
+            "it suspect only those whose silence is longer than the timeout?",
             {"dict.fromkeys(peers, time.monotonic())": "dict.fromkeys(peers, 0)"},
         ),
         Mistake(
@@ -278,7 +279,8 @@ DETECT = exercise(
             "no-set",
             broke("valid_reply"),
             'Your detector did not promptly reply to "suspects" with a set of node names.',
-            "Reply with a set such as `{'beta'}`, or an empty one. No handler may sleep or wait for a peer.",
+            "`handle_call` must return a Reply whose first argument is a set such as `{'beta'}`, or `set()`. No "
+            "handler may sleep or wait for a peer.",
             {"Reply(suspects,": "Reply(len(suspects),"},
         ),
         Mistake(
@@ -398,7 +400,8 @@ VOTE = exercise(
             "no-status",
             broke("valid_reply"),
             'Your voter did not promptly reply to "status" with a term and a leader.',
-            "Reply with a pair such as `(3, 'beta')` or `(3, None)`. No handler may sleep or wait for a peer.",
+            "`handle_call` must return a Reply whose first argument is a pair such as `(3, 'beta')` or `(3, None)`. "
+            "No handler may sleep or wait for a peer.",
             {"Reply((node.term, node.leader),": "Reply(node.leader,"},
         ),
         Mistake(

@@ -391,7 +391,8 @@ ASK = exercise(
             "waits",
             broke("operations_return", during="two replicas are down"),
             "Two dead replicas held up a request, although the other three could reply.",
-            "Ask all replicas at the same time, and return after the third reply. `asyncio.gather` waits for all five.",
+            "Do you ask all replicas at the same time, and return right after the third reply? Nothing may wait for "
+            "a fourth or a fifth, as `asyncio.gather` would.",
             {"len(replies) > len(replicas) / 2": "len(replies) == len(replicas)"},
         ),
         Mistake(
@@ -419,7 +420,7 @@ ASK = exercise(
         Mistake(
             "minority",
             broke("returns_a_majority", "heard_from_a_majority"),
-            "Your function returned before a majority had replied.",
+            "Your function returned without the replies of a majority.",
             "Two replicas out of five need not overlap with another two. Count only real replies, and keep "
             "trying until you have three.",
             {"len(replies) > len(replicas) / 2": "len(replies) >= len(replicas) // 2"},
@@ -435,7 +436,8 @@ ASK = exercise(
             "not-replies",
             broke("returns_replies"),
             "Your function returned something other than a list of replies to this request.",
-            "Return what `call` returned, without tasks, exceptions or a `None` for a timeout.",
+            "Does every path `return` the list? It must hold what `call` returned, without tasks, exceptions or a "
+            "`None` for a timeout.",
             {"return replies": "return [*replies, None]"},
         ),
         flood({"timeout=0.3": "timeout=0.001"}),
@@ -470,7 +472,8 @@ INVENTED = Mistake(
     "invented",
     broke("reads_a_written_value"),
     "A read returned something that no client had written.",
-    "Return only the value, without its version. Before the first write, that is `None`.",
+    "Does `read` return only the value, without its version, and do the client and the replica agree on which is "
+    "which? Before the first write, the value is `None`.",
     {"        return value": "        return [value]"},
 )
 
@@ -491,8 +494,9 @@ VERSIONS = exercise(
         Mistake(
             "version-order",
             broke(STALE, during="many writes"),
-            "After many writes, a new version was no longer higher than the old one.",
-            'Strings compare character by character, so "10" is less than "9". Does your counter have a limit?',
+            "After many writes, a read missed the latest one.",
+            'Is each new version higher than the one before? Strings compare character by character, so "10" is '
+            'less than "9". Does your counter have a limit?',
             {
                 "(counter + 1, self.name)": "(str(int(counter) + 1), self.name)",
                 '(0, ""), None': '("0", ""), None',
@@ -513,16 +517,17 @@ VERSIONS = exercise(
             "lost-write",
             broke(STALE, during="two writers"),
             "After two clients had written, a read missed a finished write.",
-            "The second writer's version must be higher than the first one's. Neither its clock nor a counter of its "
-            "own can guarantee that. Who knows the highest version so far?",
+            "Is the second writer's version higher than the first one's, and does a read pick the highest? Neither "
+            "a clock nor a client's own counter can guarantee the first. Who knows the highest version so far?",
             {"(counter + 1, self.name)": "(time.time(), self.name)"},
         ),
         Mistake(
             "stale",
             broke(STALE),
             "A read missed a write that had already finished.",
-            "Perhaps only one replica in a majority has the latest write. Does a read take the highest version of "
-            "three replies, and does a write wait until three replicas have stored a higher version than before?",
+            "Follow the write: does it get a higher version than before, do three replicas keep it as their state, "
+            "and does it wait for them? Then follow the read: does it return the value with the highest version of "
+            "three replies?",
             {"max(replies, key=lambda reply: reply[0])": "replies[0]"},
         ),
         Mistake(

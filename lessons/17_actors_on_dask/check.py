@@ -135,17 +135,18 @@ JOB = Exercise(
             "twice",
             wrong("again", too_high=True),
             "Sales were counted twice when a task ran again.",
-            "durable=True does not deduplicate across runs of a task. What stays the same, so that the actor can "
-            "recognise the second run? Does that also work for a batch that arrives before those with lower numbers?",
+            "durable=True does not deduplicate across runs of a task. Is your key the same in the second run, and "
+            "did the actor store it in the first? Does that also work for a batch that arrives before those with "
+            "lower numbers?",
             {GUARD: ""},
         ),
         Mistake(
             "collision",
             wrong(),
             "The totals are wrong although no worker or actor failed.",
-            "Can two different batches, or two different sales, look like duplicates to your actor? Batch numbers are "
-            "per kiosk and arrive in any order, and sales can be equal. Without a separator, 1 and 10 make the same "
-            "string as 11 and 0.",
+            "Does a new batch reach the code that counts, and is each of its sales added to the total? If so, can "
+            "two different batches or sales look like duplicates? Batch numbers are per kiosk and arrive in any "
+            "order, and sales can be equal. Without a separator, 1 and 10 make the same string as 11 and 0.",
             {KEY: "key = batch.number"},
         ),
     ),

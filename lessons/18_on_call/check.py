@@ -219,16 +219,17 @@ RELOAD = Exercise(
         Mistake(
             "conversion",
             in_phase("converted"),
-            "After your code_change, the seats no longer match those that version 1 sold.",
-            "Version 1's state maps each customer to one seat number. Does your result hold all of that, in the same "
-            "shape as a state that your own code has built?",
+            "With your code_change, the hall did not take over the seats that version 1 sold.",
+            "Version 1's state maps each customer to one seat number. Does code_change read it that way, and return "
+            "all of it in the same shape as a state that your own code has built?",
             {'"sold": len(state),': '"sold": 0,'},
         ),
         Mistake(
             "twice",
             in_phase("again"),
             "The first reload worked, but reloading version 2 over version 2 did not.",
-            "code_change runs on every reload. Do you set version = 2, and convert only state from version 1?",
+            "code_change runs on every reload. Do you set version = 2, convert only state from version 1, and "
+            "return any other unchanged?",
             {"if old_version == 1:": "if True:"},
         ),
         Mistake(

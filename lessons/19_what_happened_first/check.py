@@ -160,7 +160,7 @@ def no_timestamp(example):
         "no-timestamp",
         broke("timestamps_are_returned"),
         "An event got no timestamp.",
-        "A receive is an event too. Do both `tick` and `receive` return a timestamp?",
+        "Do both `tick` and `receive` return a timestamp? A receive is an event too.",
         example,
     )
 
@@ -320,8 +320,8 @@ BOARD = exercise(
             "duplicate",
             broke("shows_each_post_once"),
             "A post was shown twice.",
-            "A message can arrive again after its post was shown, or while it is still held back. Which number "
-            "must the next post of its author have?",
+            "Do you count a post when you show it, and remove it from those that wait? A message can also arrive "
+            "again, after its post was shown or while it is still held back.",
             {"if needs[author] >= self.shown[author]:": "if True:"},
         ),
         Mistake(
@@ -351,8 +351,8 @@ BOARD = exercise(
             "held",
             broke("no_needless_wait", "all_are_shown"),
             "A post was held back on arrival, although nothing was missing.",
-            "Count only posts that were shown, including this kiosk's own, and no receives. The receiver may have "
-            "shown more than the author had.",
+            "Does `receive` return a post as soon as it is ready? Count only posts that were shown, including this "
+            "kiosk's own, and no receives. The receiver may have shown more than the author had.",
             {"self.shown[kiosk] >= needs[kiosk]": "self.shown[kiosk] == needs[kiosk]"},
         ),
     ),

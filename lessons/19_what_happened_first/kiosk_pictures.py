@@ -7,6 +7,8 @@ KIOSKS = NODES[:3]
 TONES = {name: tone for tone, name in enumerate(KIOSKS, start=1)}
 #: The only column of a timestamp that is not a count for each kiosk.
 WHOLE = "timestamp"
+#: Not 0: looking up an entry that a timestamp lacks raises a KeyError.
+NO_ENTRY = "-"
 
 
 def timestamps(run):
@@ -31,8 +33,10 @@ def stamp_cells(stamp):
     """Return a cell for each kiosk if the timestamp is a dict of counts, or else one cell for all of it."""
     if not _is_counts(stamp):
         return {WHOLE: Cell(text_of(stamp))}
-    counts = {name: stamp.get(name, 0) for name in KIOSKS}
-    return {name: Cell(str(count), tone=TONES[name] if count else 0) for name, count in counts.items()}
+    return {
+        name: Cell(str(stamp.get(name, NO_ENTRY)), tone=TONES[name] if stamp.get(name) else 0)
+        for name in KIOSKS
+    }
 
 
 def vectors(run):
@@ -42,8 +46,9 @@ def vectors(run):
     heading = "events at" if are_counts else ""
     for name in KIOSKS:
         if are_counts:
-            stamp = latest.get(name, {})
-            yield Row(name, stamp_cells(stamp), str([stamp.get(one, 0) for one in KIOSKS]), heading=heading)
+            cells = stamp_cells(latest.get(name, {}))
+            counts = ", ".join(cell.text for cell in cells.values())
+            yield Row(name, cells, f"[{counts}]" if name in latest else "no timestamp yet", heading=heading)
         else:
             yield Row(name, stamp_cells(latest[name]) if name in latest else {}, heading=heading)
 

@@ -83,8 +83,8 @@ GOSSIP = exercise(
             "late",
             broke("refunds_immediately"),
             "A gate did not apply a refund immediately.",
-            "Add the ticket to this gate's own set in `handle_cast`. A handler that awaits a peer holds up all "
-            "other messages: use `cast`, or a task.",
+            "Does `handle_cast` add the ticket to this gate's own set, and return a state with that set? It must "
+            "not await a peer, which holds up all other messages.",
             {'gate["refunds"].add(ticket)': "pass"},
         ),
         Mistake(
@@ -237,8 +237,8 @@ COUNTER = exercise(
             "decrement",
             broke(during="leaving"),
             "A merge went wrong after visitors had left.",
-            "The maximum finds the newer entry only if entries never go down. How can you count those who leave "
-            "with a number that only grows?",
+            "Does `merge` take over the counts of those who have left too? The maximum finds the newer entry only "
+            "if entries never go down, so count them with a number that only grows.",
             {"self.left[self.me] -= amount": "self.entered[self.me] += amount"},
         ),
         Mistake(
@@ -319,8 +319,8 @@ SET = exercise(
             "not-removed",
             broke("removed_stays_removed", during="update"),
             "A guest was still listed after a remove at the same gate.",
-            "A guest may have been added several times, at any gate. A remove cancels all of those adds that this "
-            "gate has, whatever the clocks say.",
+            "Does `remove` cancel every add of this guest that the gate has, wherever and whenever it was made? "
+            "Does `value` leave the cancelled ones out?",
             {"if name == guest}": "if name == guest and tag[0] == self.me}"},
         ),
         Mistake(

@@ -1,7 +1,7 @@
 """Collects the mistakes in a solution that have nothing to do with its exercise, such as a misspelt handler.
 
 They never decide whether it passes. If it fails, they come first, and replace the lesson's own diagnosis: that knows
-only symptoms, and would blame the design for what a slip has caused.
+only symptoms, and would blame the design for what a slip has caused. Its hint comes second, in case they are harmless.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from superlearner.otp import GenServer, NoReply
 from superlearner.otp.lowlevel import Finding, class_findings
 from superlearner.otp.supervisor import is_subclass
 from superlearner.teaching.definition.check import Observation, Raised, Verdict
+from superlearner.teaching.grading.bad_returns import line_of_bad_return
 from superlearner.teaching.grading.learner_traceback import FRAME
 from superlearner.teaching.grading.lost_results import discarded_results, kept_nones
 from superlearner.teaching.grading.missing_await import await_warnings, missing_awaits, without_warnings
@@ -29,7 +30,9 @@ from superlearner.teaching.grading.verdicts import is_code_error
 _SHOWN = 3
 _BLOCKS = "time.sleep blocks the whole event loop: nothing else runs or replies until it returns."
 _NO_REPLY = "After NoReply, the caller waits for reply(sender, value), which your code never calls."
-_HINT = "Start with the first problem that the check names, and run it again. The rest may follow from that."
+_HINT = (
+    "Fix the first problem that the check names, and run it again. If that is harmless, ask for another hint."
+)
 
 
 def with_findings(given: Any, run: Callable[[], Observation]) -> Observation:
@@ -42,6 +45,8 @@ def with_findings(given: Any, run: Callable[[], Observation]) -> Observation:
     nones = list(kept_nones(source))
     with await_warnings() as warned:
         seen = run()
+    if not seen.line:
+        seen = replace(seen, line=line_of_bad_return("\n".join(_errors(seen)), source))
 
     unawaited = list(missing_awaits(source, "\n".join([*warned, seen.output])))
     if unawaited:
@@ -57,11 +62,15 @@ def with_findings(given: Any, run: Callable[[], Observation]) -> Observation:
     return replace(seen, findings=tuple(distinct))
 
 
-def _has_failed_on_none(seen: Observation) -> bool:
+def _errors(seen: Observation) -> list[str]:
+    """Return the text of each exit reason and error of a run."""
     raised = [answer for answer in seen.answers.values() if isinstance(answer, Raised)]
     reasons = [event.reason for event in seen.of("process_exited")]
-    errors = map(str, [seen.crash, seen.aborted, *raised, *reasons])
-    return any("NoneType" in error or "returned None" in error for error in errors)
+    return [str(error) for error in (*reasons, seen.crash, seen.aborted, *raised)]
+
+
+def _has_failed_on_none(seen: Observation) -> bool:
+    return any("NoneType" in error or "returned None" in error for error in _errors(seen))
 
 
 def _lost_callers(source: list[Definition]) -> Iterator[Finding]:

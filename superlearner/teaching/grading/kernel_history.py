@@ -22,6 +22,8 @@ from superlearner.core.checking.operations import Operation
 from superlearner.errors import did_you_mean
 from superlearner.teaching.definition.check import Observation, Verdict
 from superlearner.teaching.definition.lesson import Lesson
+from superlearner.teaching.grading.solution_source import definitions
+from superlearner.teaching.grading.unknown_names import about_name
 from superlearner.views.display import ipython_shell
 
 #: How many calls are remembered.
@@ -154,24 +156,26 @@ class Notebook:
         shell = ipython_shell()
         return None if shell is None else shell.user_ns.get(name)
 
-    def explain_name(self, name: str | None, *, in_exercise: bool = False) -> str:
-        """Return advice about an undefined name; empty if the opened lessons do not explain it.
-
-        An exercise answers no prediction, so a name in it matches a choice only by coincidence.
-        """
+    def explain_name(self, name: str | None, *, solution: Any = None) -> str:
+        """Return advice about an undefined name in a cell, or in a `solution`; empty if there is none."""
         if name is None:
             return ""
         cells = [
             cell.source for lesson in self.lessons.values() for cell in lesson.cells() if cell.kind == "code"
         ]
         for source in cells:
-            if name in bound_by(source):
+            # A solution builds on the lesson's imports and definitions, not on the variables of its experiments.
+            is_variable = name.islower() and re.search(rf"^{name}\s*=(?! q\.use)", source, re.MULTILINE)
+            if name in bound_by(source) and (solution is None or not is_variable):
                 first = source.lstrip().partition("\n")[0]
                 return f"{name} is defined in another cell. Run the one that begins with “{first}”, then this one."
-        if name in self.words and not in_exercise:
-            return f'{name} is one of the choices. It is a string, so it needs quotes: "{name}".'
-        if any(f'"{name}"' in source for source in cells):
-            return f'{name} is a string, so it needs quotes: "{name}".'
+        is_string = any(f'"{name}"' in source for source in cells)
+        if solution is not None:
+            return about_name(name, definitions(solution), is_lesson_string=is_string)
+        if name in self.words:
+            return f'If you mean the choice of a prediction, it needs quotes: "{name}".'
+        if is_string:
+            return f'If you mean the string, it needs quotes: "{name}".'
         return did_you_mean(name, [made for source in cells for made in bound_by(source)])
 
 

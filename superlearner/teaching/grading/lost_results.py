@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import ast
 import dataclasses
+import inspect
 from collections.abc import Iterator
 
 from superlearner.otp import NoReply, Reply, Stop
 from superlearner.otp.lowlevel import Finding
+from superlearner.otp.supervisor import is_subclass
 from superlearner.teaching.grading.solution_source import Definition
 
 #: The methods of built-in containers that change them and return None, and those that return a new one.
@@ -30,8 +32,14 @@ def discarded_results(source: list[Definition]) -> Iterator[Finding]:
                     yield definition.finding(
                         "== only compares, so nothing changes. To assign, write =.", node
                     )
-                case ast.BinOp():
+                case ast.BinOp() | ast.Compare():
                     yield definition.finding(_UNUSED, node)
+                case ast.Name() | ast.Attribute() if inspect.isfunction(definition.resolve(node)):
+                    yield definition.finding("Without parentheses, this function is not called.", node)
+                case ast.Call(func=called) if is_subclass(definition.resolve(called), BaseException):
+                    yield definition.finding(
+                        "An exception has no effect unless it is raised. Add raise.", node
+                    )
                 case ast.Call(func=called):
                     function = definition.resolve(called)
                     is_pure = any(function is one for one in (max, min, sorted, dataclasses.replace))

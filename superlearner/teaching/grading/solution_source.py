@@ -60,7 +60,7 @@ class Definition:
                 return inspect.getattr_static(self.resolve(value), name, None)
         return None
 
-    def finding(self, text: str, node: ast.expr) -> Finding:
+    def finding(self, text: str, node: ast.expr | ast.stmt) -> Finding:
         """Return a finding at a node's line."""
         return Finding.at(text, self.function.__code__, node.lineno)
 

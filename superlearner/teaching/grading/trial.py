@@ -356,7 +356,7 @@ class Trial:
             raised = any(isinstance(a, Raised) and a.type != "NoProcess" for a in self.answers.values())
             if target and not known and not raised:
                 raise CheckAborted(f"Nothing in your work has the name {name!r}.") from None
-            answer = Raised.of(error)
+            answer = self._raised(error)
         except Exception as error:
             answer = self._raised(error)
         if label is not None:

@@ -16,6 +16,7 @@ from typing import Any
 from superlearner.core.history import Event
 from superlearner.teaching.definition.check import (
     Exercise,
+    Mistake,
     Observation,
     Outcome,
     Prediction,
@@ -25,6 +26,7 @@ from superlearner.teaching.definition.check import (
     read,
 )
 from superlearner.teaching.grading.comparable import short
+from superlearner.teaching.grading.error_hints import RAISED_HINTS, READ_THE_ERROR, hint_for
 from superlearner.teaching.grading.missing_await import NOT_AWAITED
 
 #: The start of the message for a crash that none of the exercise's known mistakes explains.
@@ -33,41 +35,6 @@ CRASHED = "It crashed during the check. "
 CHECK_FAILED = "The check itself has failed, so your code was not judged. "
 #: The number of exits shown as evidence of a crash.
 EXITS = 3
-#: Hints for errors that no known mistake explains, by a part of their message.
-RAISED_HINTS = {
-    "coroutine": "An `async` function returns a coroutine, not its result. Which call here is missing an `await`?",
-    "never end?": "Look for a `while` whose condition stays true. Also, a process does one thing at a time: while it "
-    "waits or sleeps, it cannot reply.",
-    "in your work has the name": "Each process must be a child of a supervisor, and each supervisor a child of "
-    "another, up to the one that you pass to the check.",
-    "returned nothing": "A function's result only reaches its caller through `return`.",
-    "required positional argument": "A function was called with too few arguments. Compare that call, or the "
-    "one that starts the process, with one that works.",
-    "CallTimeout": "The reply took longer than this call's timeout. How long can a recovery take?",
-    "() takes no arguments": "A plain class receives its arguments in `__init__`, with two underscores on each side.",
-    "'dict' object has no attribute": "A dictionary has no such method or attribute. An entry is read with brackets, "
-    'as in `state["key"]`.',
-    ".init returned None": "`init` must return the initial state, which the handlers then get as an argument.",
-    "AttributeError": "This value has no such attribute. Is the name spelled as where it is assigned, and does the "
-    "value have the type that you expect?",
-    "BadReturn": "Every handler must return something: Reply(answer, new_state) for a call, otherwise the new state.",
-    "IndexError": "The list is shorter than your code expects. What if it is empty?",
-    "KeyError": "The dictionary does not have this key. What if it was removed, or never added?",
-    "NameError": "This name is not defined here. Is it spelled exactly as in its definition, and imported?",
-    "string indices must be integers": "Your code looks up a key in a string. Was it a string from the start? Look "
-    "at what each Reply keeps as the state.",
-    "unexpected keyword argument": "This function has no such option. `help()` on the function lists its options.",
-    "'method'": "Your code uses a method where its result is needed. Is a call missing its parentheses, or does it "
-    "have square brackets in their place?",
-    "TypeError": "A value has an unexpected type. Where does it come from, and which type is needed here?",
-    "UnboundLocalError": "This variable is only assigned on some code paths. Which path led here?",
-    "already_started": "Two children register the same name, but a name can refer to only one process.",
-}
-#: These take their place if a process has died of the error.
-_PROCESS_HINTS = {
-    "AttributeError": "A value is not what your code expects. Is the name spelled correctly? If this is a GenServer, "
-    "its data arrives in the state argument, and not in self.",
-}
 
 #: Exit reasons that indicate a programming error. Such a solution never passes, even if a restart hides the error.
 _CODE_ERRORS = (
@@ -84,6 +51,7 @@ _CODE_ERRORS = (
 #: Further errors that do so, unless they are raised on purpose. They only keep a known mistake from being blamed.
 _SLIPS = (
     "CallsItself: ",
+    "FileNotFoundError: ",
     "ImportError: ",
     "ModuleNotFoundError: ",
     "NotInProcess: ",
@@ -92,6 +60,7 @@ _SLIPS = (
     "StopIteration",
     "ValueError: ",
     "ZeroDivisionError: ",
+    "io.UnsupportedOperation: ",
 )
 
 #: Replaces the explanation of a result that the lesson's original code does not produce.
@@ -124,11 +93,13 @@ def _first_verdict(exercise: Exercise, seen: Observation) -> Verdict:
         # Any other finding would be a consequence of this.
         return Verdict(exercise.id, "wrong", NOT_AWAITED, hint=RAISED_HINTS["coroutine"], line=seen.unawaited)
     if seen.aborted is not None:
+        if seen.died is not None and is_code_error(str(seen.died.reason)):
+            return _crashed(exercise, seen, "")  # that happened first
         # The record is incomplete, so other findings would be unreliable.
-        return Verdict(exercise.id, "wrong", seen.aborted, _exits(seen)[-EXITS:], _hint_for(seen.aborted))
+        return Verdict(exercise.id, "wrong", seen.aborted, _exits(seen)[-EXITS:], hint_for(seen.aborted))
     errors = [event for event in seen.of("process_exited") if is_code_error(str(event.reason))]
     slips = errors or _slips(seen)
-    for mistake in exercise.mistakes:
+    for mistake in _possible_mistakes(exercise, seen):
         evidence = read(mistake.found, seen)
         # After a programming error, only a mistake about that error counts.
         if evidence is not None and (not slips or (evidence and all(e in slips for e in evidence))):
@@ -144,13 +115,15 @@ def _first_verdict(exercise: Exercise, seen: Observation) -> Verdict:
             )
     bad_return = next((event for event in errors if "BadReturn: " in str(event.reason)), None)
     if bad_return is not None:
-        return _bad_return(exercise, bad_return)
+        return _bad_return(exercise, bad_return, "" if seen.died else seen.line)
     proof = read(exercise.passed, seen) if seen.crash is None and not errors else None
     if proof is not None:
         return Verdict(exercise.id, "passed", exercise.praise, tuple(proof))
     raised = [(f"{label}: ", answer) for label, answer in seen.answers.items() if isinstance(answer, Raised)]
     if seen.crash is not None:
-        return _crashed(exercise, seen, str(seen.crash))
+        # After the learner's function has raised, the script fails on whatever that left undone.
+        first = next((error for _, error in raised if is_code_error(str(error))), seen.crash)
+        return _crashed(exercise, seen, str(first))
     if raised or seen.line or errors:
         return _crashed(exercise, seen, "".join(map(str, raised[0])) if raised else "")
     got = ", ".join(f"{label} = {short(answer)}" for label, answer in seen.answers.items())
@@ -173,6 +146,13 @@ def is_code_error(reason: str) -> bool:
     return reason.removeprefix("superlearner.errors.").startswith(_CODE_ERRORS)
 
 
+def _possible_mistakes(exercise: Exercise, seen: Observation) -> list[Mistake]:
+    """Return the known mistakes. After a failed start, that is only those about it: the record has no test in it."""
+    if seen.crash is None or seen.crash.type != "StartFailed":
+        return list(exercise.mistakes)
+    return [one for one in exercise.mistakes if read(one.found, replace(seen, crash=None)) is None]
+
+
 def _slips(seen: Observation) -> list[Event]:
     """Return the exits with an error that the learner's line has caused by accident, and that no fault explains."""
     if seen.died is None or seen.line.startswith(("raise", "assert")):
@@ -182,7 +162,7 @@ def _slips(seen: Observation) -> list[Event]:
     return [event for event in seen.of(seen.died.kind) if event.reason == seen.died.reason]
 
 
-def _bad_return(exercise: Exercise, died: Event) -> Verdict:
+def _bad_return(exercise: Exercise, died: Event, line: str) -> Verdict:
     """Return the verdict on a handler that returned an invalid value."""
     text = str(died.reason).partition("BadReturn: ")[2]
     handler, _, rest = text.partition(" returned ")
@@ -197,7 +177,7 @@ def _bad_return(exercise: Exercise, died: Event) -> Verdict:
     elif rest.startswith("Reply("):
         text = f"{handler} returned a Reply, but no caller is waiting for one. Return only the new state."
     message = f"The process {died.name} died: {text}"
-    return Verdict(exercise.id, "crashed", message, (died,), RAISED_HINTS["BadReturn"])
+    return Verdict(exercise.id, "crashed", message, (died,), hint_for(str(died.reason)), line=line)
 
 
 def _crashed(exercise: Exercise, seen: Observation, raised: str) -> Verdict:
@@ -207,14 +187,9 @@ def _crashed(exercise: Exercise, seen: Observation, raised: str) -> Verdict:
     first = exits.index(died) if died in exits else max(0, len(exits) - EXITS)
     what = raised if died is None else f"{died.name} died: {died.reason}".replace("superlearner.errors.", "")
     text = f"{CRASHED}{what}"
-    hint = _hint_for(what, in_process=died is not None)
+    in_handler = died is not None and ", in handle_" in str(died.detail.get("traceback"))
+    hint = hint_for(what, in_handler=in_handler) or READ_THE_ERROR
     return Verdict(exercise.id, "crashed", text, exits[first : first + EXITS], hint, line=seen.line)
-
-
-def _hint_for(what: str, *, in_process: bool = False) -> str:
-    """Return the hint for an error that none of the lesson's mistakes explains."""
-    hints = RAISED_HINTS | _PROCESS_HINTS if in_process else RAISED_HINTS
-    return next((hint for text, hint in hints.items() if text in what), "")
 
 
 def compare(

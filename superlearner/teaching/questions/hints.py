@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from superlearner.teaching.definition.check import ChartQuestion, Exercise, Puzzle, Recall
+from superlearner.teaching.grading.verdicts import judge
 from superlearner.teaching.questions.context import LessonContext
 from superlearner.teaching.ui.feedback import Shown, show_note
 
@@ -22,6 +25,9 @@ def hint(context: LessonContext, about: str | None = None) -> Shown:
     if verdict is not None and verdict.hint and verdict.hint not in read:
         title = "A hint for what the check found"
         text = verdict.hint
+    elif (displaced := _displaced_hint(context, about)) and displaced not in read:
+        title = "A hint for the failure, if it has another cause"
+        text = displaced
     elif question.hints:
         # The last hint is the strongest, so it is repeated once all have been read.
         number = next(
@@ -42,10 +48,23 @@ def hint(context: LessonContext, about: str | None = None) -> Shown:
     return show_note(title, text, items=[item for item in (more, *earlier, note) if item])
 
 
+def _displaced_hint(context: LessonContext, about: str) -> str:
+    """Return the hint that a failure would have got without its findings, which may be harmless."""
+    exercise = context.question(about)
+    verdict = context.memory.verdicts.get(about)
+    if not (
+        isinstance(exercise, Exercise) and verdict and verdict.findings and about in context.memory.failures
+    ):
+        return ""
+    seen, _ = context.memory.failures[about]
+    return judge(exercise, replace(seen, unawaited="")).hint
+
+
 def so_far(context: LessonContext, about: str, *, but: str = "") -> list[str]:
     """Return the hints that the learner has read, and mark those about code that may have changed since."""
     verdict = context.memory.verdicts.get(about)
     current = {*getattr(context.question(about), "hints", ()), verdict.hint if verdict else ""}
+    current.add(_displaced_hint(context, about))
     return [
         f"Earlier hint: {hint}" if hint in current else f"Hint for an earlier attempt: {hint}"
         for hint in context.memory.hints_read.get(about, ())

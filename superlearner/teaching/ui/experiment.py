@@ -16,10 +16,10 @@ from superlearner.cluster.client import cell_output
 from superlearner.cluster.client.observer import Observer, observed_by
 from superlearner.errors import SuperlearnerError
 from superlearner.teaching.definition.check import Evidence, Observation, Prediction, read
+from superlearner.teaching.grading.error_hints import RAISED_HINTS
 from superlearner.teaching.grading.kernel_history import interruptible
 from superlearner.teaching.grading.printed import printed_by_members
 from superlearner.teaching.grading.recorder import MAIN, ClusterRecorder
-from superlearner.teaching.grading.verdicts import RAISED_HINTS
 from superlearner.teaching.housekeeping.forgotten_faults import forgotten_faults
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.teaching.ui.feedback import Shown, show

@@ -29,7 +29,7 @@ from superlearner.otp.lowlevel import (
     Sender,
     is_async,
 )
-from superlearner.otp.messages import Reply
+from superlearner.otp.messages import NoReply, Reply
 from superlearner.testing.guard import acts_for_user
 from superlearner.testing.network.simulation.isolation import Frozen, Shared
 from superlearner.testing.network.simulation.member_kernel import MemberGateway, exit_error, task_error
@@ -411,11 +411,14 @@ class Instance(_Loop, MemberGateway[Message]):
         if isinstance(result, Reply):
             return result.value
         assert sender.future is not None
+        assert sender.answered or isinstance(result, NoReply), (
+            f"{self.member.name}'s handle_call returned {text_of(result)} for {request!r}, and not a Reply"
+        )
         assert sender.answered, f"{self.member.name} did not reply to {request!r} without waiting"
         return sender.future.result()
 
     def _reply_to(self, request: Any, sender: Sender) -> Any:
-        """Return the handler's result; None if it waits for something."""
+        """Return the handler's result; a `NoReply` if it waits for something."""
         result = self.server.server.handle_call(request, sender, self.server.state)
         if result.__class__ is Reply or not is_async(result):
             return result
@@ -426,7 +429,7 @@ class Instance(_Loop, MemberGateway[Message]):
         except StopIteration as done:
             return done.value
         steps.close()
-        return None
+        return NoReply(self.server.state)
 
     # -- The gateway
 
