@@ -72,6 +72,7 @@ def _keep_pausing(run: NetworkRun, members: Collection[str]) -> bool:
 
 def _timers_during(run: NetworkRun, seconds: float) -> list[NetworkStep]:
     """Let time pass, and return the steps in which a timer has fired."""
-    before = len(run.steps)
+    steps = run._world.steps  # noqa: SLF001 - `run.steps` would copy thousands of them for each firing
+    before = len(steps)
     run.sleep(seconds)
-    return [step for step in run.steps[before:] if step.kind == "timer"]
+    return [step for step in steps[before:] if step.kind == "timer"]
