@@ -35,7 +35,7 @@ def check():
         ("(lambda one: 0)(1, 2)", "do not match the function's parameters"),
         ("{}.items(1)", "do not match the function's parameters"),
         ("list({}.items)", "missing its parentheses"),
-        ("{}('epoch')", "square brackets"),
+        ("dict()('epoch')", "square brackets"),
         ("{} + {}", "merged with `|`"),
         ("{}['method']", "does not have this key"),
         ("[a for a, b in {'one': 1}]", ".items()"),

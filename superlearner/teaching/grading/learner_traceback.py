@@ -22,13 +22,13 @@ FRAME = re.compile(r'File "([^"]*)", line (\d+), in (\S+)')
 
 def line_of_error(error: BaseException, given: Any) -> str:
     """Return the learner's line that raised `error` here, or in a sandbox that was called; empty if there is none."""
-    if remote := _line_in(getattr(error, "traceback", None) or error.__cause__ or "", given):
-        return remote
     files = {code.co_filename for code in _codes(given)}
-    frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename in files]
-    if not frames:
-        return ""
-    return frames[-1].line or ""
+    for file, number, function in reversed(FRAME.findall("".join(traceback.format_exception(error)))):
+        if file in files:
+            return linecache.getline(file, int(number)).strip()
+        if line := line_at(given, file, int(number), function):
+            return line
+    return ""
 
 
 def line_of_event(event: Event, given: Any) -> str:
@@ -42,12 +42,7 @@ def line_of_event(event: Event, given: Any) -> str:
     >>> line_of_event(Event("process_exited", detail={"traceback": trace}), Hall)
     'return self.seats'
     """
-    return _line_in(event.detail.get("traceback", ""), given)
-
-
-def _line_in(trace: object, given: Any) -> str:
-    """Return the innermost line of a solution in a printed traceback."""
-    for file, number, function in reversed(FRAME.findall(str(trace))):
+    for file, number, function in reversed(FRAME.findall(str(event.detail.get("traceback", "")))):
         if line := line_at(given, file, int(number), function):
             return line
     return ""

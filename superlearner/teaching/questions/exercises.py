@@ -15,6 +15,7 @@ from superlearner.teaching.grading.budget import budget_trace
 from superlearner.teaching.grading.failure_explanation import explained
 from superlearner.teaching.grading.kernel_history import NOTEBOOK, interruptible
 from superlearner.teaching.grading.learner_traceback import untouched_line
+from superlearner.teaching.grading.missing_await import await_warnings
 from superlearner.teaching.grading.recorder import with_recorded_events
 from superlearner.teaching.grading.schedules import describe_steps, play, repeat, run_solution
 from superlearner.teaching.grading.thorough import THOROUGH_FACTOR, effort
@@ -88,6 +89,7 @@ def rerun(context: LessonContext, about: str | None, given: Any) -> Shown:
     return _present(context, exercise, given, seen, verdict, "", results.show)
 
 
+@await_warnings()  # showing a protocol's run repeats it, and the verdict has named the missing await
 def _present(
     context: LessonContext,
     exercise: Exercise,
@@ -115,7 +117,7 @@ def _present(
         _about_costs(context, exercise, verdict, seen),
         _about_search(exercise, verdict),
         _RERUN if repeatable else None,
-        _next_step(exercise, verdict),
+        _next_step(exercise, verdict, given),
         results.keep_run(context, seen, verdict),
         saved,
     ]
@@ -305,11 +307,11 @@ def _newest(solution: Any, exercise: Exercise) -> Any:
     return NOTEBOOK.value(exercise.defines) or solution
 
 
-def _next_step(question: Exercise, verdict: Verdict) -> str | None:
+def _next_step(question: Exercise, verdict: Verdict, given: Any) -> str | None:
     if verdict.outcome == "passed" or verdict.label:
         return None
     unknown = re.search(r"NameError: name '(\w+)'", verdict.message)
-    if unknown and (about := NOTEBOOK.explain_name(unknown[1], in_exercise=True)):
+    if unknown and (about := NOTEBOOK.explain_name(unknown[1], solution=given)):
         return about
     return results.HINT if verdict.hint or question.hints else None
 
