@@ -167,7 +167,7 @@ COUNTER = Exercise(
             "wrong-number",
             miscounted(),
             "This reply is not the number of increments since the counter started.",
-            "Trace your code by hand for the calls shown. What is `state` each time, and what should come back? "
+            "What is `state` in each call, and what should come back? "
             "The first argument of `Reply` is the answer, and the second is the `state` of the next call.",
             {RIGHT: "Reply(state * 2 or 1, state * 2 or 1)"},
         ),

@@ -48,7 +48,7 @@ def vectors(run):
         if are_counts:
             cells = stamp_cells(latest.get(name, {}))
             counts = ", ".join(cell.text for cell in cells.values())
-            yield Row(name, cells, f"[{counts}]" if name in latest else "no timestamp yet", heading=heading)
+            yield Row(name, cells, f"[{counts}]", heading=heading)
         else:
             yield Row(name, stamp_cells(latest[name]) if name in latest else {}, heading=heading)
 

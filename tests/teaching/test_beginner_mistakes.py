@@ -43,6 +43,7 @@ async def handle_cast(news, state):
         ("max(state, news)", "discards it"),
         ("state.leader == news", "only compares"),
         ("NoReply(state)", "Add return"),
+        ("state != news and all(news)", "discards it"),
         ("state < news", "discards it"),
         ("asyncio.sleep", "is not called"),
         ("ValueError(news)", "Add raise"),

@@ -8,6 +8,7 @@ from superlearner.teaching import Progress, Questions
 from superlearner.teaching.definition.exercise_script import run_source, standalone
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.grading.error_hints import READ_THE_ERROR, hint_for
+from superlearner.teaching.grading.kernel_history import NOTEBOOK
 from superlearner.testing import VirtualCluster
 from tests.support.teaching.judge_solution import LESSONS
 
@@ -15,7 +16,10 @@ COUNT = "Reply(state + 1, state + 1)"
 
 
 @pytest.fixture
-def check():
+def check(monkeypatch):
+    monkeypatch.setattr(NOTEBOOK, "_memories", {})
+    monkeypatch.setattr(NOTEBOOK, "lessons", {})
+
     def check(number, id, changes):
         q = Questions(find_lesson(number, LESSONS), Progress(), cluster)
         cell = q.lesson.solution(id)
@@ -54,6 +58,14 @@ def test_hint_follows_from_the_error(code, hint):
         ("01", "counter", "Reply(state, state)", "state", "not a Reply", "return state"),
         ("01", "counter", "return start", "self.n = start", "init returned None", "def init"),
         ("01", "counter", f"return {COUNT}", "pass", "returned nothing", ""),
+        (
+            "02",
+            "hall",
+            "return {seat: h",
+            "return [s for s in held if held[s]] or {seat: h",
+            "list indices",
+            "return [s",
+        ),
         ("03", "jobs", 'name="gong"', 'name="till"', "did not start", ""),
         ("06", "evening", '"reply"', "reply", "NameError", "box = start"),
         ("06", "evening", '"Hall", "buy"', '"hall", "buy"', "no process 'hall'", "tickets[order] ="),
@@ -115,10 +127,21 @@ def test_error_that_a_catch_all_hides_is_reported(check, caught, is_reported):
         "    pass",
         "return Reply(state, state)",
     ]
-    q, shown = check("01", "counter", {f"return {COUNT}": f"\n{' ' * 16}".join(lines)})
-    assert ("AttributeError" in shown.verdict.message) == is_reported
-    assert (shown.verdict.line == "state = state.plus(1)") == is_reported
-    assert ("first problem" in q.hint().text) == is_reported
+    q, _ = check("01", "counter", {f"return {COUNT}": ("\n" + " " * 16).join(lines)})
+    assert ("in handle_call, raised AttributeError" in q.hint().text) == is_reported
+    assert "earlier attempt" not in q.hint().text
+
+
+def test_hidden_error_is_reported_in_a_protocol_too(check):
+    guarded = "try: self.time = max(self.time, stmp)\n        except: pass"
+    q, _ = check("19", "lamport", {"self.time = max(self.time, stamp)": guarded})
+    assert "in receive, raised NameError" in q.hint().text
+
+
+def test_entry_that_a_clock_lacks_is_not_drawn_as_zero(check):
+    _, shown = check("19", "vector", {"[me, *peers]": "peers"})
+    assert "KeyError: 'alpha'" in shown.text
+    assert "alpha: -" in shown.text
 
 
 def test_missing_await_is_not_also_a_warning(check, recwarn):

@@ -53,7 +53,9 @@ def test_a_crash_names_what_was_raised_and_shows_who_exited():
 
 def test_string_instead_of_dict_is_traced_to_state():
     reason = "TypeError: string indices must be integers, not 'str'"
-    died = Event("process_exited", name="board", reason=reason, detail={"traceback": "line 6, in handle_call"})
+    died = Event(
+        "process_exited", name="board", reason=reason, detail={"traceback": "line 6, in handle_call"}
+    )
     assert "keeps as the state" in judge(EXERCISE, Observation((died,))).hint
 
 

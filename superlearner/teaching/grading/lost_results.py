@@ -34,6 +34,8 @@ def discarded_results(source: list[Definition]) -> Iterator[Finding]:
                     )
                 case ast.BinOp() | ast.Compare():
                     yield definition.finding(_UNUSED, node)
+                case ast.BoolOp(values=[*_, ast.Compare() | ast.Call(func=ast.Name("all" | "any"))]):
+                    yield definition.finding(_UNUSED, node)
                 case ast.Name() | ast.Attribute() if inspect.isfunction(definition.resolve(node)):
                     yield definition.finding("Without parentheses, this function is not called.", node)
                 case ast.Call(func=called) if is_subclass(definition.resolve(called), BaseException):

@@ -491,7 +491,7 @@ def observe(
             check_error=trial.failed_action if aborted else None,
             output=trial.with_advice(trial.output or record.output),
             began=record.began,
-            line=line or trial.line or (line_of_event(died, given) if died else ""),
+            line=line_of_event(died, given) if died else line or trial.line,
             died=died,
             findings=(*_recorded_findings(events, given), *simulated, *trial.findings),
             run=None if quick else record.run,

@@ -28,13 +28,15 @@ def about_name(name: str, source: list[Definition], *, is_lesson_string: bool) -
         return f"If you mean the module, it needs an import: import {name}."
     if is_lesson_string and _may_be_string(use, user.parents[use]):
         return f'If you mean the string, it needs quotes: "{name}".'
-    visible = [*user.function.__globals__, *vars(builtins)]
+    known = vars(builtins) | user.function.__globals__
+    needs_function = _is_called(use, user.parents[use])
+    visible = [one for one, value in known.items() if callable(value) == needs_function]
     if same_letters := [one for one in visible if one != name and one.lower() == name.lower()]:
         return f"Did you mean {same_letters[0]!r}?"
     for module in (otp, superlearner):
         if name in module.__all__:
             return f"If you mean the library's, it needs an import: from {module.__name__} import {name}."
-    return did_you_mean(name, visible if _is_called(use, user.parents[use]) else _variables(user))
+    return did_you_mean(name, visible if needs_function else _variables(user))
 
 
 def _variables(definition: Definition) -> set[str]:

@@ -10,8 +10,8 @@ from superlearner.teaching.questions.context import LessonContext
 from superlearner.teaching.ui.feedback import Shown, show_note
 
 
-def hint(context: LessonContext, about: str | None = None) -> Shown:
-    """See `Questions.hint`."""
+def hint(context: LessonContext, about: str | None = None, hidden_error: str = "") -> Shown:
+    """See `Questions.hint`. A hint about a `hidden_error` comes first: the check has seen only its symptom."""
     about = context.resolve(about)
     question = context.question(about)
     if isinstance(question, Recall):
@@ -22,7 +22,10 @@ def hint(context: LessonContext, about: str | None = None) -> Shown:
         )
     verdict = context.memory.verdicts.get(about)
     read = context.memory.hints_read.setdefault(about, [])
-    if verdict is not None and verdict.hint and verdict.hint not in read:
+    if hidden_error and hidden_error not in read:
+        title = "An error that your code has caught"
+        text = hidden_error
+    elif verdict is not None and verdict.hint and verdict.hint not in read:
         title = "A hint for what the check found"
         text = verdict.hint
     elif (displaced := _displaced_hint(context, about)) and displaced not in read:
@@ -37,7 +40,7 @@ def hint(context: LessonContext, about: str | None = None) -> Shown:
         text = question.hints[number - 1]
     else:
         return show_note("Hint", "This one has no hints: run the cells above it and read what they show.")
-    earlier = so_far(context, about, but=text)
+    earlier = so_far(context, about, but=text, hidden_error=hidden_error)
     if text not in read:
         read.append(text)
     note = context.save(context.progress.hinted, about, len(read))
@@ -60,11 +63,11 @@ def _displaced_hint(context: LessonContext, about: str) -> str:
     return judge(exercise, replace(seen, unawaited="")).hint
 
 
-def so_far(context: LessonContext, about: str, *, but: str = "") -> list[str]:
+def so_far(context: LessonContext, about: str, *, but: str = "", hidden_error: str = "") -> list[str]:
     """Return the hints that the learner has read, and mark those about code that may have changed since."""
     verdict = context.memory.verdicts.get(about)
     current = {*getattr(context.question(about), "hints", ()), verdict.hint if verdict else ""}
-    current.add(_displaced_hint(context, about))
+    current |= {hidden_error, _displaced_hint(context, about)}
     return [
         f"Earlier hint: {hint}" if hint in current else f"Hint for an earlier attempt: {hint}"
         for hint in context.memory.hints_read.get(about, ())

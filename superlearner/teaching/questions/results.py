@@ -147,14 +147,16 @@ def hint_with_listing(context: LessonContext, about: str | None = None) -> Shown
     exercise = context.question(about)
     if not isinstance(exercise, Exercise) or not _has_just_failed(context, about):
         return hints.hint(context, about)
+    from superlearner.teaching.grading.hidden_errors import hidden_error_hint
     from superlearner.teaching.grading.traced_run import traced_failure
     from superlearner.teaching.ui.code_listing import with_listing
 
+    failed, given = context.memory.failures[about]
     with interruptible():  # first, so that an interrupt does not use up a hint
-        run = traced_failure(exercise, *context.memory.failures[about])
-    shown = hints.hint(context, about)
+        run = traced_failure(exercise, failed, given)
     if run is None:
-        return shown
+        return hints.hint(context, about)
+    shown = hints.hint(context, about, hidden_error_hint(run, given))
     return with_listing(shown, run, written_for(context.lesson, exercise, run.sources))
 
 
