@@ -22,7 +22,8 @@ _MAX_TEXT = 240
 _NOTE = "      → "
 _TITLE = "What your code did in the failed case (simulated)"
 _LEGEND = "Of the calls that ran the same lines, only one is listed. A loop shows its last values."
-_STYLE = "max-height:24em;overflow:auto;margin:.2em 0;white-space:pre-wrap;line-height:1.4"
+_STYLE = "margin:0;white-space:pre-wrap;word-break:normal;overflow-wrap:anywhere;line-height:1.4"
+_HANGING_INDENT = "display:block;padding-left:8ch;text-indent:-8ch"
 
 
 def with_listing(shown: Shown, run: TracedRun, written: Collection[str]) -> Shown:
@@ -31,18 +32,21 @@ def with_listing(shown: Shown, run: TracedRun, written: Collection[str]) -> Show
     if not lines:
         return shown
     text = "\n".join([shown.text, _TITLE, indent("\n".join([_LEGEND, *lines]), "  ")])
-    code = "\n".join(map(_html_line, lines))
+    code = "".join(map(_html_line, lines))
     html = (
         f"<div style='margin:.4em 1.2em'><b>{_TITLE}</b><div style='opacity:.85'>{_LEGEND}</div>"
-        f"<pre tabindex='0' role='group' aria-label='{_TITLE}' style='{_STYLE}'>{code}</pre></div>"
+        f"<pre style='{_STYLE}'>{code}</pre></div>"
     )
     return Shown(text, shown.html + html)
 
 
 def _html_line(line: str) -> str:
+    style = _HANGING_INDENT
     if line.startswith(_NOTE):
-        return f"<i style='color:var(--jp-content-link-color, #1d5fb0)'>{escape(line)}</i>"
-    return escape(line) if line.startswith(" ") else f"<b>{escape(line)}</b>"
+        style += ";color:var(--jp-content-link-color, #1d5fb0)"
+    elif not line.startswith(" "):
+        style += ";font-weight:bold;margin-top:.8em"
+    return f"<span style='{style}'>{escape(line)}</span>"
 
 
 def _listing(run: TracedRun, sources: Mapping[str, TracedSource]) -> Iterator[str]:
