@@ -69,7 +69,7 @@ WRONG = [
     ("04", "shop", {'part("seats"), ': ""}, "Nothing in your work has the name 'seats'."),
     ("05", "cards", {'self_(), "knock", state': '"knock", state'}, "TypeError: send_after() missing"),
     ("05", "cards", {'{**state, "wait"': '{"bank": state["bank"], "wait"'}, "cards died: KeyError: 'door'"),
-    ("05", "cards", {'state["wait"] * 2': '"2"'}, "cards died: InvalidSpec: seconds='2' must be a number"),
+    ("05", "cards", {'state["wait"] * 2': '"two"'}, "cards died: InvalidSpec: seconds='two' is not a valid"),
     ("05", "cards", {'state["wait"] * 2': 'state["wait"] + 0.1'}, "retries too often"),
 ]
 

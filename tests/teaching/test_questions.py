@@ -456,7 +456,7 @@ def test_undefined_name_in_an_exercise_is_not_taken_for_a_choice(q):
     shown = repr(q.check("double", events=[crash]))
     assert "[crashed]" in shown
     assert "name 'gone' is not defined" in shown
-    assert "one of the choices" not in shown
+    assert "needs quotes" not in shown
 
 
 def test_last_hint_points_to_solution(q):

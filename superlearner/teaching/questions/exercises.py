@@ -311,7 +311,7 @@ def _next_step(question: Exercise, verdict: Verdict, given: Any) -> str | None:
     if verdict.outcome == "passed" or verdict.label:
         return None
     unknown = re.search(r"NameError: name '(\w+)'", verdict.message)
-    if unknown and (about := NOTEBOOK.explain_name(unknown[1], solution=given)):
+    if unknown and given is not None and (about := NOTEBOOK.explain_name(unknown[1], solution=given)):
         return about
     return results.HINT if verdict.hint or question.hints else None
 
