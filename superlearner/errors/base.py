@@ -20,6 +20,8 @@ def did_you_mean(word: Any, known: Iterable[str]) -> str:
 
     >>> did_you_mean("shop-2", ["shop-1"]), did_you_mean("zeta", ["beta"]), did_you_mean("left", ["client"])
     ('', '', '')
+    >>> did_you_mean("lesson-08-services-vouchers", ["lesson-08-services-cards-standby"])
+    ''
     """
     series, _, number = str(word).rpartition("-")
     if series and any(map(str.isdigit, number)):
@@ -34,9 +36,10 @@ def did_you_mean(word: Any, known: Iterable[str]) -> str:
 
 def _is_sibling(word: str, other: str) -> bool:
     """Return whether two names are alike only in their common prefix, as ``my-shop-cards`` and ``my-shop-hall``."""
-    prefix, _, last = word.rpartition("-")
-    other_prefix, _, other_last = other.rpartition("-")
-    return bool(prefix) and prefix == other_prefix and not get_close_matches(last, [other_last])
+    start = max(
+        (end for end, char in enumerate(word, 1) if char == "-" and other[:end] == word[:end]), default=0
+    )
+    return start > 0 and not get_close_matches(word[start:], [other[start:]])
 
 
 def in_words(reason: Any) -> str:
