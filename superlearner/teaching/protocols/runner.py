@@ -11,6 +11,7 @@ from math import ceil, inf
 from statistics import fmean
 from typing import Any
 
+from superlearner._util.garbage import gc_paused
 from superlearner._util.immutable import immutable
 from superlearner.core.checking.protocol_trace import ProtocolTrace
 from superlearner.errors import ClusterClosed, InvalidSpec, NotSerializable
@@ -41,6 +42,7 @@ from superlearner.testing.exploration.report import Exploration
 from superlearner.testing.network.run import NetworkRun, NoSuchMessage
 from superlearner.testing.network.simulation.spec import Network, newest
 from superlearner.testing.network.simulation.violations import name_of
+from superlearner.testing.virtual.environment import installed
 
 #: The names of the first five members of a network.
 NODES = ("alpha", "beta", "gamma", "delta", "epsilon")
@@ -139,7 +141,9 @@ def names(members: Collection[str]) -> str:
 def _play(network: Network, scenario: DirectedRun, number: int) -> tuple[NetworkRun, Mapping[str, float]]:
     run = NetworkRun(replace(network, **scenario.options), seeds.seeded(number))
     try:
-        return run, scenario.script(run) or {}
+        # Installed once, and not for each action. A run keeps its steps, so collections would free little.
+        with installed(), gc_paused():
+            return run, scenario.script(run) or {}
     except (NoSuchMessage, StopIteration):  # the latter is from `next`
         if run.violation is None:
             raise CheckAborted(

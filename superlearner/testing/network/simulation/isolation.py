@@ -14,7 +14,7 @@ import itertools
 import pickle
 import random
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from functools import partial
 from types import CellType, CodeType, FunctionType, ModuleType
@@ -88,14 +88,17 @@ class _Variable:
     def __init__(self, holder: Any, name: str) -> None:
         self._holder = holder
         self._name = name
+        #: A live view of the holder's variables; None for a function or a cell.
+        self._namespace: Mapping[str, Any] | None = None
+        if not isinstance(holder, CellType | FunctionType):
+            self._namespace = vars(holder) if isinstance(holder, type) else holder
 
     def get(self) -> Any:
-        holder = vars(self._holder) if isinstance(self._holder, type) else self._holder
-        if isinstance(holder, CellType | FunctionType):
-            with suppress(ValueError):  # an empty cell
-                return getattr(holder, self._name)
-            return _ABSENT
-        return holder.get(self._name, _ABSENT)
+        if self._namespace is not None:
+            return self._namespace.get(self._name, _ABSENT)
+        with suppress(ValueError):  # an empty cell
+            return getattr(self._holder, self._name)
+        return _ABSENT
 
     def swap(self, value: Any) -> Any:
         """Set the value, and return the previous one."""
