@@ -219,6 +219,11 @@ NOT_THERE = {
 }
 
 
+class Cart:
+    def add(self, item, n=1):
+        return [item] * n
+
+
 def as_on_the_page(world, one):
     """Create the objects that the examples refer to."""
     world.afterwards(world.cluster.chaos.heal)
@@ -230,6 +235,9 @@ def as_on_the_page(world, one):
     match one.name:
         case "add_node":
             world.afterwards(lambda: world.cluster.remove_node("delta"))
+        case "call_actor":
+            world.cluster.actor(Cart, name="cart")
+            world.afterwards(functools.partial(destroyed, world.cluster, "cart"))
         case "drain_node" | "remove_node":
             world.afterwards(lambda: world.cluster.add_node("gamma"))
         case "roll_back_sandbox":

@@ -68,7 +68,7 @@ def test_a_run_passes_only_with_a_recorded_pass_of_its_stage(project, stage, cod
         ("dashboard/toolbar.js", "console.log(1);", "dashboard.js is out of date"),
         ("dashboard/axis.js", "this is not ( JavaScript", "dashboard/axis.js"),
         ("dashboard/axis.js", "console.log(notImported);", "noUndeclaredVariables"),
-        ("dashboard/toolbar.js", "groupOf(1);", "not assignable"),
+        ("dashboard/toolbar.js", "Math.abs([]);", "not assignable"),
     ],
     ids=["stale build", "syntax error", "missing import", "type error"],
 )
