@@ -229,8 +229,8 @@ COUNTER = exercise(
             "add",
             broke(during="update"),
             "An `add` did not change the gate's own count by its amount.",
-            "An amount may be negative, and so may the total. Does `add` change this gate's own entry, and does "
-            "`value` include it with the right sign?",
+            "An amount may be negative, and so may the total. Follow this amount and its sign: what does `add` "
+            "store for this gate, and what does `value` make of that?",
             {"self.left[self.me] -= amount": "self.left[self.me] += amount"},
         ),
         Mistake(

@@ -257,6 +257,11 @@ class Checkpoint:
         return None if isinstance(self.durability, _Default) else self.durability
 
     def __post_init__(self) -> None:
+        if isinstance(self.every, str) and self.every in get_args(Durability):
+            raise InvalidSpec(
+                f"every={self.every!r} is not a duration, but a durability. "
+                f"Write Checkpoint(durability={self.every!r})."
+            )
         _convert_optional(self, "every", none_means="no time-based checkpoints")
         if self.durability not in get_args(Durability):
             raise InvalidSpec(

@@ -7,6 +7,7 @@ import asyncio
 import pytest
 
 import superlearner as sl
+from superlearner import Checkpoint
 from superlearner.errors import InvalidSpec, NoProcess, ProcessDied, did_you_mean
 from superlearner.otp import (
     GenServer,
@@ -22,7 +23,7 @@ from superlearner.otp import (
     spawn,
     supervisor,
 )
-from superlearner.testing import explore
+from superlearner.testing import VirtualCluster, explore
 
 
 class Cart(GenServer):
@@ -140,3 +141,15 @@ def test_a_name_from_otp_says_where_it_is():
 def test_a_common_prefix_does_not_make_a_typo():
     assert not did_you_mean("ticket-shop-vouchers", ["ticket-shop-cards"])
     assert did_you_mean("ticket-shop-crads", ["ticket-shop-cards"])
+
+
+def test_a_durability_in_place_of_the_interval_is_recognised():
+    with pytest.raises(InvalidSpec, match=r"Write Checkpoint\(durability='reply'\)"):
+        Checkpoint("reply")
+
+
+def test_the_id_of_a_sandbox_is_not_taken_for_a_misspelt_name():
+    with VirtualCluster() as cluster:
+        room = cluster.create_sandbox("room", child(GenServer, 0, name="lamp"))
+        with pytest.raises(NoProcess, match=r"'room'\. That is the id of the sandbox\..*'lamp'"):
+            room.call("room", "switch")

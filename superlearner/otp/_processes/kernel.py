@@ -296,8 +296,15 @@ class Kernel:
         if self.misuse.was_registered(target):
             error.hint = "The process that had that name has exited, or has unregistered it."
             return error
-        if not error.hint and 0 < len(names) <= _MAX_LISTED:
-            error.hint = f"The registered names are: {', '.join(map(repr, names))}."
+        listed = (
+            f"The registered names are: {', '.join(map(repr, names))}."
+            if 0 < len(names) <= _MAX_LISTED
+            else ""
+        )
+        if target == self.sandbox:
+            error.hint = f"That is the id of the sandbox. Name a process inside it. {listed}".rstrip()
+        elif not error.hint:
+            error.hint = listed
         for process in itertools.islice(self.processes.values(), _MAX_SIMILAR):
             if target in (process.id, process.behaviour) and process.path:
                 name = next(iter(process.names), None)

@@ -36,6 +36,9 @@ def explained(exercise: Exercise, seen: Observation) -> Verdict:
         if (found := verdict.mismatch) is not None:
             found = replace(found, expected=name(found.expected), observed=name(found.observed))
         verdict = replace(verdict, message=name(verdict.message), mismatch=found)
+        traces = tuple(
+            replace(one, steps=[(at, mark, name(text)) for at, mark, text in one.steps]) for one in traces
+        )
     warnings = [f"Warning: {one}" for one in read(exercise.warnings, seen) or ()]
     if failed and seen.findings:
         verdict = findings_first(verdict, seen)
