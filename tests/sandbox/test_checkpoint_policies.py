@@ -418,4 +418,6 @@ def test_a_restart_keeps_the_effect_of_every_call_that_returns(cluster, durable,
     cluster.sleep(0.1)
     cluster.sandbox("counter").restart()
     returned = sum(future.exception() is None for future in futures)
-    assert 0 < returned <= counter.count <= calls
+    assert 0 < returned <= counter.count <= min(returned + 1, calls)
+    cluster.sleep(1)
+    assert not cluster.events(kind="state_lost")

@@ -309,17 +309,19 @@ class InstanceState:
     def _save_for_restart(self) -> Steps[None]:
         """Take the host's last checkpoint, if possible: a host that cannot save needs the restart most."""
         can_save = yield CheckHost()
+        settle = RESTART_GRACE
         # The host works until it stops. Durable replies wait for their checkpoints; no other may follow the last.
         if not self.checkpoints.durable and not (yield DrainRequests(RESTART_GRACE)):
             if can_save:
                 try:
-                    yield SaveState(0.0)  # waits for the running method, whose caller still gets its reply
+                    yield SaveState(settle)  # waits for the running method, whose caller still gets its reply
                 except (CheckpointFailed, StaleEpoch):
                     can_save = False
             yield FreezeReplies()
+            settle = 0.0  # each further call would take effect, and yet raise
         if can_save:
             with suppress(CheckpointFailed):
-                yield from self.checkpoint(settle=RESTART_GRACE)
+                yield from self.checkpoint(settle)
                 yield from self.report_unhandled()
 
     def stop(self, reason: str) -> Steps[None]:
@@ -361,13 +363,13 @@ class InstanceState:
 
     # -- Checkpoints
 
-    def checkpoint(self, settle: float = 0.0, first: str | None = None) -> Steps[dict[str, Any]]:
+    def checkpoint(self, settle: float | None = None, first: str | None = None) -> Steps[dict[str, Any]]:
         """Take a checkpoint now, and replicate it.
 
         Parameters
         ----------
         settle
-            Seconds that messages waiting in mailboxes may take to be handled first.
+            For a host's final checkpoint, the seconds that queued messages may take first. `unhandled` counts the rest.
         first
             The only peer that gets its replica now; see `InstanceCheckpoints.replicate`. Ignored with durable replies.
 
@@ -383,12 +385,12 @@ class InstanceState:
             The host cannot take one, or the node refuses it.
         """
         try:
-            saved, version = yield SaveState(settle)
+            saved, version = yield SaveState(settle or 0.0)
         except CheckpointFailed as error:
             raise CheckpointFailed(self.spec.id, error.reason) from None
         except StaleEpoch as error:
             raise CheckpointFailed(self.spec.id, str(error)) from error
-        if settle:
+        if settle is not None:
             self.unhandled = saved.unhandled
         stored = yield from self.checkpoints.replicate(version, None if self.checkpoints.durable else first)
         if self.checkpoints.durable:

@@ -140,7 +140,7 @@ class Instance:
         self._pinned.pin(versions)
         return [CheckpointInfo(*one.version, one.size, one.at, (self.node,)) for one in versions]
 
-    async def checkpoint(self, settle: float = 0) -> dict[str, Any]:
+    async def checkpoint(self, settle: float | None = None) -> dict[str, Any]:
         """Take a checkpoint now and store it on the node and its peers, see `InstanceState.checkpoint`."""
         return await self._run(self._state.checkpoint(settle))
 

@@ -203,6 +203,11 @@ class RequestQueue:
         """Hold all responses: another instance may start from a checkpoint that lacks their effect."""
         self._frozen = self._frozen or []
 
+    @property
+    def discards_replies(self) -> bool:
+        """Whether a restart has frozen the responses. Unlike a migration, it does not close the queue."""
+        return self._frozen is not None and self._closed is None
+
     def thaw(self) -> None:
         """Pass on the held responses, and new ones: no other instance will start."""
         held = self._frozen or []
