@@ -65,6 +65,7 @@ def test_invalid_child_is_rejected(options, message):
     [
         ({"children": 3}, "must be a list"),
         ({"children": [int]}, "write child(int)"),
+        ({"children": [3]}, "each child must be the result of child(...)"),
         ({"children": ["x"]}, "'x' is a string, not a child spec"),
         ({"children": [spec(), spec()]}, "Two children have the id 'a'"),
         ({"children": [spec(restart="transient", significant=True)]}, "auto_shutdown='any_significant'"),

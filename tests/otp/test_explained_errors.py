@@ -67,6 +67,12 @@ def test_no_handler_is_blamed_for_a_replaced_state_or_an_unrelated_error(rt):
     assert "earlier handler" not in crash(rt, lambda _: len(5))
 
 
+def test_no_handler_is_blamed_for_another_copy_of_the_same_class(rt):
+    rt.replace_state("cart", type("Basket", (), {})())
+    rt.call("cart", lambda _: Reply("ok", type("Basket", (), {})()))
+    assert "earlier handler" not in crash(rt, add)
+
+
 def test_only_a_missing_return_value_mentions_cases(rt):
     assert "no case matches" in crash(rt, "pay")
     assert "no case" not in crash(rt, lambda state: (1, state))

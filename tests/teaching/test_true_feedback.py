@@ -44,6 +44,7 @@ def check(monkeypatch):
         ("{}['method']", "does not have this key"),
         ("[a for a, b in {'one': 1}]", ".items()"),
         ("None + 1", "is None"),
+        ("import pickle, threading; pickle.dumps(threading.Lock())", "copied between OS processes"),
     ],
 )
 def test_hint_follows_from_the_error(code, hint):

@@ -171,7 +171,9 @@ def explain_state(error: BaseException, initial: type, current: type) -> None:
 
     The handler that has replaced the state is not in the traceback. Only types are named, as values may be secret.
     """
-    if type(error) not in (TypeError, AttributeError) or initial in (current, NoneType):
+    if type(error) not in (TypeError, AttributeError) or initial is NoneType:
+        return
+    if initial.__name__ == current.__name__:  # a reload or a message can bring another copy of a class
         return
     if {initial, current} != {int, float} and re.search(
         rf"\b{re.escape(current.__name__)}(ing)?\b", safe_repr(error, str)

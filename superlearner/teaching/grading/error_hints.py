@@ -21,6 +21,8 @@ RAISED_HINTS = {
     r"\.handle_\w+ returned": "Only `handle_call` has a caller to reply to. The other handlers return the new state.",
     "died before replying: normal": "The process exited without a reply. `Stop` sends one only if it has `reply=`.",
     "already_started": "Two children register the same name, but a name can refer to only one process.",
+    "cannot pickle": "Code, messages and saved states are copied between OS processes, and this value cannot be. "
+    "Where does your code refer to it?",
     "NameError": "This name is not defined here. Is it misspelt, not imported, or a string without its quotes? A "
     "function also cannot see the variables of another function.",
     "UnboundLocalError": "This variable is read before this call has assigned it. Does every path to this line "
