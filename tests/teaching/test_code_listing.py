@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import sys
+import threading
 from itertools import count
 
 import pytest
 
 import superlearner as sl
 from superlearner.cluster.local.manager import LocalSandboxManager
+from superlearner.otp import GenServer, Reply
 from superlearner.teaching.definition.exercise_script import run_source, standalone
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.grading.kernel_history import NOTEBOOK
@@ -97,8 +99,53 @@ def test_a_handler_continues_after_its_await(cluster):
 
 
 def test_a_protocol_lists_the_calls_of_its_counterexample(cluster):
-    text = listing(failed(cluster, "19", "lamport", "self.time = max", "time = max"))
-    assert "→ time = " in text
+    q = failed(cluster, "19", "lamport", "self.time = max", "time = max")
+    assert "→ time = " in listing(q)
+    assert "the debugger shows those" in q.hint().text
+
+
+def test_a_value_of_several_lines_is_listed_on_one(cluster):
+    code = "import numpy\ngrid = numpy.eye(2)\nreturn Reply(0, 0)"
+    text = listing(failed(cluster, "01", "counter", INCREMENT, code))
+    assert "→ grid = array([[1., 0.], ⏎ [0., 1.]])\n" in text
+
+
+def test_methods_that_are_inherited_from_another_cell_are_listed(cluster):
+    class Counter(edited("01", "counter", INCREMENT, "return Reply(0, 0)")):
+        def init(self, start=0):
+            return super().init(start)
+
+    q = sl.lesson("01", cluster)
+    q.check("counter", Counter)
+    text = listing(q)
+    assert "return Reply(0, 0)\n→ returned" in text
+    assert "Not reached" not in text
+
+
+def test_code_that_ran_in_a_thread_is_not_called_unreached(cluster):
+    class Counter(GenServer):
+        def init(self, start=0):
+            return start
+
+        def work(self):
+            pass
+
+        def handle_call(self, request, sender, state):
+            thread = threading.Thread(target=self.work)
+            thread.start()
+            thread.join()
+            return Reply(0, 0)
+
+    q = sl.lesson("01", cluster)
+    q.check("counter", Counter)
+    text = listing(q)
+    assert "thread.join()" in text
+    assert "Not reached" not in text
+
+
+def test_there_is_no_listing_if_a_recursion_has_ended_the_tracing(cluster):
+    code = "def again():\n    again()\ntry:\n    again()\nexcept RecursionError:\n    return Reply(0, 0)"
+    assert listing(failed(cluster, "01", "counter", INCREMENT, code)) == ""
 
 
 def test_there_is_no_listing_of_code_that_has_been_corrected(cluster):

@@ -11,6 +11,7 @@ from functools import partial
 from math import inf
 from typing import Any, NamedTuple
 
+from superlearner._util.user_code import is_user_code
 from superlearner.core.checking.protocol_trace import TracedCall, TracedSource
 from superlearner.teaching.definition.check import Exercise, Observation, known_at, read
 from superlearner.teaching.grading.learner_traceback import functions
@@ -52,7 +53,7 @@ def traced_failure(exercise: Exercise, failed: Observation, given: Any) -> Trace
 
 
 def _simulate(exercise: Exercise, failed: Observation, given: Any) -> TracedRun | None:
-    files = {function.__code__.co_filename for function in functions(given)}
+    files = _files_of(given)
     if not files or not _is_safe_to_simulate(failed):
         return None
     tracer = RunTracer(files)
@@ -72,6 +73,13 @@ def _simulate(exercise: Exercise, failed: Observation, given: Any) -> TracedRun 
         is_complete=not tracer.omitted,
         rename=partial(_renamed, again),
     )
+
+
+def _files_of(given: Any) -> set[str]:
+    """Return the files or cells that define a solution, including its base classes."""
+    parts = given.__mro__ if isinstance(given, type) else [given]
+    codes = (function.__code__ for part in parts for function in functions(part))
+    return {code.co_filename for code in codes if is_user_code(code)}
 
 
 def _renamed(seen: Observation, text: str) -> str:

@@ -22,6 +22,7 @@ _MAX_TEXT = 240
 _NOTE = "      → "
 _TITLE = "What your code did in the failed case (simulated)"
 _LEGEND = "Of the calls that ran the same lines, only one is listed. A loop shows its last values."
+_ABOUT_MEMBERS = "Changes to self and to a member's state are not listed: the debugger shows those."
 _STYLE = "margin:0;white-space:pre-wrap;word-break:normal;overflow-wrap:anywhere;line-height:1.4"
 _HANGING_INDENT = "display:block;padding-left:8ch;text-indent:-8ch"
 
@@ -31,10 +32,11 @@ def with_listing(shown: Shown, run: TracedRun, written: Collection[str]) -> Show
     lines = list(_listing(run, {key: run.sources[key] for key in written if run.sources[key].lines}))
     if not lines:
         return shown
-    text = "\n".join([shown.text, _TITLE, indent("\n".join([_LEGEND, *lines]), "  ")])
+    legend = f"{_LEGEND} {_ABOUT_MEMBERS}" if any(call.member for call in run.calls) else _LEGEND
+    text = "\n".join([shown.text, _TITLE, indent("\n".join([legend, *lines]), "  ")])
     code = "".join(map(_html_line, lines))
     html = (
-        f"<div style='margin:.4em 1.2em'><b>{_TITLE}</b><div style='opacity:.85'>{_LEGEND}</div>"
+        f"<div style='margin:.4em 1.2em'><b>{_TITLE}</b><div style='opacity:.85'>{legend}</div>"
         f"<pre style='{_STYLE}'>{code}</pre></div>"
     )
     return Shown(text, shown.html + html)
@@ -106,6 +108,8 @@ def _call_lines(call: TracedCall, source: TracedSource, write: Callable[[str], s
 
 
 def _shortened(text: str) -> str:
+    """Return a value on one line, even an array or a table."""
+    text = re.sub(r"\s*\n\s*", " ⏎ ", text)
     half = _MAX_TEXT // 2
     return text if len(text) <= _MAX_TEXT else f"{text[:half]}…{text[-half:]}"
 

@@ -240,13 +240,15 @@ class RunTracer(StepTracer):
 
     @property
     def has_stopped(self) -> bool:
-        """Whether the tracing ended early, because the run was too long."""
-        return self._budget <= 0
+        """Whether the tracing ended early, because the run was too long or has reached the recursion limit."""
+        return self._budget <= 0 or bool(self._stack)
 
     def _on_call(
         self, frame: FrameType, _event: str, _argument: Any, paused: _Pause | None = None
     ) -> _Trace | None:
         if frame.f_code.co_filename not in self._files:
+            if self._stack and frame.f_code.co_qualname == "Thread.start":
+                self.omitted += 1  # other threads are not traced
             return None
         if not self._stack:
             self.calls = []
