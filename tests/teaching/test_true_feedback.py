@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import gc
+from weakref import WeakSet
+
 import pytest
 
 from superlearner.teaching import Progress, Questions
@@ -10,6 +13,7 @@ from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.grading.error_hints import READ_THE_ERROR, hint_for
 from superlearner.teaching.grading.kernel_history import NOTEBOOK
 from superlearner.testing import VirtualCluster
+from superlearner.testing.network.simulation.world import World
 from tests.support.teaching.judge_solution import LESSONS
 
 COUNT = "Reply(state + 1, state + 1)"
@@ -145,6 +149,24 @@ def test_entry_that_a_clock_lacks_is_not_drawn_as_zero(check):
     assert "alpha: -" in shown.text
 
 
+@pytest.fixture
+def closed_worlds(monkeypatch, recwarn):
+    """End a test's simulations. Its debugger outlives it, and an unawaited coroutine there could fail a later test."""
+    worlds = WeakSet()
+    create = World.__init__
+
+    def create_and_note(world, *args, **kwargs):
+        create(world, *args, **kwargs)
+        worlds.add(world)
+
+    monkeypatch.setattr(World, "__init__", create_and_note)
+    yield
+    for world in list(worlds):
+        world.close()
+    gc.collect()
+
+
+@pytest.mark.usefixtures("closed_worlds")
 def test_missing_await_is_not_also_a_warning(check, recwarn):
     _, shown = check("16", "majority", {"await next_reply": "next_reply"})
     assert "missing an await" in shown.verdict.message
