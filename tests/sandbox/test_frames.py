@@ -13,6 +13,7 @@ import uvloop
 
 from superlearner.sandbox.pickling.parcel import Parcel
 from superlearner.sandbox.pickling.payload import dumps_message
+from superlearner.sandbox.protocol.blob import Blob
 from superlearner.sandbox.protocol.blob_exchange import WINDOW
 from superlearner.sandbox.protocol.frames import HIGH_WATER, FrameError, FrameStream, pack
 
@@ -122,6 +123,34 @@ def test_an_error_in_a_callback_closes_the_stream_and_is_reported(run, monkeypat
             )
             assert isinstance(opened, ZeroDivisionError) == (callback == "connection_made")
             assert isinstance(await closed, ZeroDivisionError)
+
+    run(check)
+
+
+@pytest.mark.parametrize("fails_at", [0, 200_000, 30_000_000], ids=["at once", "midway", "after a pause"])
+def test_a_tcp_stream_that_cannot_finish_a_message_closes_and_reports_why(run, monkeypatch, fails_at):
+    read = Blob.read
+
+    def read_or_fail(blob, offset, size):
+        if offset >= fails_at:
+            raise MemoryError
+        return read(blob, offset, size)
+
+    async def check():
+        with socket.create_server(("127.0.0.1", 0)) as server:
+            left = socket.create_connection(server.getsockname())
+            right, _ = server.accept()
+        loop = asyncio.get_running_loop()
+        received, sender_closed, receiver_closed = [], loop.create_future(), loop.create_future()
+        sender = await FrameStream.open(left, print, sender_closed.set_result)
+        await FrameStream.open(right, received.append, receiver_closed.set_result)
+        parcel = Parcel.of([bytes(fails_at + 200_000)], [])
+        monkeypatch.setattr(Blob, "read", read_or_fail)
+        sender.write([parcel])
+        sender.write(["later"])
+        assert isinstance(await sender_closed, MemoryError)
+        assert await receiver_closed is None
+        assert received == []
 
     run(check)
 

@@ -11,7 +11,10 @@ from superlearner.sandbox.protocol.transport import Piece, size_of
 
 
 class TcpTransport(asyncio.Transport, asyncio.BufferedProtocol):
-    """The transport of `protocol`, and the protocol of the loop's transport. It expands pieces as the peer reads."""
+    """The transport of `protocol`, and the protocol of the loop's transport. It expands pieces as the peer reads.
+
+    An exception while writing closes it, and is passed to ``connection_lost``.
+    """
 
     def __init__(self, protocol: asyncio.BufferedProtocol) -> None:
         super().__init__()
@@ -21,6 +24,7 @@ class TcpTransport(asyncio.Transport, asyncio.BufferedProtocol):
         self._size = 0
         self._paused = False
         self._closing = False
+        self._error: Exception | None = None
 
     # -- As a transport
 
@@ -40,15 +44,19 @@ class TcpTransport(asyncio.Transport, asyncio.BufferedProtocol):
             self._write_unsent()
 
     def _write_unsent(self) -> None:
-        while self._unsent and not self._paused and not self._transport.is_closing():
-            piece = self._unsent.popleft()
-            if callable(piece):
-                rest = piece()
-                self._size += sum(map(size_of, rest))
-                self._unsent.extendleft(reversed(rest))
-            else:
-                self._size -= len(piece)
-                self._transport.write(piece)
+        try:
+            while self._unsent and not self._paused and not self._transport.is_closing():
+                piece = self._unsent.popleft()
+                if callable(piece):
+                    rest = piece()
+                    self._size += sum(map(size_of, rest))
+                    self._unsent.extendleft(reversed(rest))
+                else:
+                    self._size -= len(piece)
+                    self._transport.write(piece)
+        except Exception as error:
+            # Usually a MemoryError. A piece is lost, and the peer would wait for it forever.
+            self.abort(error)
         if self._closing and not self._unsent and not self._transport.is_closing():
             with suppress(OSError):  # the peer has closed, which the next read reports
                 self._transport.write_eof()
@@ -67,9 +75,11 @@ class TcpTransport(asyncio.Transport, asyncio.BufferedProtocol):
         self.resume_reading()
         self._write_unsent()
 
-    def abort(self) -> None:
+    def abort(self, error: Exception | None = None) -> None:
         """Close the socket immediately."""
         self._closing = True
+        self._error = self._error or error
+        self._unsent.clear()
         self._transport.abort()
 
     # -- As a protocol
@@ -106,4 +116,5 @@ class TcpTransport(asyncio.Transport, asyncio.BufferedProtocol):
     def connection_lost(self, exc: Exception | None) -> None:
         """Report the end; a reset is how a killed peer closes."""
         self._unsent.clear()
-        self._protocol.connection_lost(None if isinstance(exc, ConnectionError) else exc)
+        error = self._error or exc
+        self._protocol.connection_lost(None if isinstance(error, ConnectionError) else error)
