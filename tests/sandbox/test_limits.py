@@ -41,6 +41,16 @@ async def test_memory_error_in_handler_stops_only_that_process(node):
     assert (await box.instance.info())["pid"] == pid
 
 
+@on_a_node
+async def test_memory_error_with_its_own_message_names_the_limit(node):
+    def allocate():
+        raise MemoryError("Unable to allocate 8 GiB")
+
+    box = await node.start(resources=Resources(memory="64 MiB"))
+    with pytest.raises(ProcessDied, match=r"(?s)Unable to allocate 8 GiB.*memory limit 64 MiB"):
+        await box.do(allocate)
+
+
 @pytest.mark.slow
 @on_a_node
 async def test_memory_overuse_kills_host_and_names_the_limit(node):

@@ -193,20 +193,30 @@ def name_in(error: BaseException, limits: Resources) -> None:
     MemoryError('memory limit 64 MiB')
     """
     if _lacks_descriptors(error):
-        note = (
+        _add_note_once(
+            error,
             f"The sandbox's open file limit is {limits.open_files}, or its node's hard limit if that is lower. "
-            "To raise it, create the sandbox with resources=Resources(open_files=...)."
+            "To raise it, create the sandbox with resources=Resources(open_files=...).",
         )
-        if note not in getattr(error, "__notes__", ()):
-            error.add_note(note)
-    if isinstance(error, MemoryError):
-        if not error.args and limits.memory is not None:
-            error.args = (name_memory(limits),)
+    if isinstance(error, MemoryError) and limits.memory is not None:
+        limit = name_memory(limits)
+        if not error.args:
+            error.args = (limit,)
+        elif limit not in str(error):  # NumPy and msgpack have their own messages
+            _add_note_once(
+                error,
+                f"The sandbox has the {limit}. To raise it, create the sandbox with resources=Resources(memory=...).",
+            )
     elif isinstance(error, OSError):
         name = _limit_of(error, limits)
         if name is not None and name not in str(error):
             error.strerror = f"{error.strerror} ({name})"
             error.args = (error.errno, error.strerror)
+
+
+def _add_note_once(error: BaseException, note: str) -> None:
+    if note not in getattr(error, "__notes__", ()):
+        error.add_note(note)
 
 
 def _lacks_descriptors(error: BaseException) -> bool:
