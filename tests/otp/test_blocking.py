@@ -275,6 +275,38 @@ class TestShutdown:
         left.join()
         assert len(rt.events(kind="process_exited")) == exits
 
+    def test_a_traced_program_survives_a_blocked_native_call(self):
+        # In another process, because no timeout within it could end the failure.
+        program = """
+import sys, threading
+from superlearner.otp import GenServer, Runtime
+
+begun, release = threading.Event(), threading.Event()
+
+class Waits(GenServer):
+    def handle_cast(self, request, state):
+        try:
+            begun.set()
+            release.wait()
+        except BaseException as error:
+            print(type(error).__name__)
+            raise
+
+threading.settrace(lambda *_: None)
+sys.settrace(lambda *_: None)
+rt = Runtime(Waits)
+rt.start()
+rt.cast("Waits", "go")
+begun.wait()
+rt.stop(timeout=0)
+release.set()
+for thread in threading.enumerate():
+    if thread.name == "superlearner-runtime":
+        thread.join()
+"""
+        output = subprocess.check_output([sys.executable, "-c", program], text=True, timeout=SOON)
+        assert output == "Interrupted\n"
+
 
 def _call_apart(rt):
     with pytest.raises(CallTimeout):

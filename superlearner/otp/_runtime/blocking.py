@@ -6,7 +6,6 @@ asyncio, it would leave data structures in an inconsistent state.
 
 from __future__ import annotations
 
-import ctypes
 import math
 import sys
 import threading
@@ -19,6 +18,7 @@ from typing import Any, TypeGuard
 from superlearner._util.cpython_compat.event_loops import CALLBACK_CODE
 from superlearner._util.immutable import immutable
 from superlearner._util.moved_modules import pickled_as_released
+from superlearner._util.thread_exceptions import raise_in_thread
 from superlearner.otp._processes.kernel import label
 from superlearner.otp._processes.process import Process
 from superlearner.otp._processes.server import ServerProcess
@@ -27,9 +27,6 @@ from superlearner.otp._processes.server import ServerProcess
 _RUNTIME_MODULES = ("superlearner.otp.", "superlearner.core.", "asyncio.")
 #: Default seconds that a handler may block a stopping event loop, if its child spec has no `shutdown`; as in OTP.
 _DEFAULT_SHUTDOWN = 5.0
-
-_raise_in = ctypes.pythonapi.PyThreadState_SetAsyncExc
-_raise_in.argtypes = (ctypes.c_ulong, ctypes.py_object)
 
 
 @pickled_as_released
@@ -141,7 +138,7 @@ def interrupt(thread: threading.Thread, blocking: Blocking, *, anywhere: bool = 
         return
     # While this thread holds the GIL, the other one cannot advance.
     if time.perf_counter() - began < sys.getswitchinterval() / 2:
-        _raise_in(thread.ident, Interrupted)
+        raise_in_thread(thread.ident or 0, Interrupted)
 
 
 def _is_application_code(frame: FrameType | None) -> TypeGuard[FrameType]:

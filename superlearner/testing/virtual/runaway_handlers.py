@@ -19,6 +19,7 @@ from types import CodeType, FrameType
 from typing import Any
 
 from superlearner._util.cpython_compat.stdlib import signal_main_thread
+from superlearner._util.thread_exceptions import raise_in_thread
 from superlearner._util.user_code import is_user_code
 from superlearner.testing.virtual.patches import Attribute, Hook, SignalHandler, StandIn
 
@@ -172,15 +173,13 @@ def _check_when(
 
 
 def _check_in_watchdog(check: Callable[[FrameType | None], None], stack: ExitStack) -> None:
-    import ctypes
-
     thread = threading.get_ident()
 
     def stop_if_overdue() -> None:
         try:
             check(sys._current_frames().get(thread))  # noqa: SLF001 - documented
         except NeverEnds:
-            ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(NeverEnds))
+            raise_in_thread(thread, NeverEnds)
 
     _start_watchdog(stop_if_overdue, stack)
 

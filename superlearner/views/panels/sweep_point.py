@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ctypes
 import inspect
 import io
 import math
@@ -19,6 +18,7 @@ from typing import Any, SupportsFloat
 
 from superlearner import setting
 from superlearner._util.signatures import signature_of
+from superlearner._util.thread_exceptions import raise_in_thread
 from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.observer import Observer, observed_by
 from superlearner.errors import InvalidSpec
@@ -185,9 +185,7 @@ class Measurement(Observer):
                 return
             thread = self._thread
             if self._interrupt and thread is not None and _is_safe_to_interrupt(thread):
-                ctypes.pythonapi.PyThreadState_SetAsyncExc(
-                    ctypes.c_ulong(thread), ctypes.py_object(Cancelled)
-                )
+                raise_in_thread(thread, Cancelled)
             self._interrupt = True
 
 
