@@ -19,6 +19,16 @@ logger = CellLogger(__name__)
 _LOST = "lost_state"
 
 
+def warn_dropped_at_close(sandbox: str, count: int) -> None:
+    """Warn about messages that closing left unhandled; by then, no session receives events."""
+    logger.warning(
+        "superlearner: sandbox %r was closed before it had handled %d of its casts, sends and timer messages. "
+        "Unhandled messages are dropped. To wait for a process's messages, call it before closing.",
+        sandbox,
+        count,
+    )
+
+
 class StateWarnings:
     """Logs the events behind the alerts ``lost_state`` and ``unsaved_state``: every loss, and each risk once."""
 

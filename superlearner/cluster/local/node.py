@@ -9,6 +9,7 @@ from typing import Any
 
 from superlearner import setting
 from superlearner._util.running_cell import CellLogger
+from superlearner.cluster.client.state_warnings import warn_dropped_at_close
 from superlearner.cluster.dask_compat.helpers import CPU_COUNT, MEMORY_LIMIT
 from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
 from superlearner.cluster.node.commands import Commands
@@ -73,7 +74,9 @@ class LocalNode(Node):
             try:
                 _require_stored(instance.spec.id, await instance.checkpoint(SETTLE))
             except CheckpointFailed as error:
-                logger.warning("superlearner: %s", error)
+                logger.warning("superlearner: %s Later changes, and queued casts and sends, are lost.", error)
+            if instance.unhandled:
+                warn_dropped_at_close(instance.spec.id, instance.unhandled)
 
         running = [instance for instance in self.instances.values() if instance.status == "running"]
         await asyncio.gather(*map(save, running))

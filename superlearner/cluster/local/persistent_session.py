@@ -11,6 +11,7 @@ import asyncio
 import logging
 import os
 import time
+from collections import Counter
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -18,10 +19,12 @@ from pathlib import Path
 from superlearner import setting
 from superlearner._util.paths import local_path
 from superlearner.cluster.client.session import Session
+from superlearner.cluster.client.state_warnings import warn_dropped_at_close
 from superlearner.cluster.local.base_guardian import STOP_TIMEOUT
 from superlearner.cluster.local.launch import stop_daemon
 from superlearner.cluster.local.locks import LockHeld, holder_name, lock_holder, locked
 from superlearner.cluster.storage.connection_file import JOURNAL, ConnectionInfo
+from superlearner.cluster.storage.journal import read_newest_run
 from superlearner.cluster.storage.state_dir import LOCK, StateDirectory
 from superlearner.core.info import SandboxInfo
 from superlearner.errors import InvalidSpec, SuperlearnerError, in_words
@@ -181,21 +184,35 @@ class PersistentSession(Session):
             began = time.time()
             stop_daemon(connection, keep=True)
             with suppress(FileNotFoundError):  # the directory was deleted
-                self._report_unsaved(began)
+                self._report_losses(began)
 
-    def _report_unsaved(self, since: float) -> None:
-        """Warn about the sandboxes that needed a last checkpoint, but have not stored one."""
+    def _report_losses(self, since: float) -> None:
+        """Warn about the sandboxes whose last checkpoint is missing, or lacks the effects of messages."""
+        unsaved = set()
+        dropped: Counter[str | None] = Counter()
+        with suppress(SuperlearnerError):  # the next start reports a damaged journal
+            for event in read_newest_run(self._path / JOURNAL, ["checkpoint_failed", "messages_dropped"]):
+                if event.at >= since:
+                    dropped[event.sandbox] += event.detail.get("dropped", 0)
+                    if event.detail.get("final"):
+                        unsaved.add(event.sandbox)
+
         directory = StateDirectory(self._path)
         for saved in directory.load_sandboxes():
             spec = saved.spec
+            if UNNAMED_ACTOR in spec.labels:
+                continue
+            # A node that has died reports nothing, so also check the time of the newest file.
             was_running = saved.down is None and spec.id not in self._not_running
-            needs_checkpoint = spec.checkpoint.durability != "reply" and UNNAMED_ACTOR not in spec.labels
-            if was_running and needs_checkpoint and (directory.stored_at(spec.id) or 0.0) < since:
+            needs_checkpoint = was_running and spec.checkpoint.durability != "reply"
+            if spec.id in unsaved or (needs_checkpoint and (directory.stored_at(spec.id) or 0.0) < since):
                 logger.warning(
                     "superlearner: sandbox %r was not saved when the cluster closed, so it loses any changes since its "
-                    "last checkpoint. Wait for its calls before closing, or make it durable.",
+                    "last checkpoint, and any queued casts and sends. Let it finish its work before closing.",
                     spec.id,
                 )
+            elif dropped[spec.id]:
+                warn_dropped_at_close(spec.id, dropped[spec.id])
 
 
 def _starting(sandboxes: list[SandboxInfo]) -> list[str]:

@@ -12,11 +12,13 @@ from superlearner.cluster.node.lease import Lease
 from superlearner.cluster.node.node import Node
 from superlearner.cluster.node.replicator import MAX_LEFT_SIZE
 from superlearner.cluster.node.sandbox_actor import SandboxActor
+from superlearner.errors import CheckpointFailed
 
 #: Seconds that the last checkpoint of a sandbox may take: a nanny kills a worker that takes more than four to close.
 _LAST_SAVE = 3.0
 #: The same for a retired worker, which is not killed.
 _LAST_SAVE_OF_RETIRED = 8.0
+_UNFINISHED = "its node shut down first, so unsaved changes and queued messages may be lost"
 
 
 class Departure:
@@ -68,14 +70,17 @@ class Departure:
             instance.leave(MAX_LEFT_SIZE if self._node.writer is None else sys.maxsize)
         )
         try:
-            await asyncio.wait((saving,), timeout=_LAST_SAVE)
+            # Note the outcome before `_keep`, which would miss a checkpoint that arrives while it writes.
+            done, _ = await asyncio.wait((saving,), timeout=_LAST_SAVE)
             version = await self._keep(instance)
-            if not saving.done() and self._retired:
-                await asyncio.wait((saving,), timeout=_LAST_SAVE_OF_RETIRED - _LAST_SAVE)
+            if not done and self._retired:
+                done, _ = await asyncio.wait((saving,), timeout=_LAST_SAVE_OF_RETIRED - _LAST_SAVE)
                 version = await self._keep(instance)
         finally:
             saving.cancel()
-            await asyncio.gather(saving, return_exceptions=True)
+            (outcome,) = await asyncio.gather(saving, return_exceptions=True)
+        if not done or isinstance(outcome, CheckpointFailed):
+            self._node.record("checkpoint_failed", instance.spec.id, {"final": True}, _UNFINISHED)
         return version
 
     async def _keep(self, instance: SandboxActor) -> dict[str, Any] | None:

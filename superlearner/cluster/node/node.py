@@ -292,13 +292,14 @@ class Node(NodeServices):
     def report_refusals(self) -> None:
         """Report the requests that have found a queue full, or their sandbox gone, since the last such report."""
         for sandbox, counts in self.backlog.take_refusals().items():
-            self._record("sandbox_overloaded", sandbox, counts)
+            self.record("sandbox_overloaded", sandbox, counts)
         for sandbox, count in self.undelivered.items():
-            self._record("messages_dropped", sandbox, {"dropped": count})
+            self.record("messages_dropped", sandbox, {"dropped": count})
         self.undelivered.clear()
 
-    def _record(self, kind: str, sandbox: str, counts: Mapping[str, int]) -> None:
-        event = Event(kind, at=unix_time(), sandbox=sandbox, node=self.node, detail=counts)
+    def record(self, kind: str, sandbox: str, detail: Mapping[str, Any], reason: str | None = None) -> None:
+        """Report an event about a sandbox to the control plane."""
+        event = Event(kind, at=unix_time(), sandbox=sandbox, node=self.node, reason=reason, detail=detail)
         self.report("events", events=[event.as_dict()])
 
     def meter(self) -> Measure:

@@ -140,6 +140,11 @@ class Instance:
         self._pinned.pin(versions)
         return [CheckpointInfo(*one.version, one.size, one.at, (self.node,)) for one in versions]
 
+    @property
+    def unhandled(self) -> int:
+        """The number of casts and sends whose effects the final checkpoint lacks."""
+        return self._state.unhandled
+
     async def checkpoint(self, settle: float | None = None) -> dict[str, Any]:
         """Take a checkpoint now and store it on the node and its peers, see `InstanceState.checkpoint`."""
         return await self._run(self._state.checkpoint(settle))

@@ -7,11 +7,13 @@ import sys
 import tempfile
 import time
 from contextlib import suppress
+from functools import partial
 
 import psutil
 import pytest
 
 import superlearner as sl
+from superlearner.otp import GenServer, NoReply
 from tests.support.manual_kit import ROOT, blocks
 
 
@@ -32,6 +34,19 @@ class SlowToLoad(Counter):
     def __setstate__(self, state):
         time.sleep(1)
         vars(self).update(state)
+
+
+class Stalls(GenServer):
+    async def handle_cast(self, request, state):
+        await asyncio.sleep(1000)
+        return NoReply(state)
+
+
+class Blocks(GenServer):
+    def handle_cast(self, entered, state):
+        entered.touch()
+        time.sleep(1000)
+        return NoReply(state)
 
 
 class Parent:
@@ -229,6 +244,33 @@ def test_closing_reports_an_actor_that_could_not_be_saved(tmp_path, caplog, monk
 
     asyncio.run(program())
     assert "'busy' was not saved when the cluster closed" in caplog.text
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "start", [sl.LocalSandboxManager, partial(sl.Cluster, nodes=1)], ids=["local", "cluster"]
+)
+def test_closing_counts_the_casts_that_it_drops(start, tmp_path, caplog):
+    with start(state_dir=tmp_path / "state") as manager:
+        manager.create_sandbox("idle", Stalls)
+        busy = manager.create_sandbox("busy", Stalls, shutdown=0.1)
+        for _ in range(3):
+            busy.cast("Stalls", "work")
+        with pytest.raises(sl.NoProcess):  # its response shows that the casts have arrived
+            busy.call("nobody", "hello")
+    assert re.findall(r"'(\w+)' was closed before it had handled (\d+)", caplog.text) == [("busy", "3")]
+
+
+@pytest.mark.slow
+def test_closing_warns_about_a_durable_sandbox_that_is_busy_with_casts(tmp_path, caplog):
+    entered = tmp_path / "entered"
+    durable = sl.Checkpoint(durability="reply")
+    with sl.Cluster(nodes=1, state_dir=tmp_path / "state") as cluster:
+        cluster.create_sandbox("idle", Blocks, checkpoint=durable)
+        cluster.create_sandbox("busy", Blocks, checkpoint=durable, shutdown=0.1).cast("Blocks", entered)
+        while not entered.exists():
+            cluster.sleep(0.01)
+    assert re.findall(r"'(\w+)' was not saved when the cluster closed", caplog.text) == ["busy"]
 
 
 @pytest.mark.slow
