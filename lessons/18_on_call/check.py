@@ -268,6 +268,8 @@ OPERATION = Exercise(
     id="operation",
     title="An operation that evacuates your sandboxes",
     script=evacuations,
+    # The learner's cluster may have a sandbox on every node. A fresh simulated one has an idle node.
+    schedules={1: ()},
     mismatches=mismatch,
     traces=requests_made("The requests to your operation", 1, 2),
     needs_cluster=True,

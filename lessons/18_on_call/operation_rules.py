@@ -17,7 +17,7 @@ from superlearner.teaching.grading.trial import CheckAborted
 from superlearner.teaching.housekeeping.required_nodes import NODES, restore_nodes
 
 
-def evacuations(trial):
+def evacuations(trial, _steps):
     if not isinstance(trial.given, Operation):
         raise CheckAborted("evacuate must be an operation. Is there an @operation(...) line above it?")
 

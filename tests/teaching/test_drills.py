@@ -10,11 +10,14 @@ import superlearner as sl
 from superlearner.arsenal.errors import RemoteFailure
 from superlearner.errors import Unsupported
 from superlearner.teaching import Progress, Questions
+from superlearner.teaching.authoring.selftest import cases
+from superlearner.teaching.content.halls import application
 from superlearner.teaching.content.incident import Incident
 from superlearner.teaching.content.rest import open_api
 from superlearner.teaching.definition.course import REAL_ONLY
 from superlearner.teaching.definition.exercise_script import run_source, standalone
 from superlearner.teaching.definition.lesson import find_lesson
+from superlearner.teaching.grading.verdicts import judge
 from superlearner.testing import VirtualCluster
 
 
@@ -48,6 +51,15 @@ def test_a_runbook_that_runs_again_drains_nothing_and_blames_only_the_bug():
         api.post("/distributed/nodes", {"name": "beta"})
         shop.wait_for_page(pause=0.1)
         assert (runbook(api, shop.halls), shop.lost_tickets()) == ((None, shop.popular), 0)
+
+
+@pytest.mark.slow
+def test_an_operation_that_rejects_idle_nodes_fails_although_no_node_is_idle():
+    [case] = [one for one in cases(find_lesson("18_on_call")) if one.name == "idle_node"]
+    with VirtualCluster() as cluster:
+        for node in cluster.nodes():
+            cluster.create_sandbox(f"on-{node.name}", application(), node=node.name)
+        assert case.complaint(judge(case.exercise, case.observe(cluster))) is None
 
 
 @pytest.mark.parametrize("kind", [VirtualCluster, pytest.param(sl.Cluster, marks=pytest.mark.slow)])

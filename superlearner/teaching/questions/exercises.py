@@ -347,7 +347,8 @@ def _about_search(exercise: Exercise, verdict: Verdict) -> str | None:
 def _about_schedule(question: Exercise, verdict: Verdict, seen: Observation) -> str | None:
     """Describe the simulated runs that a solution has passed, or the faults that broke it."""
     if verdict.outcome == "passed":
-        counts = {"fault schedules": len(question.schedules), "runs with injected faults": seen.explored}
+        schedules = [steps for steps in question.schedules.values() if steps]  # an empty one has no faults
+        counts = {"fault schedules": len(schedules), "runs with injected faults": seen.explored}
         passed = " and ".join(f"{count} {what}" for what, count in counts.items() if count)
         return f"{passed} were simulated." if passed else None
     if verdict.outcome == "not tried":
