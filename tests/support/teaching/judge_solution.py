@@ -70,6 +70,9 @@ def observed_program(lesson: Lesson, id: str, program: str) -> Observation:
     """Return the record of the check of a program: a cell, after the code that it builds on."""
     case = Case(exercises(lesson)[id], "cell", program, ())
     with warnings.catch_warnings(action="ignore"):  # a solution may leave a file open, or forget an await
+        # Without this, the collection below would traverse all that earlier checks have cached.
+        gc.collect()
+        gc.freeze()
         with VirtualCluster() as cluster, time_limit(STEP_TIMEOUT):
             seen = case.observe(cluster)
         del cluster
