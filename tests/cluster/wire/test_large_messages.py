@@ -243,7 +243,6 @@ def test_300_mb_arrive_in_both_directions(cluster, descriptors):
 
 
 @pytest.mark.slow
-@pytest.mark.full
 def test_a_client_without_a_free_descriptor_gets_every_durable_reply(cluster):
     store = cluster.actor(Store, durable=True)
     store.echo(None).result()
