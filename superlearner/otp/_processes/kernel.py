@@ -95,6 +95,8 @@ class Kernel:
         #: Called when the tree has changed without an event, for example when a process is suspended or a child
         #: deleted.
         self.on_change: Callable[[], None] = lambda: None
+        #: Called regularly, between two messages, while a server with a backlog blocks the event loop.
+        self.on_long_turn: Callable[[], None] = lambda: None
         self.handled = 0
         self.clock = call_clock(loop)
         self.slow_calls = SlowCalls()

@@ -55,6 +55,8 @@ from superlearner.otp.messages import (
 
 #: Maximum number of messages that a process handles before it yields to others.
 _TURN = 500
+#: Seconds between calls of `Kernel.on_long_turn`.
+_LONG_TURN = 0.1
 #: The handlers whose exceptions reach no caller.
 _WITHOUT_CALLER = ("handle_cast", "handle_info", "handle_continue")
 
@@ -263,6 +265,8 @@ class ServerProcess(Process):
             self._timer.cancel()
             self._timer = None
         turns = _TURN
+        clock = self.kernel.clock
+        long_from = clock() + _LONG_TURN
         try:
             while not self.dead:
                 turns -= 1
@@ -279,6 +283,10 @@ class ServerProcess(Process):
                 if not mailbox or (self.suspended and not self.prioritize_urgent()):
                     self._become_idle()
                     return
+                # Only after a continuation, which a checkpoint would not include.
+                if clock() > long_from:
+                    self.kernel.on_long_turn()
+                    long_from = clock() + _LONG_TURN
                 kind, payload = mailbox.popleft()
                 if kind == TRACED:
                     kind, payload = payload.received(self)

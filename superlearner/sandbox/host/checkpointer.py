@@ -89,6 +89,9 @@ class Checkpointer:
         #: The message count at which the next checkpoint is due.
         self._save_due = kernel.handled + (config["messages"] or math.inf)
         self._saves = 0
+        self._last_save_time = self._loop.time()
+        #: Whether the last checkpoint was large, or failed.
+        self._was_costly = False
         #: Whether to fork for the next checkpoint, because the last one was slow; None before the first.
         self._forks: bool | None = None
         #: Whether a forked child has ever stalled. Checkpoints carry this to later hosts.
@@ -126,6 +129,7 @@ class Checkpointer:
         """Start following the policy; `data_before` is the private memory in bytes before the application started."""
         self._data_before = data_before
         self._kernel.in_place.on_skip = self._skip_message
+        self._kernel.on_long_turn = self._save_during_backlog
         self._watch_methods()
         if restored is not None:
             self._fork_stalled = restored.get("fork_stalled", False)
@@ -280,11 +284,29 @@ class Checkpointer:
         if self._kernel.handled >= self._save_due:
             self._save_if_dirty()
 
-    def _save_if_dirty(self) -> None:
+    def _save_during_backlog(self) -> None:
+        """Follow the policy while a server blocks the event loop.
+
+        If the server yielded instead, the host would read on. That would end the backpressure on the node's queue, and
+        let a requested checkpoint, a reload or a migration overtake the backlog.
+        """
+        is_time = self._loop.time() - self._last_save_time >= (self._config["every"] or math.inf)
+        is_due = is_time or self._kernel.handled >= self._save_due
+        if not is_due or self._kernel.in_place or not self._should_save():
+            return
+        # Only the event loop learns when a large or forked checkpoint is done, and that time spaces out the next one.
+        if not self._was_costly and not self._prefers_fork():
+            self._save(0)
+            self._stream.flush()
+
+    def _should_save(self) -> bool:
         # Backpressure: send nothing more while the instance is not reading.
         if not self._dirty or self._stream.blocked or self._stream.closed:
-            return
-        if self._falling or not self._pace.allows(self._loop.time()):
+            return False
+        return not self._falling and self._pace.allows(self._loop.time())
+
+    def _save_if_dirty(self) -> None:
+        if not self._should_save():
             return  # until the next check
         if self._forks and self._kernel.in_place:
             self._kernel.in_place.postpone("fork", self._save_if_dirty)  # `_save` would not fork afterwards
@@ -305,8 +327,9 @@ class Checkpointer:
         frame = self._take_checkpoint(number, path, self._segments.begin())
         slow = self._loop.time() - began >= _FORK_FROM
         self._forks = slow and self._may_fork
+        self._was_costly = _costs(frame)
         # A small but slow state is forked next time, which blocks nothing.
-        if _costs(frame) or (slow and not self._forks):
+        if self._was_costly or (slow and not self._forks):
             self._pace.begin(began)
         _kind, _number, payload, *_ = frame
         if not isinstance(payload, list):  # otherwise when its replicas are stored
@@ -320,6 +343,7 @@ class Checkpointer:
         """Mark the current state as saved; return the time, and the file path for a large state."""
         # If the state could not be saved, do not retry before it has changed.
         self._saved_at = self._kernel.handled
+        self._last_save_time = self._loop.time()
         self._timers_changed = False
         self._watch_methods()
         if self._config["messages"] is not None:
@@ -342,11 +366,14 @@ class Checkpointer:
         path = host_file(folder, os.getpid(), self._saves) if folder else None
         return self._loop.time(), path
 
-    def _save_forked(self) -> bool:
-        """Take the checkpoint in a forked child if that is worthwhile; return whether it was forked."""
+    def _prefers_fork(self) -> bool:
         if self._forks is None:
             self._forks = self._may_fork and data_size() - self._data_before >= _FORK_FROM_MEMORY
-        if not self._forks or self._kernel.in_place or self._state_needs_segments():
+        return self._forks
+
+    def _save_forked(self) -> bool:
+        """Take the checkpoint in a forked child if that is worthwhile; return whether it was forked."""
+        if not self._prefers_fork() or self._kernel.in_place or self._state_needs_segments():
             return False
         snapshots.check_attributes(self._kernel)
         began, path = self._begin_save(0)
@@ -373,7 +400,8 @@ class Checkpointer:
         return True
 
     def _on_fork_finished(self, frame: list[Any], began: float) -> None:
-        if not _costs(frame):
+        self._was_costly = _costs(frame)
+        if not self._was_costly:
             self._pace = CheckpointPace()  # the next one need not wait
         kind, _number, payload, *details = frame
         if not isinstance(payload, list):
