@@ -23,7 +23,8 @@ def warn_dropped_at_close(sandbox: str, count: int) -> None:
     """Warn about messages that closing left unhandled; by then, no session receives events."""
     logger.warning(
         "superlearner: sandbox %r was closed before it had handled %d of its casts, sends and timer messages. "
-        "Unhandled messages are dropped. To wait for a process's messages, call it before closing.",
+        "Unhandled messages are dropped. If they matter, stop their senders and timers before closing, then call the "
+        "receiving process to wait for it.",
         sandbox,
         count,
     )
@@ -105,6 +106,8 @@ class StateWarnings:
                 f"Casts or sends to sandbox {event.sandbox} were dropped, because it was migrating, restarting or not "
                 "running. Its story has the numbers. Use calls for messages that must arrive."
             )
+        elif event.kind == "checkpoint_failed" and event.detail.get("final"):
+            self._log(f"Sandbox {event.sandbox} resumes from an earlier checkpoint: {event.reason}.")
         elif (risk := risk_of(event)) is not None and risk.key not in logged:
             logged.add(risk.key)
             self._log(risk.summary)

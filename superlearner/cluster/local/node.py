@@ -51,6 +51,8 @@ class LocalNode(Node):
             self.writer = CheckpointWriter(self, CheckpointFiles(state), setting.get("telemetry.interval"))
         self.fork_server = new_server()
         self._telemetry: asyncio.Task[None] | None = None
+        #: For each sandbox whose last checkpoint was requested: whether another one has sent it a message since.
+        self._reached_since_save: dict[str, bool] = {}
 
     def output_log(self, sandbox: str) -> Callable[[bytes], None]:
         """Return a function that passes a host's output to `on_output`, even if that is set later."""
@@ -60,26 +62,46 @@ class LocalNode(Node):
         """Start the fork server, and report that the node is ready."""
         self.prepare()
         self.message_router = MessageRouter(
-            self.find, lambda: True, lambda _: LocalLocator(self._lookup), backlog=self.backlog
+            self._find_receiver, lambda: True, lambda _: LocalLocator(self._lookup), backlog=self.backlog
         )
         await self.fork_server.start()
         self.ready(LOCAL, validate_labels(setting.get("labels"), "superlearner.labels"))
         # Measure only the sandboxes: this process runs the user's code too.
         self._telemetry = asyncio.create_task(self.sample((), setting.get("telemetry.interval")))
 
+    def _find_receiver(self, sandbox: str, epoch: int) -> SandboxActor | None:
+        """Return the instance for a message from another sandbox."""
+        if sandbox in self._reached_since_save:
+            self._reached_since_save[sandbox] = True
+        return self.find(sandbox, epoch)
+
     async def save_all(self) -> None:
         """Take a last checkpoint of every sandbox; one that does not respond keeps its previous checkpoint."""
 
         async def save(instance: SandboxActor) -> None:
+            self._reached_since_save[instance.spec.id] = False
             try:
                 _require_stored(instance.spec.id, await instance.checkpoint(SETTLE))
             except CheckpointFailed as error:
+                del self._reached_since_save[instance.spec.id]
                 logger.warning("superlearner: %s Later changes, and queued casts and sends, are lost.", error)
-            if instance.unhandled:
-                warn_dropped_at_close(instance.spec.id, instance.unhandled)
 
         running = [instance for instance in self.instances.values() if instance.status == "running"]
         await asyncio.gather(*map(save, running))
+        # A sandbox that finishes its work may send to one that is already saved. Refusing that could crash the sender.
+        await asyncio.gather(*(save(one) for one in running if self._reached_since_save.get(one.spec.id)))
+        for instance in running:
+            if instance.unhandled:
+                warn_dropped_at_close(instance.spec.id, instance.unhandled)
+
+    def _warn_about_late_messages(self) -> None:
+        for sandbox, was_reached in self._reached_since_save.items():
+            if was_reached:
+                logger.warning(
+                    "superlearner: other sandboxes were still sending to %r when it was closed, so its last checkpoint "
+                    "may lack the effects of their messages. If those matter, let the senders finish before closing.",
+                    sandbox,
+                )
 
     async def close(self) -> None:
         """Stop every sandbox, then the fork server."""
@@ -88,6 +110,7 @@ class LocalNode(Node):
             await asyncio.gather(self._telemetry, return_exceptions=True)
             await self.end_instances()
             await self.message_router.close()
+            self._warn_about_late_messages()
         if self.writer is not None:
             await self.writer.close()
         await self.fork_server.close()

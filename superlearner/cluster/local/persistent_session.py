@@ -26,6 +26,7 @@ from superlearner.cluster.local.locks import LockHeld, holder_name, lock_holder,
 from superlearner.cluster.storage.connection_file import JOURNAL, ConnectionInfo
 from superlearner.cluster.storage.journal import read_newest_run
 from superlearner.cluster.storage.state_dir import LOCK, StateDirectory
+from superlearner.core.health.state_loss import risk_of
 from superlearner.core.info import SandboxInfo
 from superlearner.errors import InvalidSpec, SuperlearnerError, in_words
 from superlearner.otp.lowlevel import edited_names
@@ -187,21 +188,27 @@ class PersistentSession(Session):
                 self._report_losses(began)
 
     def _report_losses(self, since: float) -> None:
-        """Warn about the sandboxes whose last checkpoint is missing, or lacks the effects of messages."""
+        """Warn about the sandboxes whose last checkpoint is missing, or lacks a state or the effects of messages."""
         unsaved = set()
         dropped: Counter[str | None] = Counter()
+        kinds = ["checkpoint_failed", "checkpoint_incomplete", "messages_dropped"]
+        risks = {}
         with suppress(SuperlearnerError):  # the next start reports a damaged journal
-            for event in read_newest_run(self._path / JOURNAL, ["checkpoint_failed", "messages_dropped"]):
+            for event in read_newest_run(self._path / JOURNAL, kinds):
                 if event.at >= since:
                     dropped[event.sandbox] += event.detail.get("dropped", 0)
                     if event.detail.get("final"):
                         unsaved.add(event.sandbox)
+                    if (risk := risk_of(event)) is not None:
+                        risks[event.sandbox] = risk
 
         directory = StateDirectory(self._path)
         for saved in directory.load_sandboxes():
             spec = saved.spec
             if UNNAMED_ACTOR in spec.labels:
                 continue
+            if spec.id in risks:
+                logger.warning("superlearner: %s", risks[spec.id].summary)
             # A node that has died reports nothing, so also check the time of the newest file.
             was_running = saved.down is None and spec.id not in self._not_running
             needs_checkpoint = was_running and spec.checkpoint.durability != "reply"

@@ -219,7 +219,7 @@ class NodeAgent(Node):
         self._telemetry.cancel()
         await asyncio.gather(self._telemetry, return_exceptions=True)
         await self._nearby.close()
-        await self.message_router.close()
+        self.undelivered.update(await self.message_router.close())
         self.report_refusals()
         self.report("node_left", node=self.node, address=worker.address, failure=failure)
         await self.fork_server.close()

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+from collections import Counter
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -87,14 +88,20 @@ class MessageRouter:
         """Announce this node's shutdown; return once the other nodes have stopped sending."""
         await self._served.leave()
 
-    async def close(self) -> None:
-        """Stop all senders; messages in transit are dropped."""
+    async def close(self) -> Counter[str]:
+        """Stop all senders; return how many casts and sends to each sandbox are dropped."""
+        dropped: Counter[str] = Counter()
+        for sender in self._senders.values():
+            if count := sender.undelivered:
+                dropped[sender.sandbox] += count
+
         ending = [task for sender in self._senders.values() if (task := sender.stop()) is not None]
         self._senders.clear()
         for end in self._close_watchers.values():
             end.cancel()
         await asyncio.gather(*ending, *self._close_watchers.values(), return_exceptions=True)
         await self._locator.close()
+        return dropped
 
     # -- Senders
 

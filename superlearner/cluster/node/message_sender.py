@@ -144,6 +144,11 @@ class MessageSender:
         return self._awaited_bytes + self.posted_bytes + REQUEST_BYTES * (len(self._queue) + len(self._sent))
 
     @property
+    def undelivered(self) -> int:
+        """The number of casts and sends that are queued or unconfirmed."""
+        return len(self._posts) + sum(not message.number for message in self._queue.values())
+
+    @property
     def idle(self) -> bool:
         """Whether no message is queued or unconfirmed."""
         return not (self._queue or self._sent or self._posts or self._locating)

@@ -56,6 +56,9 @@ Status = Literal["starting", "running", "restarting", "migrating", "stopping", "
 REPORT_TIMEOUT = 0.25
 #: Seconds that a restart gives the requests in flight, and then the queued messages. It is short, as they may be stuck.
 RESTART_GRACE = 0.5
+_RESTARTED_UNSAVED = (
+    "it could not save before its restart, so unsaved changes and queued messages may be lost"
+)
 _LAUNCHES = "launches"
 _RESTARTS = "restarts"
 _INTERRUPTED = "it was stopped meanwhile"
@@ -323,6 +326,8 @@ class InstanceState:
             with suppress(CheckpointFailed):
                 yield from self.checkpoint(settle)
                 yield from self.report_unhandled()
+                return
+        yield RecordEvent("checkpoint_failed", _RESTARTED_UNSAVED, {"final": True})
 
     def stop(self, reason: str) -> Steps[None]:
         """Stop gracefully, or by force after the spec's ``shutdown`` seconds; idempotent."""

@@ -13,7 +13,7 @@ import psutil
 import pytest
 
 import superlearner as sl
-from superlearner.otp import GenServer, NoReply
+from superlearner.otp import GenServer, NoReply, cast
 from tests.support.manual_kit import ROOT, blocks
 
 
@@ -47,6 +47,22 @@ class Blocks(GenServer):
         entered.touch()
         time.sleep(1000)
         return NoReply(state)
+
+
+class Relay(GenServer):
+    def init(self):
+        return 0
+
+    async def handle_cast(self, route, count):
+        if route:
+            await asyncio.sleep(0.2)
+            cast(f"{route[0]}/Relay", route[1:])
+        return count + 1
+
+
+class Spoils:
+    def spoil(self):
+        self.numbers = (number for number in range(3))
 
 
 class Parent:
@@ -259,6 +275,30 @@ def test_closing_counts_the_casts_that_it_drops(start, tmp_path, caplog):
         with pytest.raises(sl.NoProcess):  # its response shows that the casts have arrived
             busy.call("nobody", "hello")
     assert re.findall(r"'(\w+)' was closed before it had handled (\d+)", caplog.text) == [("busy", "3")]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "start", [sl.LocalSandboxManager, partial(sl.Cluster, nodes=2)], ids=["local", "cluster"]
+)
+@pytest.mark.parametrize("route", [["last"], ["second", "last"]], ids=["one hop", "two hops"])
+def test_a_cast_between_closing_sandboxes_is_saved_or_reported(start, route, tmp_path, caplog):
+    with start(state_dir=tmp_path / "state") as manager:
+        for name in ("first", *route):
+            manager.create_sandbox(name, Relay, checkpoint=sl.Checkpoint(every=None))
+        manager.sandbox("first").cast("Relay", route)
+        with pytest.raises(sl.NoProcess):  # its response shows that the cast has arrived
+            manager.sandbox("first").call("nobody", "hello")
+    is_reported = re.search("was closed before it had handled 1 |still sending to 'last'", caplog.text)
+    with start(state_dir=tmp_path / "state") as manager:
+        assert manager.sandbox("last").get_state("Relay") == 1 or is_reported
+
+
+@pytest.mark.slow
+def test_closing_warns_about_a_state_that_cannot_be_pickled(tmp_path, caplog):
+    with sl.Cluster(nodes=1, state_dir=tmp_path / "state") as cluster:
+        cluster.actor(Spoils, name="shop", checkpoint=sl.Checkpoint(every=None)).spoil().result()
+    assert re.search(r"'shop' is at risk.*generator", caplog.text)
 
 
 @pytest.mark.slow

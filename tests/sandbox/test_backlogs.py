@@ -1,0 +1,97 @@
+"""Checkpoints of a server whose slow synchronous handler works through a backlog."""
+
+import time
+
+import pytest
+
+import superlearner as sl
+from superlearner.otp import GenServer, NoReply, cast, child
+
+
+class Slow(GenServer):
+    def init(self):
+        return 0
+
+    def handle_info(self, casts, count):
+        for _ in range(casts):
+            cast("slow", "work")
+        return count
+
+    def handle_cast(self, message, count):
+        time.sleep(0.05)
+        return count + 1
+
+
+class TwoSteps(Slow):
+    def handle_cast(self, message, count):
+        time.sleep(0.5)
+        return NoReply(count + 0.5, continue_="the other half")
+
+    def handle_continue(self, value, count):
+        return count + 0.5
+
+
+class Large(Slow):
+    def init(self):
+        return bytes(2**20)
+
+    def handle_cast(self, message, data):
+        time.sleep(0.05)
+        return data + b"x"
+
+
+def busy_shop(cluster, casts, server=Slow, **options):
+    shop = cluster.create_sandbox("shop", child(server, name="slow"), **options)
+    cluster.sleep(5)  # an idle sandbox pauses its periodic checkpoints
+    shop.send("slow", casts)
+    return shop
+
+
+@pytest.mark.parametrize(
+    ("policy", "saved"),
+    [
+        (sl.Checkpoint(), range(170, 201)),
+        (sl.Checkpoint(durability="reply"), range(170, 201)),
+        (sl.Checkpoint(every=None, messages=80), range(155, 170)),
+        (sl.Checkpoint(every=None), [0]),
+    ],
+    ids=["periodic", "durable", "by count", "manual"],
+)
+def test_checkpoints_follow_their_policy_during_a_backlog(cluster, policy, saved):
+    shop = busy_shop(cluster, 400, checkpoint=policy)
+    cluster.sleep(10)
+    cluster.chaos.kill_sandbox("shop")
+    assert shop.get_state("slow") in saved
+
+
+def test_a_large_state_is_saved_soon_after_a_backlog(cluster):
+    shop = busy_shop(cluster, 200, Large)
+    cluster.sleep(14)
+    cluster.chaos.kill_sandbox("shop")
+    assert shop.get_state("slow").count(b"x") == 200
+
+
+def test_a_slow_handler_is_saved_with_its_continuation(cluster):
+    shop = busy_shop(cluster, 100, TwoSteps)
+    cluster.sleep(10)
+    cluster.chaos.kill_sandbox("shop")
+    assert shop.get_state("slow") in range(15, 23)
+
+
+@pytest.mark.parametrize("operation", ["checkpoint", "restart", "migrate"])
+def test_a_requested_checkpoint_does_not_overtake_a_running_backlog(cluster, operation):
+    shop = busy_shop(cluster, 160)
+    cluster.sleep(0.5)
+    getattr(shop, operation)()
+    cluster.chaos.kill_sandbox("shop")
+    assert shop.get_state("slow") == 160
+
+
+@pytest.mark.parametrize(("casts", "warns"), [(10, False), (2000, True)])
+def test_a_restart_warns_if_it_gets_no_checkpoint(cluster, caplog, casts, warns):
+    caplog.set_level("INFO", "superlearner")
+    shop = busy_shop(cluster, casts)
+    cluster.sleep(0.1)
+    shop.restart()
+    cluster.sleep(2)
+    assert ("shop resumes from an earlier checkpoint" in caplog.text) == warns
