@@ -51,6 +51,8 @@ class RegistryFiles:
 
     def forget_sandbox(self, sandbox: str, epoch: int) -> None:
         """Delete all files of a sandbox, unless an epoch later than `epoch` has begun."""
+        if sandbox in dict(self._directory.unreadable):
+            return  # the files are those of an earlier sandbox with this id, and could not be set aside
         saved = self._wanted.get((SavedSandbox, sandbox))
         if isinstance(saved, SavedSandbox) and saved.epoch <= epoch:
             del self._wanted[SavedSandbox, sandbox]
