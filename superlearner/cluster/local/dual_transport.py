@@ -253,9 +253,13 @@ class DualTransport:
             remote = LOCAL if spec.node == LOCAL else await self._ready_cluster()
             if isinstance(remote, ClusterTransport):
                 try:
-                    return await remote.ask("create", spec=spec, checkpoint=checkpoint)
+                    made = await remote.ask("create", spec=spec, checkpoint=checkpoint)
                 except NoQuorum as error:
                     return await self._create_locally(spec, checkpoint, error.what())
+                # No failed promotion has left a copy there, so the next connection must not destroy this sandbox.
+                if self._local.plane.unfinished_moves.get(spec.id) == "here":
+                    self._local.plane.mark_move(spec.id, None)
+                return made
             why = "its spec names this node" if spec.node == LOCAL else remote
             return await self._create_locally(spec, checkpoint, why)
         finally:
