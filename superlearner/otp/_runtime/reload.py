@@ -136,8 +136,11 @@ async def _apply_code(
 ) -> _Servers:
     """Put the new classes in place. Return the `added` servers that this affects, and resume the others."""
     try:
-        if not plan.is_for_actor:
-            conversion.apply_code()  # an actor does this once its concurrent calls have finished
+        if not plan.is_for_actor:  # an actor does this once its concurrent calls have finished
+            # Added first, so that it runs last, when the classes have their old methods again.
+            conversion.on_undo.append(partial(_bind_handlers, root))
+            conversion.apply_code()
+            _bind_handlers(root)
         _convert_added_specs(root, plan, conversion)
         affected = {
             p: conversion.convert(p.spec) for p in added if conversion.affects((p.spec, p.server, p.state))
@@ -147,6 +150,13 @@ async def _apply_code(
     unaffected = set(added) - affected.keys()
     await _resume_all([process for process in held if process in unaffected])
     return list(affected.items())
+
+
+def _bind_handlers(root: SupervisorProcess) -> None:
+    """Have the servers look up their handlers again, after the methods of their classes were replaced in place."""
+    for process in _below(root):
+        if isinstance(process, ServerProcess):
+            process.adopt(process.server)
 
 
 async def _replace_servers(
