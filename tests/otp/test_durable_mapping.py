@@ -23,8 +23,9 @@ from hypothesis import strategies as st
 
 from superlearner import DurableDict
 from superlearner.core.durability import change_log
-from superlearner.otp._state.durable_dict import Saving, loading
+from superlearner.otp._state.durable_dict import Saving, all_small, loading
 from superlearner.otp._state.inline_items import _warn_once
+from superlearner.otp._state.loadable import Unloadable
 from superlearner.otp._state.snapshot import dumps
 
 
@@ -51,6 +52,10 @@ class Disk:
 class Row:
     def __init__(self, **fields):
         vars(self).update(fields)
+
+
+class Tagged(tuple):  # noqa: SLOT001 - its attributes make it mutable
+    n = 0
 
 
 @pytest.mark.parametrize("view", ["keys", "values", "items"])
@@ -173,6 +178,8 @@ def test_checkpoint_matches_a_plain_dicts_checkpoint(calls):
         (lambda: np.zeros(4), lambda array: array[:2], lambda view: view.fill(1), lambda array: array[0]),
         (lambda: np.zeros(4)[:2], lambda view: view.base, lambda base: base.fill(1), lambda view: view[0]),
         (lambda: np.array([{}, 0]), lambda array: array[0], lambda one: one.update(n=1), lambda a: len(a[0])),
+        (lambda: np.zeros(1, "i,i")[0], lambda row: row.base, lambda base: base.fill(1), lambda row: row[0]),
+        (Tagged, vars, lambda fields: fields.update(n=1), lambda tagged: tagged.n),
         (lambda: bytearray(1), memoryview, lambda view: view.__setitem__(0, 1), lambda data: data[0]),
         (
             lambda: DurableDict(a=[]),
@@ -266,3 +273,83 @@ def test_an_interrupted_checkpoint_forgets_no_change(monkeypatch):
         disk.save(rows)
     del rows["first"]
     assert disk.restored(rows) == {"kept": 1, "new": [2]}
+
+
+LOOKUPS = {
+    "get": lambda rows: rows.get("key"),
+    "setdefault": lambda rows: rows.setdefault("key"),
+    "values": lambda rows: next(iter(rows.values())),
+    "items": lambda rows: dict(rows.items())["key"],
+    "copy": lambda rows: rows.copy()["key"],
+    "copy.copy": lambda rows: copy.copy(rows)["key"],
+    "left operand": lambda rows: (rows | {})["key"],
+    "right operand": lambda rows: ({"key": []} | rows)["key"],
+}
+
+
+@pytest.mark.parametrize("look_up", LOOKUPS.values(), ids=LOOKUPS)
+def test_a_change_after_any_kind_of_lookup_is_saved(look_up):
+    disk = Disk()
+    rows = DurableDict(key=[])
+    disk.save(rows)
+    look_up(rows).append(1)
+    assert disk.restored(rows) == {"key": [1]}
+
+
+def test_an_equal_value_replaces_the_stored_one_but_an_equal_key_does_not():
+    disk = Disk()
+    rows = DurableDict()
+    for one in (1, True, 1.0):
+        rows[one] = one
+        assert repr(disk.restored(rows)) == f"DurableDict({{1: {one}}})"
+
+
+def test_any_of_many_shared_items_can_be_deleted():
+    shared = []
+    for key in (0, 25, 49):
+        disk = Disk()
+        rows = DurableDict.fromkeys(range(50), shared)
+        disk.save(rows)
+        del rows[key]
+        assert disk.restored(rows) == rows
+
+
+def test_a_dictionary_that_was_not_saved_before_a_fork_needs_no_segment():
+    saving = Saving({})
+    timers = DurableDict(tick=1)
+    saving.save_only("state", timers)
+    state = timers, DurableDict(text="x" * 100_000)
+    pickled = saving.dump("state", partial(dumps, state))
+    with loading({}):
+        assert pickle.loads(pickled) == state
+
+
+def test_an_exempt_dictionary_does_not_hide_a_large_one():
+    timers = DurableDict()
+    rows = DurableDict()
+    rows["text"] = "x" * 100_000
+    assert not all_small(besides=timers)
+
+
+def test_keys_that_have_become_equal_fail_the_restore():
+    class Name(str):
+        __slots__ = ()
+
+        def __reduce__(self):
+            return str, (self.lower(),)
+
+    with pytest.raises(pickle.UnpicklingError, match="have become equal"):
+        Disk().restored(DurableDict({Name("Ann"): 1, Name("ann"): 2}))
+
+
+def test_a_value_that_would_not_load_fails_the_checkpoint():
+    class Vertex:
+        def __init__(self):
+            self.number = 1
+            self.edges = {self}
+
+        def __hash__(self):
+            return self.number
+
+    with pytest.raises(Unloadable, match="reference cycle"):
+        Disk().save(DurableDict(graph=Vertex()))

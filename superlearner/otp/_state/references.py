@@ -73,7 +73,8 @@ class SharingCheck:
     def _search(self, values: Iterable[Any], objects: dict[int, Any], inner: dict[int, int]) -> bool:
         """Collect the objects in `values` by id, and count their references; return False if one must be shared."""
         pending = list(values)
-        array = getattr(sys.modules.get("numpy"), "ndarray", ())
+        numpy = sys.modules.get("numpy")
+        arrays = getattr(numpy, "ndarray", ()), getattr(numpy, "void", ())
         while pending:
             obj = pending.pop()
             kind = type(obj)
@@ -89,8 +90,8 @@ class SharingCheck:
                 inner[key] = 1
                 if kind is not self._opaque:
                     pending += gc.get_referents(obj)
-                if issubclass(kind, array):
-                    # An array hides its references from the garbage collector.
+                if issubclass(kind, arrays):
+                    # An array, or a row of a structured one, hides its references from the garbage collector.
                     if obj.dtype.hasobject:
                         return False
                     pending.append(obj.base)
