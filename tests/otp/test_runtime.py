@@ -389,6 +389,63 @@ class TestSnapshot:
         with pytest.raises(StartFailed):
             await Runtime(supervisor([]), asynchronous=True, restore=static).start()
 
+    @asynchronous
+    async def test_jobs_keep_their_states_after_an_earlier_one_has_ended(self):
+        jobs = supervisor([], kind="dynamic")
+        async with Runtime(jobs, asynchronous=True) as rt:
+            pids = [await rt.start_child("root", child(Counter)) for _ in range(3)]
+            for number, pid in enumerate(pids):
+                await rt.replace_state(pid, number)
+            await rt.terminate_child("root", pids[0])
+            saved = rt.snapshot()
+        async with Runtime(jobs, asynchronous=True, restore=saved) as rt:
+            assert [await rt.get_state(job.pid) for job in await rt.which_children("root")] == [1, 2]
+
+    def test_restore_keeps_the_options_and_first_serial_that_it_is_given(self):
+        with Runtime(supervisor([counter], max_restarts=1)) as rt:
+            saved = rt.snapshot()
+        with Runtime(supervisor([counter], max_restarts=9), restore=saved, first_serial=100) as rt:
+            assert rt.tree().max_restarts == 9
+            assert rt.whereis("root").endswith(".100>")
+
+    @asynchronous
+    async def test_server_that_is_still_starting_is_restored_from_init(self):
+        snapshots = []
+
+        class Starting(Counter):
+            def init(self):
+                snapshots.append(rt.snapshot())
+                return 7
+
+        rt = Runtime(child(Starting, id="it"), asynchronous=True)
+        async with rt:
+            (saved,) = snapshots
+        async with Runtime(child(Counter, 7, id="it", name="it"), asynchronous=True, restore=saved) as rt:
+            assert await rt.get_state("it") == 7
+
+    @asynchronous
+    async def test_exit_of_one_server_does_not_hold_up_the_snapshots_of_others(self):
+        snapshots = []
+
+        class Stopping(Stack):
+            def terminate(self, reason, state):
+                snapshots.append(rt.snapshot())
+
+        async with Runtime(supervisor([counter, child(Stopping, name="it")]), asynchronous=True) as rt:
+            await rt.suspend("root")
+            await rt.crash("it")
+            snapshots.append(rt.snapshot())
+            assert [("Counter",) in saved["states"] for saved in snapshots] == [True, True]
+
+    @asynchronous
+    async def test_large_arrays_keep_their_places_in_a_state_that_is_pickled_by_value(self):
+        app = child(Stack, np.zeros(2**18), lambda: None, np.ones(2**18), name="it")
+        async with Runtime(app, asynchronous=True) as rt:
+            saved = pickle.loads(pickle.dumps(_snapshot.take(rt.kernel, in_place=True), 5))
+        async with Runtime(app, asynchronous=True, restore=saved) as rt:
+            zeros, _, ones = await rt.get_state("it")
+            assert (zeros[0], ones[0]) == (0, 1)
+
     def test_crash_keeps_its_cause_across_threads(self):
         with Runtime(child(Stack, name="it")) as rt, pytest.raises(ProcessDied) as error:
             rt.call("it", ("raise", ValueError("boom")))

@@ -410,6 +410,25 @@ class TestReload:
             assert [c.id for c in await rt.which_children("root")] == ["a", "gone"]
 
     @asynchronous
+    async def test_only_a_successful_reload_makes_a_server_trap_exits(self):
+        class Trapping(Stack):
+            trap_exit = True
+
+        trapping = child(Trapping, id="it", name="it")
+        async with running(stack()) as rt:
+            with pytest.raises(ReloadFailed):
+                await rt.reload(supervisor([trapping, child(Refusing)]))
+            assert (await rt.process("it")).behaviour == "Stack"
+            await rt.kill("it", "normal")
+            assert await rt.get_state("it") == []
+
+            # The second class may have set the flag in `init`, which does not run again.
+            for spec in (trapping, stack()):
+                await rt.reload(supervisor([spec]))
+                await rt.kill("it", "normal")
+            assert [signal.reason for signal in await rt.get_state("it")] == ["normal", "normal"]
+
+    @asynchronous
     async def test_a_child_cannot_change_its_kind(self):
         pool = supervisor([], id="pool")
         async with running(child(V1, id="a", name="a"), pool) as rt:

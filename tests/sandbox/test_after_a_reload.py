@@ -156,3 +156,16 @@ class Queue:
         assert queue.put(notebook.Job()).result() == 1
     cluster.sandbox("queue").reload(notebook.Queue)
     assert queue.put(notebook.Job()).result() == 2
+
+
+@pytest.mark.parametrize(("state", "count"), [(0, 1), (None, 0)])
+@pytest.mark.parametrize("cause", ["reload", "crash"])
+def test_any_state_but_none_counts_as_lost(cluster, cause, state, count):
+    till = sl.child(sl.GenServer, name="till")
+    sandbox = cluster.create_sandbox("shop", till, checkpoint=sl.Checkpoint(durability="reply"))
+    sandbox.replace_state("till", state)
+    if cause == "reload":
+        sandbox.reload(sl.supervisor([]))
+    else:
+        sandbox.kill("till")
+    assert len(losses(cluster)) == count

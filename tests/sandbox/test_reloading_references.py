@@ -268,6 +268,17 @@ def test_a_rollback_undoes_a_rename_from_before_the_first_object(cluster, cell):
     assert bank.deposit(10).result() == 110
 
 
+def test_a_rollback_undoes_two_renames(cluster, cell):
+    bank = cluster.actor(cell(CUSTOMER + BANK).Bank, name="bank")
+    bank.deposit(100).result()
+    for old, new in [("Customer", "Client"), ("Client", "Patron")]:
+        notebook = cell((CUSTOMER + BANK).replace("Customer", new) + f"{old} = {new}")
+        cluster.sandbox("bank").reload(notebook.Bank)
+        delattr(notebook, old)
+    cluster.sandbox("bank").roll_back(1)
+    assert bank.deposit(10).result() == 110
+
+
 def test_a_class_without_a_successor_is_reported_and_the_remedy_works(cluster, cell):
     bank = cluster.actor(cell(CUSTOMER + BANK).Bank, name="bank", durable=True)
     bank.deposit(100).result()

@@ -7,8 +7,8 @@ import warnings
 
 import pytest
 
-from superlearner.errors import ReloadFailed, StartFailed
-from superlearner.otp import GenServer, Runtime, Stop, child
+from superlearner.errors import MoveFailed, ReloadFailed, StartFailed
+from superlearner.otp import GenServer, Runtime, Stop, child, supervisor
 
 
 class Euros(GenServer):
@@ -185,3 +185,126 @@ def test_version_that_compares_by_identity_is_not_converted():
         version = object()
 
     assert restored(Opaque, snapshot_after(Opaque)) == 5
+
+
+class PatchedCents(Euros):
+    version = "patched cents"
+
+
+class Refusing(GenServer):
+    def init(self):
+        return Stop("no")
+
+
+def fail_reload(rt):
+    """Have a reload fail after the till has been converted."""
+    with pytest.raises(ReloadFailed):
+        rt.reload(supervisor([till(Cents), child(Refusing)]))
+
+
+def restart_from_init(rt):
+    rt.terminate_child("root", "till")
+    rt.restart_child("root", "till")
+
+
+def test_failed_reload_leaves_the_old_version():
+    with Runtime(till(Euros)) as rt:
+        fail_reload(rt)
+        assert restored(Euros, rt.snapshot()) == 5
+        assert restored(Cents, rt.snapshot()) == 500
+
+
+@pytest.mark.parametrize("steps", [[], [restart_from_init], [fail_reload, restart_from_init]])
+def test_every_version_from_before_a_conversion_stays_refused(steps):
+    with Runtime(till(Euros)) as rt:
+        rt.reload(till(Patched))
+        for step in steps:
+            step(rt)
+        rt.reload(till(Cents))
+        rt.reload(till(PatchedCents))
+        for server in (Euros, Patched):
+            with pytest.raises(ReloadFailed, match="no code_change to convert it back"):
+                rt.reload(till(server))
+        assert rt.get_state("till") == 500
+
+
+def test_doubt_about_a_version_outlives_a_restart_until_it_is_reported():
+    with Runtime(till(Euros)) as rt:
+        rt.reload(till(UnversionedCents))
+        restart_from_init(rt)
+        with pytest.warns(UserWarning, match="without a new version"):
+            rt.reload(till(Euros))
+        restart_from_init(rt)
+        with warnings.catch_warnings(action="error", category=UserWarning):
+            rt.reload(till(Euros))
+
+
+def test_only_the_first_restore_reports_a_doubt():
+    with Runtime(till(Euros), restore=snapshot_after(Euros, UnversionedCents)) as rt:
+        snapshot = rt.snapshot()
+    with Runtime(till(Euros), restore=snapshot) as rt:
+        assert rt.events(kind="state_at_risk") == []
+
+
+def test_code_change_that_has_never_run_leaves_no_doubt():
+    with warnings.catch_warnings(action="error", category=UserWarning):
+        assert restored(Euros, snapshot_after(UnversionedCents, UnversionedCents, Euros)) == 5
+
+
+def test_new_child_does_not_inherit_the_version_of_an_earlier_one():
+    with Runtime(till(Euros)) as rt:
+        for app in (till(Cents), supervisor([]), till(Euros)):
+            rt.reload(app)
+        assert restored(Cents, rt.snapshot()) == 500
+
+
+def test_restore_records_whether_it_has_converted_the_state():
+    with Runtime(till(Patched), restore=snapshot_after(Euros)) as rt:
+        assert restored(Euros, rt.snapshot()) == 5
+    with Runtime(till(Cents), restore=snapshot_after(Euros)) as rt:
+        snapshot = rt.snapshot()
+    with pytest.raises(StartFailed, match="converted from version 1 to 2"):
+        restored(Euros, snapshot)
+
+
+def test_async_restore_hook_gets_the_converted_state():
+    class Merging(Cents):
+        async def restore(self, saved, state):
+            return saved, state
+
+    assert restored(Merging, snapshot_after(Euros)) == (500, 5)
+
+
+def test_new_version_of_the_same_class_converts(monkeypatch):
+    with Runtime(till(Cents)) as rt:
+        monkeypatch.setattr(Cents, "version", 3)
+        rt.reload(till(Cents))
+        assert rt.get_state("till") == 500
+
+
+def test_rollback_converts_for_a_version_that_has_not_used_the_state():
+    with Runtime(till(PatchedCents)) as rt:
+        rt.replace_state("till", 500)
+        rt.reload(till(BackToEuros), crossed=[till(PatchedCents)])
+        assert rt.get_state("till") == 5
+
+
+@pytest.mark.parametrize("crossed", [[UnversionedCents, Patched], [Patched, UnversionedCents]])
+def test_rollback_converts_if_any_version_in_between_has(crossed):
+    with Runtime(till(BackToEuros)) as rt:
+        for server in crossed:
+            rt.reload(till(server))
+        rt.reload(till(BackToEuros), crossed=[till(server) for server in crossed])
+        assert rt.get_state("till") == 5
+
+
+def test_added_supervisor_whose_server_cannot_be_restored_prevents_a_migration(cluster):
+    class Unrestorable(Euros):
+        def restore(self, saved, state):
+            raise OSError("locked")
+
+    shop = cluster.create_sandbox("shop", supervisor([], kind="dynamic"))
+    shop.start_child("root", supervisor([till(Unrestorable)]))
+    with pytest.raises(MoveFailed, match="locked"):
+        shop.migrate()
+    assert shop.get_state("till") == 5
