@@ -1,11 +1,14 @@
 """Checkpoints of a server whose slow synchronous handler works through a backlog."""
 
+import asyncio
 import time
 
 import pytest
 
 import superlearner as sl
 from superlearner.otp import GenServer, NoReply, cast, child
+from tests.support.cluster.replica_kit import until
+from tests.support.sandbox.checkpoint_kit import HOLDER, saved_state, with_state_files
 
 
 class Slow(GenServer):
@@ -95,3 +98,24 @@ def test_a_restart_warns_if_it_gets_no_checkpoint(cluster, caplog, casts, warns)
     shop.restart()
     cluster.sleep(2)
     assert ("shop resumes from an earlier checkpoint" in caplog.text) == warns
+
+
+def test_a_backlog_takes_no_more_checkpoints_than_its_policy_asks_for(cluster):
+    shop = busy_shop(cluster, 60)
+    cluster.sleep(4)
+    assert shop.checkpoint()["seq"] <= 6
+
+
+@with_state_files
+async def test_a_state_that_grows_large_during_a_backlog_is_saved_soon_after_it(node):
+    def grow(state):
+        state["ballast"] = bytes(2**20)
+        time.sleep(0.15)
+
+    def take_a_minute(state):
+        asyncio.get_running_loop().time = lambda: time.monotonic() + 60
+        state["done"] = True
+
+    box = await node.start(HOLDER, checkpoint=sl.Checkpoint(every=None, messages=1))
+    await box.call(lambda _: [cast("counter", step) for step in (grow, take_a_minute)])
+    await until(lambda: "done" in saved_state(node))

@@ -298,6 +298,7 @@ class Checkpointer:
         if not self._was_costly and not self._prefers_fork():
             self._save(0)
             self._stream.flush()
+            self._pace.end(self._loop.time())  # if it has become large, the backlog is no part of its cost
 
     def _should_save(self) -> bool:
         # Backpressure: send nothing more while the instance is not reading.
