@@ -10,6 +10,7 @@ import pytest
 TESTS = Path(__file__).parents[1]
 #: Every test function in these modules needs a case that runs before a merge. `full_after` defers its other cases.
 MODULES = [
+    "cluster/actors/test_actor_checkpoints.py",
     "cluster/actors/test_actor_contract.py",
     "cluster/actors/test_actor_timers.py",
     "cluster/actors/test_timer_checkpoints.py",
@@ -19,9 +20,12 @@ MODULES = [
     "sandbox/test_checkpoint_policies.py",
     "sandbox/test_deduplication.py",
     "sandbox/test_durable_replies.py",
+    "sandbox/test_forked_checkpoints.py",
     "sandbox/test_full_disk.py",
     "sandbox/test_large_states.py",
+    "sandbox/test_quick_calls.py",
     "sandbox/test_request_queue.py",
+    "sandbox/test_state_files.py",
     "sandbox/test_state_losses.py",
     "teaching/test_class_grading.py",
     "teaching/test_graded_notebooks.py",

@@ -1,6 +1,7 @@
 """What a crash, a migration or a restore leaves of a sandbox, under each checkpoint policy."""
 
 import asyncio
+import sys
 import threading
 from functools import partial
 
@@ -421,3 +422,35 @@ def test_a_restart_keeps_the_effect_of_every_call_that_returns(cluster, durable,
     assert 0 < returned <= counter.count <= min(returned + 1, calls)
     cluster.sleep(1)
     assert not cluster.events(kind="state_lost")
+
+
+def test_a_state_that_a_durable_sandbox_has_shown_is_stored(cluster):
+    shop = start(cluster, DURABLE)
+    shop.cast("tally", 0)
+    assert shop.get_state("tally") == 1
+    assert after_node_loss(cluster, shop) == 1
+
+
+def test_a_state_that_was_never_saved_does_not_cost_its_sibling_the_last_saved_one(cluster):
+    servers = supervisor([child(Tally, id=name, name=name) for name in ("first", "tally")])
+    shop = cluster.create_sandbox("shop", servers, checkpoint=BY_HAND)
+    shop.call("first", "spoil")
+    for request in ("add", "spoil"):
+        shop.call("tally", request)
+        shop.checkpoint()
+    assert after_a_crash(cluster, shop) == 1
+
+
+class Exiting(Tally):
+    """Its state exits the interpreter when it is pickled."""
+
+    def handle_cast(self, message, count):
+        return type("State", (), {"__reduce__": lambda _: sys.exit(3)})()
+
+
+def test_an_exit_during_pickling_fails_only_the_checkpoint(cluster):
+    shop = cluster.create_sandbox("shop", application(Exiting), checkpoint=BY_HAND)
+    shop.cast("tally", "spoil")
+    cluster.sleep(0.1)
+    with pytest.raises(CheckpointFailed, match="SystemExit"):
+        shop.checkpoint()

@@ -14,6 +14,7 @@ from unittest import mock
 import psutil
 import pytest
 
+from superlearner import call_later
 from superlearner._util.os_compat.signals import send_signal
 from superlearner._util.signal_numbers import SIGKILL
 from superlearner.core.durability.checkpoints import CheckpointVersion
@@ -22,6 +23,7 @@ from superlearner.core.instance import quiescing as moves
 from superlearner.core.spec import Checkpoint
 from superlearner.errors import CheckpointFailed, NotSerializable, ProcessDied, StartFailed, Unsupported
 from superlearner.otp import GenServer, Reply, child, supervisor
+from superlearner.sandbox.host.actor import PROCESS, Read, actor_application
 from superlearner.sandbox.pickling.payload import LONGEST_TEXT, dumps, loads
 from superlearner.sandbox.spawn import forkserver
 from tests.support.sandbox.sandbox_kit import (
@@ -424,6 +426,25 @@ async def test_request_with_its_epoch_confirms_trial_instance(node):
     await trial.call("value")
     await node.heard("checkpoint_stored")
     assert node.checkpoints.epoch("shop") == 2
+
+
+@on_a_node
+async def test_trial_instance_runs_no_timer_until_a_request_confirms_it(node):
+    class Alarm:
+        def __init__(self):
+            self.log = []
+            call_later(-1, self.ring)
+
+        def __actor_start__(self):
+            self.log.append("start")
+
+        def ring(self):
+            self.log.append("ring")
+
+    trial = await node.start(actor_application(Alarm, (), {}), epoch=2, tentative=True)
+    await trial.instance.checkpoint(settle=60)
+    _, log = await trial.call(Read("log"), PROCESS)
+    assert loads(log) == ["start", "ring"]
 
 
 @on_a_node

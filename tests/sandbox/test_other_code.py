@@ -382,3 +382,11 @@ def test_a_renamed_class_is_another_version_until_its_name_is_used_again(strict,
     script.run("Article = Sku")
     stock.sandbox.reload(stock.app)
     assert stock.add(10, None) == [120]
+
+
+def test_the_reply_to_an_old_client_is_durable_too(lenient, script):
+    stock = Deployment(lenient, script, "durable server")
+    with pytest.warns(UserWarning, match=OTHER_VERSION):
+        counts = stock.add(10)
+    lenient.chaos.kill_sandbox("stock")
+    assert stock.sandbox.call("Server", ("plain key", 0)) == [*counts, 0]

@@ -203,3 +203,57 @@ async def test_a_host_that_waits_for_a_confirmation_gets_exactly_one(asks_first)
     assert line.frames == [["stored"]]
     line.call(1)
     assert line.frames.count(["stored"]) == 1
+
+
+@in_a_loop
+async def test_each_client_gets_only_its_own_replies_from_a_batch():
+    line = Line()
+    received = {client: [] for client in "abc"}
+    respond = {client: responses.append for client, responses in received.items()}
+    for id, client in enumerate("aabca", 1):
+        line.queue.request(["call", id, 2, "till", b"", None], respond[client])
+    line.queue.forget(respond["b"])
+    line.queue.reply_batch([1, 2, 3, 4, 5], [b"1", b"2", b"3", b"4", b"5"])
+    assert received == {"a": [[[1, 2], OK, [b"1", b"2"]], [5, OK, b"5"]], "b": [], "c": [[4, OK, b"4"]]}
+
+
+@in_a_loop
+async def test_a_waiting_call_that_is_given_up_never_runs():
+    line = Line()
+    respond = line.respond
+    line.queue.hold()
+    line.call(1)
+    line.queue.request(["call", 2, 2, "till", b"2", None], respond)
+    line.queue.forget(respond)
+    line.queue.open(line.host)
+    assert line.delivered() == [1]
+
+
+@in_a_loop
+async def test_a_refused_cast_with_an_id_is_reported_so_that_it_can_be_sent_again():
+    line = Line()
+    line.queue.close("moving")
+    for id in (1, None):
+        line.queue.request(["cast", id, 2, "till", b"", None], line.respond)
+    assert line.outcomes() == {1: "stale"}
+
+
+@in_a_loop
+async def test_a_crash_ends_commands_monitors_and_a_drain_but_blames_the_call():
+    line = Line(DurableRequestQueue)
+    line.call(1)
+    line.queue.hold_response(line.host, 1, OK, b"")
+    line.queue.request(["command", 2, 2, "get_state", b"", None], line.respond)
+    line.queue.request(["watch", 3, 2, "till", b"", None], line.respond)
+    asyncio.get_running_loop().call_soon(line.queue.fail, "killed")
+    assert await line.queue.idle(3600)
+    assert line.outcomes() == {1: "died", 2: "died", 3: "died"}
+
+
+@in_a_loop
+async def test_a_late_reply_gets_its_checkpoint_without_another_request():
+    line = Line(DurableRequestQueue)
+    line.call(1)
+    line.queue.allow_checkpoint(line.host)
+    line.queue.hold_response(line.host, 1, OK, b"")
+    assert line.frames[1:] == [["stored"]]

@@ -21,3 +21,16 @@ def test_lost_segments_are_sent_again_although_the_state_is_unchanged():
     assert checkpoint() == []
     sender.forget()
     assert checkpoint() == first
+
+
+def test_the_node_has_the_segments_of_each_manifest_even_if_an_earlier_content_returns():
+    frames = []
+    sender = SegmentSender(b"", None, frames.append)
+    for letter in "aba":
+        frames.clear()
+        table = DurableDict(row=letter * 10_000)
+        saving = sender.begin()
+        saving.reduce(table)
+        sender.send(saving)
+        *segments, manifest = frames
+        assert manifest == ["manifest", b"".join(id for _, id, _ in segments)]

@@ -480,3 +480,18 @@ def test_an_exception_whose_special_method_raises_reaches_all_monitors(cluster, 
     for sandbox in (shop, remote):
         (reason,) = sandbox.get_state("w")
         assert "Awkward" in reason
+
+
+def test_a_stop_with_a_reply_waits_for_its_own_checkpoint_behind_another(cluster):
+    cluster.create_sandbox("shop", child(Till, name="till", recover=True), checkpoint=REPLY)
+    cluster.chaos.delay("alpha", "beta", 0.05)
+
+    async def sell_and_close():
+        shop = cluster.awaited().sandbox("shop")
+        sold = asyncio.ensure_future(shop.call("till", "sell"))
+        await asyncio.sleep(0.02)
+        return await shop.call("till", "close"), await sold
+
+    assert cluster.run(sell_and_close()) == ("bye", 1)
+    cluster.sleep(0.5)
+    assert cluster.sandbox("shop").call("till", "sell") == 12

@@ -83,6 +83,21 @@ def test_the_start_hook_runs_once_for_each_object_before_its_first_call(cluster,
         assert log.read_text("utf-8") == "start call "
 
 
+def test_the_start_hook_runs_before_the_calls_that_waited_for_a_reload(cluster, log):
+    class Napping(Journal):
+        async def nap_and_call(self, me):
+            await asyncio.sleep(0.5)
+            me.write("call")
+            await asyncio.sleep(0.1)
+
+    actor = cluster.actor(Napping, log, name="it")
+    actor.nap_and_call(actor)
+    cluster.sleep(0.1)
+    cluster.sandbox("it").reload(Napping)
+    actor.add().result()
+    assert log.read_text("utf-8") == "start start call "
+
+
 def test_no_hook_runs_on_the_target_of_a_migration_that_rolls_back(cluster, log):
     class Slow(Journal):
         def __setstate__(self, saved):
@@ -164,6 +179,21 @@ def printed_in(cluster, seconds):
     return {word: words.count(word) for word in words}
 
 
+@pytest.mark.parametrize("had_hook", [False, True])
+def test_a_start_hook_that_fails_after_a_reload_keeps_the_state(cluster, had_hook):
+    class Starting(Counter):
+        def __actor_start__(self): ...
+
+    class Failing(Counter):
+        def __actor_start__(self):
+            raise ValueError("cannot start")
+
+    actor = cluster.actor(Starting if had_hook else Counter, name="it")
+    actor.add().result()
+    cluster.sandbox("it").reload(Failing)
+    assert actor.add().result() == 2
+
+
 def test_a_reload_cancels_what_the_start_hook_has_started(cluster):
     cluster.actor(Clock, name="it")
     for _ in range(3):
@@ -232,6 +262,40 @@ def test_the_stop_hook_runs_behind_a_backlog(cluster, log, method, limit):
     assert log.read_text("utf-8") == "start stop "
     assert isinstance(calls[-1].exception(), sl.SuperlearnerError)
     assert cluster.events(kind="state_lost") == []
+
+
+@pytest.mark.parametrize("origin", ["factory", "reload"])
+def test_the_stop_hook_of_a_class_that_was_unknown_at_the_start_runs_each_time(cluster, log, origin):
+    class Closing(Counter):
+        def __actor_stop__(self):
+            Journal(log).write("stop")
+
+    def make():
+        return Closing()
+
+    actor = cluster.actor(make if origin == "factory" else Counter, name="it")
+    if origin == "reload":
+        cluster.sandbox("it").reload(Closing)
+    for stops in (1, 2):
+        actor.add().result()
+        cluster.sandbox("it").restart()
+        assert log.read_text("utf-8") == stops * "stop "
+
+
+def test_the_stop_hook_waits_until_cancelled_calls_have_cleaned_up(cluster, log):
+    class Tidy(Journal):
+        async def work(self):
+            try:
+                await asyncio.sleep(600)
+            finally:
+                await asyncio.sleep(0.1)
+                self.write("cleanup")
+
+    call = cluster.actor(Tidy, log, name="it", max_concurrency=2).work()
+    cluster.sleep(0.1)
+    cluster.destroy_sandbox("it")
+    assert call.exception()
+    assert log.read_text("utf-8") == "start cleanup stop "
 
 
 def test_a_short_backlog_runs_before_the_stop_hook(cluster, log):

@@ -156,6 +156,101 @@ def test_restore_revives_a_timer(simulated):
     assert clock.rung == ["init"]
 
 
+@pytest.mark.parametrize(("change", "rung"), [("set", ["init", "added"]), ("cancel", [])])
+def test_a_timer_that_is_changed_outside_a_method_is_saved_once(simulated, change, rung):
+    class Deferring(Clock):
+        async def change_later(self):
+            # Neither callback is code of the application, so neither counts as background work.
+            add = partial(sl.call_later, 5, self.note, "added")
+            asyncio.get_running_loop().call_later(
+                2.5, add if change == "set" else self.handles["init"].cancel
+            )
+
+        def note(self, label):
+            self.rung.append(label)
+
+    clock = simulated.actor(Deferring, 7, name="it", checkpoint=sl.Checkpoint(every=0.5))
+    sandbox = simulated.sandbox("it")
+    clock.change_later().result()
+    simulated.sleep(4)
+    saved = sandbox.checkpoints().found
+    simulated.sleep(1)
+    assert sandbox.checkpoints().found == saved
+    simulated.chaos.kill_sandbox("it")
+    simulated.sleep(3)
+    assert clock.rung == rung
+
+
+def test_a_timer_of_setstate_joins_the_restored_ones(simulated):
+    class Waking(Clock):
+        def __setstate__(self, saved):
+            vars(self).update(saved)
+            self.set(1, "restored")
+
+    clock = simulated.actor(Waking, 2, name="it")
+    simulated.sandbox("it").restart()
+    simulated.sleep(3)
+    assert clock.rung == ["restored", "init"]
+
+
+def test_timers_with_the_same_deadline_stay_apart_across_a_restart(simulated, monkeypatch):
+    now = [0.0]
+    monkeypatch.setattr(HostLoop, "unix_time", lambda _: now[0])
+    clock = simulated.actor(Clock, 1, name="it")
+    simulated.sandbox("it").restart()
+    clock.set(1, "second").result()
+    now[0] = 1.0
+    simulated.sleep(2)
+    assert clock.rung == ["init", "second"]
+
+
+@pytest.mark.parametrize("limit", [1, 2])
+def test_cancelling_a_timer_that_is_due_runs_neither_it_nor_the_next(simulated, limit):
+    class Hesitant(Clock):
+        async def cancel_late(self):
+            await asyncio.sleep(2)
+            return self.cancel("init")
+
+    clock = simulated.actor(Hesitant, 1, max_concurrency=limit)
+    clock.set(60, "later").result()
+    in_every_slot = [clock.cancel_late() for _ in range(limit)]
+    assert sum(call.result() for call in in_every_slot) == 1
+    simulated.sleep(1)
+    assert clock.rung == []
+    assert clock.cancel("later").result()
+
+
+@pytest.mark.parametrize(("deaths", "rung"), [(2, ["suspect"]), (3, [])])
+def test_a_timer_is_dropped_for_good_at_the_third_death_while_it_runs(simulated, deaths, rung):
+    class Blocking(Clock):
+        async def block(self, label):
+            time.sleep(3)  # noqa: ASYNC251 - the node must learn of the timer before it runs
+            self.rung.append(label)
+
+    clock = simulated.actor(Blocking, name="it", checkpoint=sl.Checkpoint(every=None))
+    clock.set(0.5, "suspect", "block").result()
+    simulated.sandbox("it").checkpoint()
+    for _ in range(deaths):
+        simulated.sleep(2)
+        simulated.chaos.kill_sandbox("it")
+    simulated.sleep(4)
+    assert ("died 3 times" in alerts(simulated)) is (not rung)
+    simulated.chaos.kill_sandbox("it")
+    simulated.sleep(4)
+    assert clock.rung == rung
+
+
+def test_no_timer_starts_during_a_restart(simulated):
+    clock = simulated.actor(Clock, 0.2, name="it")
+    sandbox = simulated.sandbox("it")
+    clock.run(lambda _: time.sleep(0.5))
+    simulated.sleep(0.1)
+    sandbox.restart()
+    simulated.sleep(1)
+    assert clock.rung == ["init"]
+    assert sandbox.logs().splitlines()[1:] == ["ring init"]  # after the line on the first process's exit
+
+
 def test_a_timer_of_the_start_hook_is_added_at_every_restore(simulated):
     class Eager(Clock):
         def __actor_start__(self):

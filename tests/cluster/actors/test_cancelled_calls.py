@@ -177,3 +177,11 @@ def test_a_timeout_names_the_next_step_to_end_a_stuck_call(simulated, log):
     assert not call.cancel()
     with pytest.raises(TimeoutError, match=r"does not interrupt a running method\. To end it, restart"):
         call.result(timeout=1)
+
+
+def test_cancelling_a_running_call_does_not_withdraw_the_one_that_waits_for_its_slot(simulated, log):
+    fetcher = simulated.actor(Fetcher, max_concurrency=2)
+    calls = [fetcher.fetch(log, 0.5) for _ in range(3)]
+    simulated.sleep(0.1)
+    assert not calls[0].cancel()
+    assert [call.result() for call in calls] == ["page"] * 3
