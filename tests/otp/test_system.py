@@ -399,6 +399,17 @@ class TestReload:
             assert await rt.call("a", "x") == ("v1", 2024)
 
     @asynchronous
+    async def test_a_rollback_does_not_revive_the_children_of_an_earlier_supervisor(self):
+        with_pool = supervisor([supervisor([], id="pool", name="pool", kind="dynamic")])
+        without = supervisor([])
+        async with running(*with_pool.children) as rt:
+            await rt.start_child("pool", child(V1, 7, id="job", name="job"))
+            for version in (without, with_pool, without):
+                await rt.reload(version)
+            await rt.reload(with_pool, crossed=[without])
+            assert not await rt.which_children("pool")
+
+    @asynchronous
     async def test_a_new_child_that_cannot_start_rolls_everything_back(self):
         async with running(child(V1, id="a", name="a"), child(V1, id="gone", name="gone")) as rt:
             pid = await rt.whereis("gone")

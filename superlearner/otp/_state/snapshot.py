@@ -279,6 +279,8 @@ def ended_kept(kernel: Kernel, processes: list[Process]) -> Iterator[None]:
     found["states"] = servers["states"]
     found["versions"] = servers["versions"]
     for kind, kept in kernel.ended.items():
+        for supervisor in supervisors:
+            kept.pop(supervisor.path or (), None)  # what an earlier one had, and this one may lack
         kept.update(found[kind])
 
 
