@@ -6,7 +6,7 @@ import time
 import pytest
 
 import superlearner as sl
-from superlearner.otp import GenServer, NoReply, cast, child
+from superlearner.otp import GenServer, NoReply, cast, child, supervisor
 from tests.support.cluster.replica_kit import until
 from tests.support.sandbox.checkpoint_kit import HOLDER, saved_state, with_state_files
 
@@ -43,6 +43,12 @@ class Large(Slow):
         return data + b"x"
 
 
+class Forwards(Slow):
+    def handle_cast(self, message, count):
+        cast("receiver", message)
+        return super().handle_cast(message, count)
+
+
 def busy_shop(cluster, casts, server=Slow, **options):
     shop = cluster.create_sandbox("shop", child(server, name="slow"), **options)
     cluster.sleep(5)  # an idle sandbox pauses its periodic checkpoints
@@ -72,6 +78,16 @@ def test_a_large_state_is_saved_soon_after_a_backlog(cluster):
     cluster.sleep(14)
     cluster.chaos.kill_sandbox("shop")
     assert shop.get_state("slow").count(b"x") == 200
+
+
+def test_a_sender_is_not_saved_ahead_of_its_receiver(cluster):
+    shop = cluster.create_sandbox(
+        "shop", supervisor([child(Forwards, name="slow"), child(Slow, name="receiver")])
+    )
+    shop.send("slow", 200)
+    cluster.sleep(5)
+    cluster.chaos.kill_sandbox("shop")
+    assert shop.get_state("slow") == shop.get_state("receiver")
 
 
 def test_a_slow_handler_is_saved_with_its_continuation(cluster):

@@ -96,7 +96,7 @@ class Kernel:
         #: deleted.
         self.on_change: Callable[[], None] = lambda: None
         #: Called regularly, between two messages, while a server with a backlog blocks the event loop.
-        self.on_long_turn: Callable[[], None] = lambda: None
+        self.on_long_turn: Callable[[Process], None] = lambda _server: None
         self.handled = 0
         self.clock = call_clock(loop)
         self.slow_calls = SlowCalls()

@@ -285,7 +285,7 @@ class ServerProcess(Process):
                     return
                 # Only after a continuation, which a checkpoint would not include.
                 if clock() > long_from:
-                    self.kernel.on_long_turn()
+                    self.kernel.on_long_turn(self)
                     long_from = clock() + _LONG_TURN
                 kind, payload = mailbox.popleft()
                 if kind == TRACED:

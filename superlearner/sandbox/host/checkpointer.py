@@ -284,7 +284,7 @@ class Checkpointer:
         if self._kernel.handled >= self._save_due:
             self._save_if_dirty()
 
-    def _save_during_backlog(self) -> None:
+    def _save_during_backlog(self, server: Process) -> None:
         """Follow the policy while a server blocks the event loop.
 
         If the server yielded instead, the host would read on. That would end the backpressure on the node's queue, and
@@ -293,6 +293,9 @@ class Checkpointer:
         is_time = self._loop.time() - self._last_save_time >= (self._config["every"] or math.inf)
         is_due = is_time or self._kernel.handled >= self._save_due
         if not is_due or self._kernel.in_place or not self._should_save():
+            return
+        # The others have not run meanwhile, so the checkpoint would have this server's sends without their effects.
+        if any(_unhandled(other) for other in self._kernel.processes.values() if other is not server):
             return
         # Only the event loop learns when a large or forked checkpoint is done, and that time spaces out the next one.
         if not self._was_costly and not self._prefers_fork():
