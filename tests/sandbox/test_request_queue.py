@@ -191,17 +191,29 @@ async def test_held_replies_are_lost_with_their_host(handled, blamed):
     assert line.outcomes() == dict.fromkeys([1, 2, 3], "bystander") | {blamed: "died"}
 
 
-@pytest.mark.parametrize("asks_first", [True, False])
+@pytest.mark.parametrize("trouble", [None, "the disk is full"])
 @in_a_loop
-async def test_a_host_that_waits_for_a_confirmation_gets_exactly_one(asks_first):
+async def test_a_barrier_passes_only_with_the_replies_before_it(trouble):
     line = Line(DurableRequestQueue)
-    steps = [line.queue.confirm_promptly, line.queue.allow_checkpoint]
-    first, second = steps if asks_first else reversed(steps)
-    first(line.host)
-    assert not line.frames
-    second(line.host)
-    assert line.frames == [["stored"]]
     line.call(1)
+    earlier = line.queue.mark()
+    line.queue.hold_response(line.host, 1, OK, b"")
+    line.queue.hold_barrier(line.host)
+    line.queue.settle(earlier, None)
+    assert ["barrier_passed"] not in line.frames
+    line.queue.settle(line.queue.mark(), trouble)
+    assert line.frames.count(["barrier_passed"]) == 1
+    assert 1 in line.responses
+
+
+@in_a_loop
+async def test_a_barrier_gets_the_host_its_next_checkpoint_without_a_request():
+    line = Line(DurableRequestQueue)
+    line.queue.allow_checkpoint(line.host)
+    assert not line.frames
+    line.queue.hold_barrier(line.host)
+    line.call(1)
+    assert line.frames[0] == ["stored"]
     assert line.frames.count(["stored"]) == 1
 
 

@@ -142,6 +142,20 @@ def test_a_stop_with_a_reply_delivers_it_and_keeps_the_state(cluster, cls, durab
     assert len(cluster.events(kind="host_exited")) == 1
 
 
+class SlowTill(Till):
+    async def handle_call(self, request, sender, state):
+        await asyncio.sleep(2.5)
+        return super().handle_call(request, sender, state)
+
+
+def test_a_stop_waits_for_its_own_checkpoint_after_a_periodic_one(cluster):
+    till = child(SlowTill, name="till", recover=True)
+    shop = cluster.create_sandbox("shop", till, checkpoint=REPLY, node="alpha")
+    for peer in ("beta", "gamma"):
+        cluster.chaos.delay("alpha", peer, 0.02)
+    assert shop.call("till", "close") == "bye"
+
+
 def test_a_request_that_crashes_after_its_reply_is_tried_three_times(cluster):
     shop = cluster.create_sandbox("shop", child(Till, name="till", recover=True), checkpoint=REPLY)
     with pytest.raises(ProcessDied, match="too late"):

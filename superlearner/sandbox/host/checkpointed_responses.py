@@ -6,6 +6,7 @@ The instance holds the response until that checkpoint is stored; see `superlearn
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from collections.abc import Callable
 from typing import Any
 
@@ -25,9 +26,8 @@ class CheckpointedResponses:
         self._commit = GroupCommit()
         #: Returns whether the instance has confirmed all responses so far.
         self.all_confirmed = self._commit.idle
-        #: Callbacks that wait for the next checkpoint, and for the one that is being stored.
-        self._after_next: list[Callable[[], None]] = []
-        self._after_current: list[Callable[[], None]] = []
+        #: The callbacks of `save_then`, in the order of their barriers.
+        self._after_barriers: deque[Callable[[], None]] = deque()
 
     def write(self, frame: list[Any]) -> None:
         """Send a response; a checkpoint follows."""
@@ -43,25 +43,24 @@ class CheckpointedResponses:
 
     def save_then(self, then: Callable[[], None]) -> None:
         """Take a checkpoint; call `then` when the instance has released the responses that it covers."""
-        self._after_next.append(then)
+        # Not at the next ``stored``, which may be about an earlier, periodic checkpoint.
+        self._after_barriers.append(then)
         if self._commit.add_reply():
             self._loop.call_soon(self._take)
-        self._write(["confirm"])
+        self._write(["barrier"])
+
+    def barrier_passed(self) -> None:
+        """Handle the confirmation that the responses before the oldest barrier are released or refused."""
+        self._loop.call_soon(self._after_barriers.popleft())
 
     def stored(self) -> None:
         """Handle the confirmation that the last checkpoint is stored, or has failed."""
-        while self._after_current:
-            self._loop.call_soon(self._after_current.pop())
         if self._commit.end():
             self._take()
 
     def _take(self) -> None:
         self._commit.begin()
         self._save()
-        if self._after_next:
-            self._after_current += self._after_next
-            self._after_next = []
-            self._write(["confirm"])
 
 
 def running_handler() -> asyncio.Task[None] | None:

@@ -40,7 +40,7 @@ The host also sends, without a request:
 - ``["timer", id, running]``: a timer of its actor begins, or has finished;
 - ``["stop_hook", pending]``: whether its actor has an ``__actor_stop__`` that has yet to run;
 - ``["unsaved", seconds]``: a method begins although acknowledged calls are unsaved; their checkpoint is due by then;
-- ``["confirm"]``: send ``stored`` as soon as it is true, instead of with the next request;
+- ``["barrier"]``, which is held like a durable response, and then answered with ``["barrier_passed"]``;
 - ``["out", verb, number, sandbox, target, payload, timeout]``, a message to another sandbox. The verb is ``ask``,
   ``once``, ``cast``, ``send``, ``watch``, ``command``, or ``drop``, which cancels the request with that number.
 
@@ -344,6 +344,8 @@ class Host:
                 if self._started:
                     self._pong(mark)
                     self._checkpointer.resume()
+            case ["barrier_passed"] if self._checkpointed is not None:
+                self._checkpointed.barrier_passed()
             case ["take_values"] if self._started:
                 self._checkpointer.take_values()
             case ["copied"] if self._started:

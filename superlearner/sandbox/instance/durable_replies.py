@@ -10,6 +10,9 @@ from superlearner.sandbox.instance.services import NodeServices, ResponseCallbac
 from superlearner.sandbox.protocol.frames import FrameStream
 from superlearner.sandbox.protocol.statuses import OK, REFUSED, not_durable
 
+#: The number of a held barrier, which no request has. Its payload is the host to notify.
+_BARRIER = -1
+
 
 class DurableRequestQueue(RequestQueue):
     """Holds each response until a checkpoint taken after it is stored; see `superlearner.core.durability.replies`."""
@@ -17,17 +20,19 @@ class DurableRequestQueue(RequestQueue):
     def __init__(self, sandbox: str, epoch: int, node: NodeServices) -> None:
         super().__init__(sandbox, epoch, node)
         #: Number, status and payload of each held response.
-        self._gate: ReplyGate[tuple[int, int, bytes]] = ReplyGate()
+        self._gate: ReplyGate[tuple[int, int, Any]] = ReplyGate()
         #: Whether the next frame to the host must be preceded by ``stored``, which allows its next checkpoint.
         self._confirm_pending = False
-        #: Whether the host is waiting for ``stored``.
-        self._confirm_wanted = False
 
-    def hold_response(self, host: FrameStream, number: int, status: int, payload: bytes) -> None:
+    def hold_response(self, host: FrameStream, number: int, status: int, payload: Any) -> None:
         """Hold a response of the host."""
         self._gate.hold((number, status, payload))
         if self._confirm_pending:
             self._confirm(host)
+
+    def hold_barrier(self, host: FrameStream) -> None:
+        """Notify the host when its next checkpoint has settled all responses so far."""
+        self.hold_response(host, _BARRIER, OK, host)
 
     def hold_covered(self, host: FrameStream, number: int, status: int, payload: bytes) -> None:
         """Hold a response as long as the previous one; if that was refused, try another checkpoint."""
@@ -46,29 +51,29 @@ class DurableRequestQueue(RequestQueue):
             self._gate.stored(mark)
             self._release()
             return
-        for number, status, _ in self._gate.lost(mark):
+        for number, status, payload in self._gate.lost(mark):
+            if number == _BARRIER:
+                payload.write(["barrier_passed"])
+                continue
             _, _, target, *_ = self._inflight.get(number, (None, None, None))
             self.reply(number, REFUSED, not_durable(trouble, target, succeeded=status == OK))
 
     def _release(self) -> None:
-        for answer in self._gate.due():
-            self.reply(*answer)
+        for number, status, payload in self._gate.due():
+            if number == _BARRIER:
+                payload.write(["barrier_passed"])
+            else:
+                self.reply(number, status, payload)
 
     def allow_checkpoint(self, host: FrameStream) -> None:
         """Allow the host's next checkpoint: now if responses wait for it, else with the next request."""
-        if self._gate.wants_more or self._confirm_wanted:
+        if self._gate.wants_more:
             self._confirm(host)
         else:
             self._confirm_pending = True
 
-    def confirm_promptly(self, host: FrameStream) -> None:
-        """Send the next ``stored`` without waiting for a request."""
-        self._confirm_wanted = True
-        if self._confirm_pending:
-            self._confirm(host)
-
     def _confirm(self, host: FrameStream) -> None:
-        self._confirm_pending = self._confirm_wanted = False
+        self._confirm_pending = False
         host.write(["stored"])
 
     def _send(self, host: FrameStream, frame: list[Any], answer: ResponseCallback, came: float) -> None:
@@ -91,4 +96,4 @@ class DurableRequestQueue(RequestQueue):
         self._release()
 
     def _withdraw_held(self) -> list[tuple[int, int, Any]]:
-        return self._gate.lost(self._gate.mark())
+        return [held for held in self._gate.lost(self._gate.mark()) if held[0] != _BARRIER]

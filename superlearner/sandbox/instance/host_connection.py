@@ -369,8 +369,8 @@ class HostConnection:
                 self._on_manifest(manifest)
             case ["not_saved", number, reason]:
                 self._on_not_saved(number, reason)
-            case ["confirm"] if isinstance(self._requests, DurableRequestQueue):
-                self._requests.confirm_promptly(self.stream)
+            case ["barrier"] if isinstance(self._requests, DurableRequestQueue):
+                self._requests.hold_barrier(self.stream)
             case ["unsaved", seconds] if self._delay_timer is None and not self._requests.discards_replies:
                 self._delay_timer = self._loop.call_later(seconds, self._report_delay)
             case ["unhandled", number, count] if number in self._saves:
