@@ -7,9 +7,11 @@ from unittest import mock
 import pytest
 
 from superlearner.cluster.node import checkpoint_writer, departure
+from superlearner.cluster.node.commands import Commands
 from superlearner.cluster.node.departure import Departure
 from superlearner.core.durability.replies import Replication
 from superlearner.core.spec import Checkpoint
+from superlearner.errors import CheckpointFailed, StaleEpoch
 from tests.support.cluster.replica_kit import Node, disk_full, in_a_loop, until, version
 
 POLICY = Checkpoint(keep=2)
@@ -81,6 +83,43 @@ async def test_after_a_failed_sync_nothing_counts_as_written_until_it_is_synced(
 
 
 @in_a_loop
+async def test_retries_continue_after_an_instance_has_refused_one(tmp_path):
+    refusals = [StaleEpoch("shop", 1)]
+
+    async def complete_copies():
+        if refusals:
+            raise refusals.pop()
+        await alpha.writer.write(version(1), POLICY)
+
+    async with Node(tmp_path) as alpha:
+        files = alpha.use_state_directory()
+        alpha.own(POLICY, complete_copies=complete_copies)
+        with mock.patch.object(files, "put", disk_full):
+            await alpha.writer.write(version(1), POLICY)
+        await until(lambda: files.newest("shop") == (1, 1))
+
+
+@in_a_loop
+async def test_a_write_that_overlaps_a_failed_sync_does_not_end_the_failure(tmp_path):
+    async with Node(tmp_path) as alpha:
+        files = alpha.use_state_directory()
+        alpha.own(POLICY, complete_copies=mock.AsyncMock())
+        loop = asyncio.get_running_loop()
+        put = files.put
+
+        def put_after_the_failure(*arguments, **options):
+            asyncio.run_coroutine_threadsafe(until(alpha.event_kinds), loop).result()
+            put(*arguments, **options)
+
+        with mock.patch.object(os, "fsync", disk_full):
+            await alpha.writer.write(version(1), POLICY)
+            with mock.patch.object(files, "put", put_after_the_failure):
+                await alpha.writer.write(version(2, b"written in a thread"), POLICY)
+            assert "checkpoint_written" not in alpha.event_kinds()
+            assert (await alpha.writer.write(version(3), POLICY)).in_directory is False
+
+
+@in_a_loop
 async def test_retries_end_when_the_sandbox_has_left_the_node(tmp_path):
     async with Node(tmp_path) as alpha:
         files = alpha.use_state_directory()
@@ -104,6 +143,17 @@ async def test_a_checkpoint_is_written_when_no_thread_can_start(tmp_path):
 # -- Leaving
 
 
+def departure_of(node, save, epoch=1):
+    """Give a node an instance that takes its last checkpoint with `save`."""
+
+    async def fence():
+        node.instances.clear()
+
+    node.own(POLICY, epoch, leave=save, fence=fence, stop=mock.AsyncMock())
+    node.message_router = mock.AsyncMock()
+    return Departure(node, node.lease, mock.AsyncMock())
+
+
 async def leave(node, *, saving=0.0, retired=False):
     """Shut down a node with checkpoint 1, whose instance needs `saving` seconds for checkpoint 2."""
 
@@ -111,13 +161,8 @@ async def leave(node, *, saving=0.0, retired=False):
         await asyncio.sleep(saving)
         node.checkpoints.put(version(2))
 
-    async def fence():
-        node.instances.clear()
-
     node.checkpoints.put(version(1))
-    node.own(POLICY, leave=save, fence=fence, stop=mock.AsyncMock())
-    node.message_router = mock.AsyncMock()
-    return await Departure(node, node.lease, mock.AsyncMock()).leave(retired=retired)
+    return await departure_of(node, save).leave(retired=retired)
 
 
 @in_a_loop
@@ -158,3 +203,78 @@ async def test_a_node_without_a_lease_leaves_no_checkpoint(tmp_path):
         alpha.lease.end(now=True)
         assert await leave(alpha) == []
         assert files.newest("shop") is None
+
+
+@pytest.mark.parametrize("outcome", ["saved", "failed", "too slow"])
+@in_a_loop
+async def test_a_missing_last_checkpoint_is_reported(tmp_path, monkeypatch, outcome):
+    async def save(_limit):
+        if outcome == "failed":
+            raise CheckpointFailed("shop", "its host has died")
+        if outcome == "too slow":
+            await asyncio.Event().wait()
+
+    monkeypatch.setattr(departure, "_LAST_SAVE", 0.001 if outcome == "too slow" else 3600)
+    async with Node(tmp_path) as alpha:
+        await departure_of(alpha, save).leave(retired=False)
+        assert alpha.event_kinds() == ([] if outcome == "saved" else ["checkpoint_failed"])
+        assert alpha.lease.holds, "the last replies may still be sent"
+
+
+@pytest.mark.parametrize(("epoch", "excess", "left"), [(1, 0, True), (1, 1, False), (2, 0, False)])
+@in_a_loop
+async def test_the_control_plane_gets_only_an_instances_own_checkpoint_within_its_limit(
+    tmp_path, monkeypatch, epoch, excess, left
+):
+    last = version(1, b"base")
+    monkeypatch.setattr(departure, "MAX_LEFT_SIZE", last.total_size - excess)
+    async with Node(tmp_path) as alpha:
+        alpha.checkpoints.put(last)
+        found = await departure_of(alpha, mock.AsyncMock(), epoch).leave(retired=False)
+        assert found == ([last.plain()] if left else [])
+
+
+@in_a_loop
+async def test_a_directory_gets_a_last_checkpoint_of_any_size_even_after_a_failed_listing(
+    tmp_path, monkeypatch
+):
+    async def save(limit):
+        if version(1).size <= limit:
+            alpha.checkpoints.put(version(1))
+
+    monkeypatch.setattr(departure, "MAX_LEFT_SIZE", 1)
+    async with Node(tmp_path) as alpha:
+        files = alpha.use_state_directory()
+        files.newest = mock.Mock(side_effect=OSError("Stale file handle"))
+        await departure_of(alpha, save).leave(retired=False)
+        assert files.others("shop", ()) == [version(1)]
+
+
+@in_a_loop
+async def test_a_retirement_continues_when_its_caller_disconnects_and_the_worker_closes(
+    tmp_path, monkeypatch
+):
+    async def save(_limit):
+        await until(lambda: alpha.reports)  # the time of a worker that is not retired is over
+        alpha.checkpoints.put(version(2))
+
+    monkeypatch.setattr(departure, "_LAST_SAVE", 0.001)
+    monkeypatch.setattr(departure, "_LAST_SAVE_OF_RETIRED", 3600)
+    async with Node(tmp_path) as alpha:
+        alpha.checkpoints.put(version(1))
+        saving = mock.AsyncMock(side_effect=save)
+        alpha._departure = departure_of(alpha, saving)
+        retiring = asyncio.create_task(Commands(alpha).leave())
+        await asyncio.sleep(0)
+        retiring.cancel()
+        assert await alpha.leave() == [version(2).plain()]
+        saving.assert_awaited_once()
+
+
+@in_a_loop
+async def test_the_last_checkpoint_is_left_even_if_its_instance_fails_to_stop(tmp_path):
+    async with Node(tmp_path) as alpha:
+        alpha.checkpoints.put(version(1))
+        leaving = departure_of(alpha, mock.AsyncMock())
+        alpha.instances["shop", 1].stop.side_effect = ProcessLookupError
+        assert await leaving.leave(retired=True) == [version(1).plain()]

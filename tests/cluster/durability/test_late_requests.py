@@ -1,20 +1,28 @@
 """An object store may apply a request long after reporting that it failed; no acknowledged checkpoint may be lost."""
 
 import hashlib
-from contextlib import suppress
+from contextlib import closing, contextmanager, suppress
 from functools import partial
+from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
 from superlearner.cluster.storage.bucket import Bucket
 from superlearner.cluster.storage.bucket_checkpoints import ROOT, BucketCheckpoints, on_head
+from superlearner.cluster.storage.bucket_registry import BucketRegistry
+from superlearner.core.control.instructions import StartInstance
+from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.durability import conditional_writes as rules
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.conditional_writes import Tagged
 from superlearner.core.durability.segments import identify
+from superlearner.core.spec import Checkpoint, GroupSpec, SandboxSpec
 from superlearner.errors import StaleEpoch
+from tests.support.cluster.replica_kit import Node, in_a_loop, until
 
 FOLDER = "sandboxes/shop/folder"
 
@@ -60,7 +68,7 @@ class LateBucket(Bucket):
         yield self.objects[key]
 
     def keys(self, folder):
-        return [key for key in self.objects if key.startswith(folder)]
+        return [key for key in self.objects.copy() if key.startswith(folder)]
 
     def delete(self, keys):
         if chosen := list(keys):
@@ -157,3 +165,139 @@ def test_a_write_that_will_be_retried_deletes_nothing():
     files.put(version(1, 1), keep=1)
     bucket.catch_up()
     assert [one.intact for one in files.others("shop", ())] == [True]
+
+
+def test_a_missing_root_is_not_taken_for_the_destruction_of_a_sandbox():
+    bucket = LateBucket()
+    files = start(bucket, 1)
+    bucket.objects.clear()
+    with pytest.raises(OSError, match="head is missing"):
+        files.put(version(1, 1), keep=1)
+
+
+def test_a_late_write_is_refused_only_for_an_instance_that_was_replaced():
+    bucket = LateBucket()
+    files = start(bucket, 1)
+    for epoch in (1, 2):
+        files.put(version(epoch, 1, b"base"), keep=1)
+    successor = start(bucket, 3)
+    for epoch in (1, 2):
+        with pytest.raises(StaleEpoch):
+            files.put(version(epoch, 2), keep=1)
+    assert successor.others("shop", ()) == [version(2, 1, b"base")]
+
+
+@in_a_loop
+async def test_a_sandbox_can_still_write_after_another_has_started_on_its_node(tmp_path):
+    till = SimpleNamespace(spec=SandboxSpec("till"), epoch=1, start=mock.AsyncMock(return_value={}))
+    async with Node(tmp_path) as alpha:
+        alpha.writer = CheckpointWriter(alpha, start(LateBucket(), 1), retry=60)
+        alpha.own(Checkpoint())
+        alpha._departure = SimpleNamespace(started=False)
+        alpha.begin(till, StartInstance(till.spec, *alpha.peer, 1, stored=("sandboxes/till/folder", None)))
+        await until(lambda: alpha.reports)
+        assert (await alpha.replicate(version(1, 1), [])).in_directory
+
+
+# -- The registry
+
+
+def shop(application, epoch=1):
+    return SavedSandbox(SandboxSpec("shop", application), epoch)
+
+
+@contextmanager
+def owner(bucket):
+    with closing(BucketRegistry(bucket, term=3600)) as registry:
+        registry.lock()
+        registry.saved().result()
+        yield registry
+
+
+def after_a_crash(bucket):
+    """Return the sandboxes and groups that a successor would find now."""
+    copy = LateBucket()
+    copy.objects = bucket.objects.copy()
+    with owner(copy) as successor:
+        return successor.load_sandboxes() + successor.load_groups()
+
+
+@pytest.fixture
+def bucket(monkeypatch):
+    """A store with one sandbox, which is taken over without waiting."""
+    monkeypatch.setattr(rules, "safe_expiry", lambda _term: 0)
+    bucket = LateBucket()
+    bucket.objects.clear()
+    with owner(bucket) as registry:
+        registry.save_sandbox(shop(b"first"))
+    return bucket
+
+
+@pytest.mark.parametrize("failing", ["upload", "swap"])
+def test_a_failed_commit_keeps_the_previous_spec_until_its_retry(bucket, failing):
+    with owner(bucket) as registry:
+        bucket.failing = (failing,)
+        registry.save_sandbox(shop(b"second"))
+        with pytest.raises(OSError, match="504"):
+            registry.saved().result()
+        assert after_a_crash(bucket) == [shop(b"first")]
+        bucket.failing = ()
+        registry.saved().exception()  # this attempt may have begun during the outage
+        registry.saved().result()
+        assert after_a_crash(bucket) == [shop(b"second")]
+
+
+@pytest.mark.parametrize(("failing", "application"), [((), b"third"), (("upload",), b"second")])
+def test_a_change_during_a_commit_belongs_to_the_next_one(bucket, failing, application):
+    def upload_and_reload(key, content):
+        del bucket.upload
+        bucket.upload(key, content)
+        bucket.failing = failing
+        registry.save_sandbox(shop(b"third"))
+
+    with owner(bucket) as registry:
+        bucket.upload = upload_and_reload
+        registry.save_sandbox(shop(b"second"))
+        registry.saved().exception()
+    assert after_a_crash(bucket) == [shop(application)]
+
+
+def test_each_change_survives_a_crash_once_it_is_saved(bucket):
+    def saved():
+        registry.saved().result()
+        return after_a_crash(bucket)
+
+    with owner(bucket) as registry:
+        for epoch in (3, 2):
+            registry.save_sandbox(shop(b"first", epoch))
+            assert saved() == [shop(b"first", 3)]
+        registry.forget("shop", 3)
+        assert saved() == []
+        registry.save_group(group := SavedGroup(GroupSpec("site")))
+        assert saved() == [group]
+        registry.forget_group("site")
+        assert saved() == []
+        registry.save_sandbox(shop(b"first"))
+        assert saved() == [shop(b"first")]
+
+
+def test_the_target_of_a_migration_does_not_fence_its_source(bucket):
+    with owner(bucket) as registry:
+        source = BucketCheckpoints(bucket)
+        source.assign("shop", *registry.fence("shop", 1).result(), running=())
+        registry.save_sandbox(shop(b"first", epoch=2))
+        registry.fence("shop", None).result()
+        source.put(version(1, 1), keep=1)
+        assert source.others("shop", ()) == [version(1, 1)]
+
+
+def test_a_lost_head_is_reported_by_every_run_until_there_is_a_checkpoint(bucket):
+    bucket.delete(key for key in bucket.keys("sandboxes") if key.endswith("/head"))
+    files = BucketCheckpoints(bucket)
+    for epoch in (2, 3):
+        with owner(bucket) as registry:
+            assert registry.without_state == ["shop"]
+            files.assign("shop", *registry.fence("shop", epoch).result(), running=())
+    files.put(version(3, 1), keep=1)
+    with owner(bucket) as registry:
+        assert registry.without_state == []

@@ -2,6 +2,7 @@
 
 import errno
 import os
+import random
 import subprocess
 import sys
 from dataclasses import replace
@@ -21,6 +22,7 @@ from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.segments import identify
 from superlearner.core.durability.set_aside import SetAside, carried
 from superlearner.sandbox.state_files import StateFolder
+from tests.support.cluster import replica_kit
 from tests.support.cluster.cluster_kit import dask_by_hand, wait_for_nodes
 from tests.support.cluster.power_cut import wait_until
 from tests.support.cluster.replica_kit import state_of
@@ -97,6 +99,62 @@ def test_the_segments_of_both_versions_outlive_the_process(restart, folder):
     assert len(list(folder.glob("*.segments/*"))) == 3
     (folder / f"{local_name('shop')}.segments" / identify(b"layer 3").hex()).write_bytes(b"damaged")
     assert (restart().newest("shop"), list(folder.iterdir())) == ([], [])
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_any_sequence_of_states_drops_and_restarts_leaves_the_two_newest(restart, folder, states, seed):
+    chance = random.Random(seed)
+    payloads = [b"small", b"more than a page" * 300, state_of(states, b"large"), state_of(states, b"larger")]
+    base = state_of(states, b"base")
+    manifests = [(), (base,), (base, b"layer"), (b"another base",)]
+    store = restart()
+    epoch = 1
+    expected = []
+    for seq in range(50):
+        match chance.randrange(8):
+            case 0:
+                store.drop("shop")
+                epoch += 1
+                expected = []
+            case 1 | 2:
+                store = restart()
+        saved = replica_kit.version(
+            seq, *chance.choice(manifests), epoch=epoch, state=chance.choice(payloads)
+        )
+        store.put(saved)
+        expected = [saved, *expected[:1]]
+        assert [one.plain() for one in restart().newest("shop")] == [one.plain() for one in expected]
+        assert len(list(folder.glob("*.state"))) == sum(one.large for one in expected)
+
+
+def test_a_running_worker_keeps_as_many_versions_as_the_policy_allows(restart):
+    store = restart()
+    for seq in range(1, 6):
+        store.put(version(seq), keep=4)
+    assert [one.seq for one in store.newest("shop")] == [5, 4, 3, 2]
+
+
+def test_more_sandboxes_than_open_files_keep_their_own_states(restart, monkeypatch):
+    monkeypatch.setattr("superlearner.cluster.storage.local_replicas._MAX_OPEN", 3)
+    ids = ["shop", "hall", "till"]
+    store = restart()
+    for seq in range(3):
+        for id in ids:
+            store.put(CheckpointVersion.of(id, 1, seq, id.encode()))
+    for id in ids:
+        assert restart().newest(id) == store.newest(id)[:2]
+
+
+@pytest.mark.parametrize("newest", [2, 3])
+def test_a_kill_during_a_deletion_does_not_leave_the_older_version_alone(restart, monkeypatch, newest):
+    store = restart()
+    for seq in range(1, newest + 1):
+        store.put(version(seq))
+    with monkeypatch.context() as patch:
+        patch.setattr("superlearner.cluster.storage.local_replicas.delete", failing(SystemExit()))
+        with pytest.raises(SystemExit):
+            store.drop("shop")
+    assert restart().newest("shop") == [version(newest)]
 
 
 def test_a_kill_during_a_write_leaves_the_last_confirmed_version(restart, monkeypatch):

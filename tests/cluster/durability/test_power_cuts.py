@@ -4,6 +4,7 @@ import asyncio
 import errno
 import json
 import os
+import pickle
 import shutil
 import subprocess
 import sys
@@ -11,6 +12,7 @@ import threading
 from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
+from unittest import mock
 
 import psutil
 import pytest
@@ -18,11 +20,11 @@ import pytest
 import superlearner as sl
 from superlearner.cluster.control.registry_files import RegistryFiles
 from superlearner.cluster.node import checkpoint_writer
-from superlearner.cluster.storage import state_dir
+from superlearner.cluster.storage import staged_files, state_dir
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.cluster.storage.connection_file import find_connection
-from superlearner.cluster.storage.file_format import checkpoint_name, stored_versions
-from superlearner.cluster.storage.staged_files import StagedFiles
+from superlearner.cluster.storage.file_format import checkpoint_name, stored_versions, write_file
+from superlearner.cluster.storage.staged_files import StagedFiles, stages
 from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.durability.checkpoints import (
@@ -34,8 +36,10 @@ from superlearner.core.durability.checkpoints import (
 from superlearner.core.durability.segments import identify
 from superlearner.core.spec import GroupSpec, SandboxSpec
 from superlearner.errors import NotDurable, Unsupported
+from tests.support.cluster import replica_kit
 from tests.support.cluster.cluster_kit import awaiting, run
 from tests.support.cluster.power_cut import cut_power, wait_synced, wait_until
+from tests.support.cluster.replica_kit import disk_full
 
 COUNTER = "superlearner.cli.demo_app:Counter"
 REPLY, FSYNC = sl.Checkpoint(durability="reply"), sl.Checkpoint(fsync=True)
@@ -70,12 +74,15 @@ class Disk:
         finally:
             self.responsive.set()
 
+    def synced_names(self, folder):
+        return self._names.get(folder.stat().st_ino, set())
+
     def cut(self, *, lose_names=False):
         """Return a copy in which unsynced content is zeroed, and unsynced names may be missing."""
         shutil.rmtree(self._cut, ignore_errors=True)
         self._cut.mkdir()
         for path in sorted(self.state.rglob("*")):
-            if lose_names and path.name not in self._names.get(path.parent.stat().st_ino, ()):
+            if lose_names and path.name not in self.synced_names(path.parent):
                 continue
             copy = self._cut / path.relative_to(self.state)
             with suppress(FileNotFoundError):
@@ -138,6 +145,19 @@ def test_a_segment_whose_sync_failed_is_written_again(disk, files):
     assert restorable(disk.cut()) == with_segments(3)
 
 
+def test_a_second_sync_does_not_vouch_for_a_segment_whose_first_one_failed(disk, files):
+    first, second = (replica_kit.version(seq, b"base") for seq in (1, 2))
+    files.put(first, keep=1)
+    disk.error = OSError("the disk has dropped its pages")
+    with pytest.raises(OSError, match="dropped"):
+        files.sync("shop")
+    next(disk.state.rglob("*.segment")).write_bytes(b"")
+    disk.error = None
+    files.put(second, keep=1)
+    files.sync("shop")
+    assert restorable(disk.cut()) == second
+
+
 @pytest.mark.parametrize("version", [version, with_segments])
 @pytest.mark.parametrize("lose_names", [False, True])
 def test_the_last_synced_checkpoint_survives_rewrites_and_new_owners(disk, files, lose_names, version):
@@ -153,6 +173,111 @@ def test_the_last_synced_checkpoint_survives_rewrites_and_new_owners(disk, files
         assert files.last_synced("shop") == synced.version
     files.trim("shop", keep=1)
     assert files.others("shop", ()) == [newest]
+
+
+@pytest.mark.parametrize("how", ["written again", "in the background"])
+def test_a_checkpoint_that_is_synced_later_survives_with_its_segments(disk, files, how):
+    files.put(with_segments(1), keep=1)
+    files.trim("shop", keep=1)
+    files.forget_ended(())
+    if how == "written again":
+        files.put(with_segments(1), keep=1, sync=True)
+    else:
+        files.sync("shop")
+    assert CheckpointFiles(disk.cut(lose_names=True)).others("shop", ()) == [with_segments(1)]
+
+
+@pytest.mark.parametrize("spec", ["new", "replaced", "of a namesake"])
+def test_a_synced_checkpoint_does_not_rely_on_the_control_plane_to_sync_its_spec(disk, files, spec):
+    if spec != "new":
+        files.put(version(1), keep=1, sync=True)
+    path = disk.state / "sandboxes" / "shop" / "spec"
+    if spec == "replaced":
+        path = stages(path)[0]
+    else:
+        with locked(disk.state) as directory:
+            directory.forget("shop", None)
+        path.parent.mkdir()
+    kept = SavedSandbox(SandboxSpec("shop", b"new"), 1)
+    write_file(path, pickle.dumps(tuple(kept)))
+    files.put(version(2), keep=1, sync=True)
+    assert StateDirectory(disk.cut(lose_names=True)).load_sandboxes() == [kept]
+
+
+def test_a_spec_that_was_recovered_after_a_kill_survives_a_power_cut(disk, files):
+    path = disk.state / "sandboxes" / "till" / "spec"
+    path.parent.mkdir()
+    kept = SavedSandbox(SandboxSpec("till"), 2)
+    write_file(stages(path)[0], pickle.dumps(tuple(kept)))
+    with locked(disk.state):
+        assert disk.synced_names(path.parent) == {"spec"}
+    assert kept in StateDirectory(disk.cut()).load_sandboxes()
+
+
+def test_a_power_cut_undoes_no_creation_or_destruction(disk):
+    path = disk.state / "nested"
+    with locked(path) as directory:
+        directory.save_sandbox(SavedSandbox(SandboxSpec("shop"), 1))
+        directory.save_group(SavedGroup(GroupSpec("site")))
+    for created in (
+        disk.state,
+        path,
+        path / "sandboxes",
+        path / "sandboxes" / "shop",
+        path / "groups" / "site",
+    ):
+        assert created.name in disk.synced_names(created.parent)
+    with locked(path) as directory:
+        directory.forget("shop", 1)
+        directory.forget_group("site")
+    assert not disk.synced_names(path / "sandboxes")
+    assert not disk.synced_names(path / "groups")
+
+
+def test_a_replacement_that_waits_for_the_disk_revives_no_group(disk):
+    with locked(disk.state) as directory:
+        directory.save_group(SavedGroup(GroupSpec("site")))
+    with closing(directory), disk.stalled():
+        directory.lock()
+        directory.save_group(SavedGroup(GroupSpec("site"), ("shop",)))
+        directory.forget_group("site")
+    assert directory.load_groups() == []
+
+
+def test_a_spec_that_is_outdated_while_it_waits_for_the_disk_is_kept(disk, files, monkeypatch):
+    def fail_to_reload(_folder):
+        with monkeypatch.context() as patch:
+            patch.setattr(staged_files, "write_file", disk_full)
+            with suppress(OSError):
+                directory.save_sandbox(SavedSandbox(SandboxSpec("shop", b"new"), 2))
+
+    kept = SavedSandbox(SandboxSpec("shop"), 2)
+    monkeypatch.setattr(staged_files, "sync_folder", fail_to_reload)
+    with closing(StateDirectory(disk.state)) as directory:
+        directory.save_sandbox(kept)
+    assert directory.load_sandboxes() == [kept]
+    assert "shop" in directory.outdated
+
+
+def test_a_spec_is_synced_when_no_thread_can_start(disk, files):
+    kept = SavedSandbox(SandboxSpec("shop"), 2)
+    with (
+        mock.patch.object(threading.Thread, "start", side_effect=RuntimeError),
+        locked(disk.state) as directory,
+    ):
+        directory.save_sandbox(kept)
+    assert StateDirectory(disk.cut()).load_sandboxes() == [kept]
+
+
+def test_only_the_owner_of_a_directory_records_an_orderly_stop(disk, monkeypatch):
+    with locked(disk.state) as directory:
+        with pytest.raises(sl.InvalidSpec, match="in use"), locked(disk.state):
+            pass
+        running = shutil.copytree(disk.state, disk.state.with_name("running"))
+    monkeypatch.setattr(state_dir, "machine_id", lambda: "another boot")
+    for path, rebooted in {running: True, disk.state: False}.items():
+        with locked(path) as directory:
+            assert directory.rebooted == rebooted
 
 
 def test_only_damage_to_an_unsynced_file_counts_as_a_power_cut(disk, files):

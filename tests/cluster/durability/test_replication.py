@@ -16,6 +16,7 @@ from superlearner.cluster.node.state_copies import BLOCKS_AHEAD
 from superlearner.core.durability import replies
 from superlearner.core.durability.checkpoints import CheckpointVersion, DamagedCheckpoint, TornCheckpoint
 from superlearner.core.durability.replies import Replication, why_not_durable
+from superlearner.core.durability.set_aside import SetAside
 from superlearner.core.instance.decisions import Interrupted
 from superlearner.core.spec import Checkpoint
 from superlearner.sandbox.state_files import BLOCK, StateFolder
@@ -179,6 +180,27 @@ async def test_only_replies_skip_a_slow_peer_once_the_directory_has_it(
 
 
 @in_a_loop
+async def test_replies_skip_a_slow_peer_once_another_has_it(tmp_path, monkeypatch):
+    monkeypatch.setattr(replies, "OPTIONAL_TIMEOUT", 0.001)
+    monkeypatch.setattr(replies, "REQUIRED_TIMEOUT", 3600)
+    async with Node(tmp_path) as alpha, Node(tmp_path, "beta") as beta, Node(tmp_path, "gamma") as gamma:
+        stall(gamma)
+        copies = await alpha.replicate(version(1, b"base"), [beta.peer, gamma.peer], replies_wait=True)
+        assert copies == Replication(("beta",))
+        await until(lambda: alpha.peers.silent.choose((gamma.peer,), needed=False))
+
+
+@in_a_loop
+async def test_the_directory_keeps_only_two_versions_of_a_large_state(tmp_path):
+    async with Node(tmp_path) as alpha:
+        files = alpha.use_state_directory()
+        state = state_of(alpha.states)
+        for seq in (1, 2, 3):
+            await alpha.replicate(version(seq, state=state), [])
+    assert [one.seq for one in files.others("shop", ())] == [3, 2]
+
+
+@in_a_loop
 async def test_a_peer_that_times_out_is_no_replica(tmp_path, monkeypatch):
     monkeypatch.setattr(replies, "REQUIRED_TIMEOUT", 0.02)
     async with Node(tmp_path) as alpha, Node(tmp_path, "beta") as beta:
@@ -252,6 +274,49 @@ async def test_a_peer_confirms_no_replica_whose_segment_was_deleted(tmp_path, ow
         for one in later:
             copies = await alpha.replicate(one, [beta.peer])
             assert bool(copies.nodes) == beta.checkpoints.newest("shop")[0].intact == owner_has_it
+
+
+@in_a_loop
+async def test_a_deleted_segment_is_copied_again_although_other_replicas_are_intact(tmp_path):
+    async with Node(tmp_path) as alpha, Node(tmp_path, "beta") as beta:
+        base = state_of(alpha.states, b"base")
+        await alpha.replicate(version(1), [beta.peer])
+        await alpha.replicate(version(2, base), [beta.peer])
+        delete(beta.checkpoints.newest("shop")[0].segments[0])
+        assert (await alpha.replicate(version(3, base), [beta.peer])).nodes == ("beta",)
+        assert beta.checkpoints.newest("shop")[0].intact
+
+
+@in_a_loop
+async def test_a_segment_that_was_deleted_long_ago_is_copied_again_for_each_sandbox(tmp_path):
+    async with Node(tmp_path) as alpha, Node(tmp_path, "beta") as beta:
+        base = state_of(alpha.states, b"base")
+        for id in ("till", "shop"):
+            await alpha.replicate(replace(version(1, base), sandbox=id), [beta.peer])
+        delete(beta.checkpoints.newest("shop")[0].segments[0])
+        os.utime(beta.states.path, (1, 1))
+        for id in ("till", "shop"):
+            await alpha.replicate(replace(version(2, base), sandbox=id), [beta.peer])
+            assert beta.checkpoints.newest(id)[0].intact
+
+
+@in_a_loop
+async def test_a_replica_follows_segments_that_change_stay_and_return(tmp_path):
+    async with Node(tmp_path) as alpha, Node(tmp_path, "beta") as beta:
+        for seq, segments in enumerate([b"a b", b"a c", b"a c", b"c a", b"", b"a b"], 1):
+            saved = version(seq, *segments.split())
+            await alpha.replicate(saved, [beta.peer])
+            assert beta.checkpoints.newest("shop")[0].plain() == saved.plain()
+
+
+@in_a_loop
+async def test_a_slow_copy_outlasts_the_replication_of_a_later_checkpoint(tmp_path):
+    async with Node(tmp_path) as alpha, Node(tmp_path, "beta") as beta, Node(tmp_path, "gamma") as gamma:
+        resumed = stall(beta)
+        slow = asyncio.create_task(alpha.replicate(version(1, b"base"), [beta.peer]))
+        await alpha.replicate(version(2), [gamma.peer])
+        resumed.set()
+        assert (await slow).nodes == ("beta",)
 
 
 @in_a_loop
@@ -413,3 +478,26 @@ async def test_own_replicas_are_not_offered_if_the_directory_has_a_newer_one(tmp
         assert alpha.own_checkpoints("shop") == [version(2), version(1)]
         files.put(version(3), keep=3)
         assert alpha.own_checkpoints("shop") == []
+
+
+@in_a_loop
+async def test_a_later_epoch_is_newer_although_its_numbers_start_again(tmp_path):
+    async with Node(tmp_path) as alpha, Node(tmp_path, "beta") as beta:
+        alpha.checkpoints.put(version(5))
+        for epoch in (2, 3):
+            beta.checkpoints.put(version(5, epoch=epoch, state=state_of(beta.states, b"epoch %d" % epoch)))
+        alpha.use_state_directory().put(version(1, epoch=4), keep=3)
+        assert alpha.own_checkpoints("shop") == []
+        found = await alpha.fetch("shop", [beta.peer])
+        assert [bytes(one.payload) for one in found] == [b"state 1", b"epoch 3", b"epoch 2", b"state 5"]
+
+
+@in_a_loop
+async def test_a_node_lists_what_its_newest_checkpoint_has_set_aside(tmp_path):
+    aside = SetAside()
+    aside.add(version(1))
+    async with Node(tmp_path) as alpha:
+        alpha.checkpoints.put(version(2))
+        alpha.checkpoints.put(aside.attach(version(3)))
+        listed = await Commands(alpha).held("shop")
+        assert [(one.seq, one.set_aside) for one in listed] == [(3, False), (2, False), (1, True)]

@@ -15,6 +15,7 @@ from superlearner.cluster.storage.staged_files import read_newest, recover, stag
 from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.durability.checkpoints import DamagedCheckpoint, UnreadableCheckpoint
+from superlearner.core.durability.set_aside import SetAside
 from superlearner.core.spec import GroupSpec, SandboxSpec
 from superlearner.errors import CheckpointFailed
 from superlearner.sandbox.state_files import StateFolder, host_file, read_snapshot, write_snapshot
@@ -181,6 +182,53 @@ def test_a_failed_write_outdates_a_spec_only_if_its_application_has_changed(
     with next_run() as directory:
         assert directory.load_sandboxes() == [SHOP]
         assert directory.outdated == outdated
+
+
+@pytest.mark.parametrize("synced", [False, True])
+def test_an_outdated_spec_stands_in_for_a_damaged_one_only_until_that_is_synced(next_run, synced):
+    reloaded = SavedSandbox(SandboxSpec("shop", b"new"), epoch=1)
+    with next_run() as directory, mock.patch.object(os, "write", disk_full):
+        RegistryFiles(directory).save(reloaded)
+    if synced:
+        with next_run() as directory:
+            directory.save_sandbox(reloaded)
+    (directory.folder("shop") / "spec").write_bytes(b"torn")
+    assert directory.load_sandboxes() == ([] if synced else [SHOP])
+
+
+def test_a_damaged_checkpoint_hides_none_that_was_set_aside(tmp_path, next_run, files):
+    aside = SetAside()
+    aside.add(version(1))
+    for seq in (2, 3):
+        files.put(aside.attach(version(seq)), keep=3)
+    flip_last_bit(next(tmp_path.rglob("1-3.checkpoint")))
+    with next_run() as directory:
+        assert [one.seq for one in directory.checkpoints("shop") if one.set_aside] == [1]
+
+
+def test_a_failed_write_of_new_segments_costs_none_that_are_needed_again(files):
+    files.put(version(1, b"base"), keep=1)
+    with mock.patch.object(os, "write", disk_full), pytest.raises(OSError, match="No space"):
+        files.put(version(2, b"another base"), keep=1)
+    files.put(version(3, b"base"), keep=1)
+    files.sync("shop")
+    files.trim("shop", keep=1)
+    assert files.others("shop", ()) == [version(3, b"base")]
+
+
+def test_an_unfinished_promotion_is_found_among_other_sandboxes(next_run):
+    with next_run() as directory:
+        directory.save_sandbox(SavedSandbox(SandboxSpec("hall"), epoch=1))
+        directory.mark_move("shop", "open")
+    assert directory.unfinished_moves() == {"shop": "open"}
+
+
+def test_a_cleared_directory_restores_nothing(next_run):
+    with next_run() as directory:
+        directory.save_group(GROUP)
+    directory.clear()
+    with next_run() as directory:
+        assert directory.load_sandboxes() + directory.load_groups() == []
 
 
 @pytest.mark.parametrize("destroyed", [False, True])

@@ -255,6 +255,36 @@ def test_an_unreadable_sandbox_that_was_set_aside_outlives_later_runs(place):
     assert set(place.segments()) == {(1, 4)}
 
 
+def test_unreadable_sandboxes_affect_neither_each_other_nor_an_intact_one(place):
+    first = place.registry()
+    for spec in (SandboxSpec("bank"), SandboxSpec("hall"), SHOP):
+        first.save_sandbox(SavedSandbox(spec, 1))
+    first.close()
+    remote = isinstance(place.location, Bucket)
+    keys = place.location.keys("sandboxes") if remote else map(Path.as_posix, place.location.rglob("spec"))
+    for key in [key for key in keys if "/spec" in key and "/shop/" not in key]:
+        place.remove(key)
+
+    second = place.registry()
+    assert second.load_sandboxes() == [SavedSandbox(SHOP, 1)]
+    assert [id for id in ("shop", "bank", "bank", "hall") if second.set_aside(id)] == ["bank", "hall"]
+
+
+def test_the_newest_checkpoint_counts_even_if_an_older_one_is_written_last(place):
+    registry = place.registry()
+    files = place.start(registry, 1)
+    aside = SetAside()
+    aside.add(place.version(1, 1))
+    older = place.version(1, 2)
+    for version in (older, replace(aside.attach(place.version(1, 3)), at=2.0), older):
+        files.put(version, 3)
+    assert files.newest("shop") == (1, 3)
+    listed = registry.checkpoints("shop")
+    assert [(one.seq, one.set_aside) for one in listed] == [(3, False), (2, False), (1, True)]
+    registry.close()
+    assert place.registry().stored_at("shop") == listed[0].at
+
+
 # -- Only a bucket
 
 

@@ -8,6 +8,8 @@ import random
 import pytest
 
 from superlearner.cluster.client.transport import InstanceAddress
+from superlearner.cluster.node import message_router
+from superlearner.cluster.node.locators import LocalLocator
 from superlearner.cluster.node.message_receiver import FENCED, MessageReceiver
 from superlearner.cluster.node.message_router import MAX_SENDERS, MessageRouter, OutgoingMessages
 from superlearner.cluster.node.message_sender import (
@@ -19,10 +21,18 @@ from superlearner.cluster.node.message_sender import (
 )
 from superlearner.cluster.wire.channel import ChannelClosed
 from superlearner.core.durability.stamps import Stamps
+from superlearner.core.retry import MAX_DEATHS
 from superlearner.errors import NoSandbox
 from superlearner.sandbox.instance.backlog import Backlog
 from superlearner.sandbox.pickling.payload import loads
-from superlearner.sandbox.protocol.statuses import REFUSED, process_died, stale_epoch
+from superlearner.sandbox.protocol.statuses import (
+    OK,
+    REFUSED,
+    overloaded,
+    overtaking,
+    process_died,
+    stale_epoch,
+)
 from tests.support.cluster.cluster_kit import run
 from tests.support.cluster.replica_kit import in_a_loop
 
@@ -37,6 +47,7 @@ class Box:
         self.quiet = False
         self.got = []
         self.order = []
+        self.frames = []
         self.open = {}
 
     def request(self, frame, answer):
@@ -48,6 +59,7 @@ class Box:
         if verb == "unwatch":
             self.got.append((verb, target))
             return
+        self.frames.append(frame)
         self.order.append(target[0] if verb == "once" else target)
         self.got.append((verb, body))
         if verb in ("ask", "once", "watch"):
@@ -641,3 +653,267 @@ async def test_a_late_refusal_lets_no_message_overtake_a_refused_one():
     for seq in (1, 2, 3):
         receive(generation=3, seq=seq)
     assert box.order == [1, 2, 3]
+
+
+# -- Calls with request ids
+
+DIED = process_died("killed", "counter", bystander=False)
+BYSTANDER = process_died("killed", "counter", bystander=True)
+
+
+async def fail(world, *refusals):
+    """Let the next attempts end with these refusals."""
+    await world.settle()
+    for refusal in refusals:
+        world.box.answer_all(REFUSED, refusal)
+        await world.settle()
+
+
+@pytest.mark.parametrize("failure", [DIED, BYSTANDER, FENCED, overtaking()])
+@in_a_loop
+async def test_a_call_that_may_have_run_keeps_its_stamp_and_its_unknown_outcome(failure):
+    world = World()
+    world.send("once", b"charge", number=1)
+    await fail(world, failure, overtaking(), overloaded("its queue is full"))
+    may_have_run = failure != overtaking()
+    _, series, stamps, retried = zip(*(frame[3] for frame in world.box.frames), strict=True)
+    assert series[0] < series[1] < series[2]
+    assert len(set(stamps)) == (1 if may_have_run else 3)
+    assert retried == (False, may_have_run, may_have_run)
+    _, (code, *_) = world.answers[1]
+    assert code == ("no_connection" if may_have_run else "overloaded")
+    assert world.sender.held == 0
+
+
+@in_a_loop
+async def test_a_call_carries_its_timeout_and_a_stamp_of_the_current_epoch():
+    world = World()
+    world.move()
+    world.send("once", b"", number=1, timeout=3600)
+    await world.settle()
+    [(_, _, _, (_, _, stamp, _), _, timeout)] = world.box.frames
+    assert stamp > world.stamps.issue(world.old.epoch)
+    assert 0 < timeout < 3601
+
+
+@in_a_loop
+async def test_a_call_is_given_up_only_for_the_deaths_that_it_may_have_caused():
+    world = World()
+    world.send("once", b"", number=1)
+    await fail(world, BYSTANDER, FENCED, *[DIED] * (MAX_DEATHS - 1))
+    assert not world.answers
+    await fail(world, DIED)
+    assert world.answers == {1: [REFUSED, DIED]}
+
+
+@pytest.mark.parametrize("then", ["refused", "cut", "died", "answered"])
+@in_a_loop
+async def test_a_cancelled_call_is_not_sent_again_and_tells_whether_it_may_have_run(then):
+    world = World()
+    call = world.send("once", b"", number=1)
+    await world.settle()
+    world.sender.stop_sending(call)
+    responses = {
+        "refused": [REFUSED, stale_epoch("moving")],
+        "died": [REFUSED, DIED],
+        "answered": [OK, b"done"],
+    }
+    if then == "cut":
+        world.route.cut()
+    else:
+        world.box.answer_all(*responses[then])
+    await world.settle()
+    assert len(world.box.got) == 1
+    if then in ("refused", "cut"):
+        assert loads(world.answers[1][1]).may_have_run == (then == "cut")
+    else:
+        assert world.answers[1] == responses[then]
+
+
+@pytest.mark.parametrize("ending", ["answered", "retried", "timed out", "its caller died"])
+@in_a_loop
+async def test_messages_for_a_new_address_wait_for_a_call_that_may_need_a_retry(ending):
+    world = World()
+    call = world.send("once", b"call", number=1)
+    await world.settle()
+    world.move()
+    world.send("cast", b"cast")
+    await world.settle()
+    assert not world.box.got
+    match ending:
+        case "answered":
+            world.old.answer_all()
+        case "retried":
+            world.old.answer_all(REFUSED, FENCED)
+        case "timed out":
+            world.sender.cancel(call)
+        case "its caller died":
+            world.sender.close()
+    await world.settle()
+    assert [body for _, body in world.box.got] == ([b"call", b"cast"] if ending == "retried" else [b"cast"])
+
+
+# -- Order across connections and hosts
+
+
+@in_a_loop
+async def test_the_loss_of_a_former_node_spares_the_messages_to_the_current_one():
+    world = World()
+    world.send("cast", b"first")
+    await world.settle()
+    former = world.route
+    world.route = PeerChannel(world)
+    world.move()
+    world.send("ask", b"call", number=1)
+    await world.settle()
+    world.move()
+    world.send("cast", b"last")
+    former.cut()
+    world.old.answer_all()
+    await world.settle()
+    assert world.answers == {1: [OK, b"done"]}
+    assert world.box.got == [("cast", b"last")]
+
+
+@pytest.mark.parametrize("located", [False, True])
+@pytest.mark.parametrize("order", ["accepted, refused", "refused, accepted"])
+@in_a_loop
+async def test_a_follow_up_waits_for_the_last_of_several_casts(located, order):
+    world = World()
+    world.route.post = lambda *_: None  # the test confirms them
+    first = world.send("cast", b"first")
+    last = world.send("cast", b"last")
+    if located:
+        await world.settle()
+    followed = asyncio.Event()
+    world.sender.after(followed.set)
+    await world.settle()
+    for response in order.split(", "):
+        if response == "accepted":
+            world.sender.accepted(first.seq)
+        else:
+            world.sender.refused(last.generation, last.seq)
+    await world.settle()
+    assert not followed.is_set()
+    assert not world.sender.idle
+    assert world.sender.undelivered == 1
+    world.sender.accepted(last.seq)
+    assert followed.is_set()
+
+
+@in_a_loop
+async def test_a_refused_cast_is_not_confirmed_and_ends_earlier_generations_too():
+    box = Box()
+    pushed = []
+    receiver = MessageReceiver(lambda *_: box, lambda: True, pushed.append)
+    for generation, box.moved in [(2, True), (1, False)]:
+        receiver.handle(("cast", 0, 1, generation, 7, "bank", "shop", 1, "counter", b"", None))
+        await asyncio.sleep(0)
+    assert pushed == [("refused", 1, 2, 7)]
+    assert not box.got
+
+
+async def reconnect_with_a_cast_in_flight(world):
+    """Return a cast that is unconfirmed on a closing connection, while a later one waits for the next."""
+    world.send("cast", b"first")
+    await world.settle()
+    in_flight = world.send("cast", b"second")
+    world.route.broken = True
+    world.send("cast", b"third")
+    await world.settle()
+    return in_flight
+
+
+@in_a_loop
+async def test_no_cast_overtakes_one_that_may_still_be_refused():
+    world = World()
+    in_flight = await reconnect_with_a_cast_in_flight(world)
+    world.sender.refused(in_flight.generation, in_flight.seq)
+    await world.settle()
+    assert [body for _, body in world.box.got] == [b"first", b"second", b"third"]
+
+
+class Neighbours(World):
+    """Sandboxes on one node, with a router between them. Lookups wait for the gate."""
+
+    def __init__(self):
+        super().__init__()
+        self.may_answer = True
+        self.deferred = []
+        self.router = MessageRouter(
+            self.find, lambda: self.may_answer, lambda _: LocalLocator(self._look_up), self._defer
+        )
+
+    async def _look_up(self, *_):
+        await self.gate.wait()
+        return "alpha", "here", self.box.epoch
+
+    def _defer(self, action):
+        self.deferred.append(action)
+        return True
+
+    def host(self, sandbox):
+        return self.router.outgoing(sandbox, self._answer, lambda _: None)
+
+
+def frame(verb, number=0, to="shop"):
+    return [verb, number, to, "counter", b"", None]
+
+
+@in_a_loop
+async def test_a_reply_waits_for_the_lease_and_for_earlier_casts_to_its_caller():
+    world = Neighbours()
+    world.host("bank").take(frame("ask", 1))
+    await world.settle()
+    world.gate.clear()
+    world.box.outgoing = world.host("shop")
+    world.box.outgoing.take(frame("cast", to="bank"))
+    world.may_answer = False
+    world.box.answer_all()
+    world.may_answer = True
+    world.deferred.pop()()
+    await world.settle()
+    assert not world.answers
+    world.gate.set()
+    await world.settle()
+    assert world.answers == {1: [OK, b"done"]}
+
+
+@pytest.mark.parametrize("verb", ["drop", "stop_sending"])
+@in_a_loop
+async def test_a_host_can_withdraw_a_call_that_is_still_queued(verb):
+    world = Neighbours()
+    bank = world.host("bank")
+    for sent in (frame("once", 1), frame("cast"), frame(verb, 1)):
+        bank.take(sent)
+    await world.settle()
+    assert world.box.got == [("cast", b"")]
+    assert [loads(body).may_have_run for _, body in world.answers.values()] == (
+        [] if verb == "drop" else [False]
+    )
+
+
+@in_a_loop
+async def test_a_host_with_many_senders_gets_every_reply(monkeypatch):
+    monkeypatch.setattr(message_router, "MAX_SENDERS", 1)
+    world = Neighbours()
+    bank = world.host("bank")
+    bank.take(frame("ask", 1))
+    bank.take(frame("cast", to="hall"))
+    await world.settle()
+    world.box.answer_all()
+    await world.settle()
+    assert world.answers == {1: [OK, b"done"]}
+
+
+@pytest.mark.parametrize(("located", "dropped"), [(True, {}), (False, {"shop": 4})])
+@in_a_loop
+async def test_a_closing_node_counts_the_undelivered_casts_and_sends_of_all_hosts(located, dropped):
+    world = Neighbours()
+    if not located:
+        world.gate.clear()
+    for host in (world.host("bank"), world.host("hall")):
+        for sent in (frame("cast"), frame("ask", 1), frame("send")):
+            host.take(sent)
+    await world.settle()
+    assert await world.router.close() == dropped
