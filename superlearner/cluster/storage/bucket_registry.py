@@ -293,7 +293,8 @@ class BucketRegistry:
     def saved(self) -> Future[None]:
         """Return a future for the commit of all changes so far; it raises `OSError` if that attempt fails."""
         with self._changed:
-            if self._saved.done() and self.failure is not None:
+            # A retry in the background clears `failure`, but not the future of the attempt that failed.
+            if self._saved.done() and (self.failure is not None or self._saved.exception()):
                 self._change()
             return self._saved
 

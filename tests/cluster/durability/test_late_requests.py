@@ -22,6 +22,7 @@ from superlearner.core.durability.conditional_writes import Tagged
 from superlearner.core.durability.segments import identify
 from superlearner.core.spec import Checkpoint, GroupSpec, SandboxSpec
 from superlearner.errors import StaleEpoch
+from tests.support.cluster.power_cut import wait_until
 from tests.support.cluster.replica_kit import Node, in_a_loop, until
 
 FOLDER = "sandboxes/shop/folder"
@@ -244,6 +245,18 @@ def test_a_failed_commit_keeps_the_previous_spec_until_its_retry(bucket, failing
         bucket.failing = ()
         registry.saved().exception()  # this attempt may have begun during the outage
         registry.saved().result()
+        assert after_a_crash(bucket) == [shop(b"second")]
+
+
+def test_a_change_counts_as_saved_once_a_retry_in_the_background_has_committed_it(bucket, monkeypatch):
+    monkeypatch.setattr("superlearner.cluster.storage.bucket_registry.RETRY", 0.01)
+    with owner(bucket) as registry:
+        bucket.failing = ("swap",)
+        registry.save_sandbox(shop(b"second"))
+        assert registry.saved().exception()
+        bucket.failing = ()
+        wait_until(lambda: registry.failure is None)
+        assert registry.saved().exception() is None
         assert after_a_crash(bucket) == [shop(b"second")]
 
 
