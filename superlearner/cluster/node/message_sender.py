@@ -399,6 +399,8 @@ class MessageSender:
         for message in sorted(back, key=lambda m: m.seq):
             self._sent.pop(message.seq, None)
             self._retry(message)
+        # Later messages may have been queued first, and `after` relies on the order of casts and sends.
+        self._queue = dict(sorted(self._queue.items()))
         self._signal_room()
         self._end_if_done()
 

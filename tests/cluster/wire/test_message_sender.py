@@ -833,6 +833,26 @@ async def test_no_cast_overtakes_one_that_may_still_be_refused():
     assert [body for _, body in world.box.got] == [b"first", b"second", b"third"]
 
 
+@in_a_loop
+async def test_a_follow_up_waits_for_a_cast_that_is_refused_after_a_later_one_was_queued():
+    world = World()
+    world.send("once", b"call", number=1)
+    await world.settle()
+    world.gate.clear()
+    world.box.answer_all(REFUSED, DIED)
+    world.move()
+    world.send("cast", b"earlier")
+    arrived = []
+    world.sender.after(lambda: arrived.extend(world.box.got))
+    await asyncio.sleep(0)  # the failure of the call is known, the refusal of the cast not yet
+    for _ in range(2):
+        world.send("cast", b"later")
+        await world.settle()
+    world.gate.set()
+    await world.settle()
+    assert ("cast", b"earlier") in arrived
+
+
 class Neighbours(World):
     """Sandboxes on one node, with a router between them. Lookups wait for the gate."""
 
