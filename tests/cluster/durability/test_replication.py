@@ -194,6 +194,7 @@ async def test_replies_skip_a_slow_peer_once_another_has_it(tmp_path, monkeypatc
 async def test_the_directory_keeps_only_two_versions_of_a_large_state(tmp_path):
     async with Node(tmp_path) as alpha:
         files = alpha.use_state_directory()
+        alpha.own(Checkpoint(keep=4))
         state = state_of(alpha.states)
         for seq in (1, 2, 3):
             await alpha.replicate(version(seq, state=state), [])
