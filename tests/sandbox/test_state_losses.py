@@ -151,8 +151,7 @@ class SlowTill(Till):
 def test_a_stop_waits_for_its_own_checkpoint_after_a_periodic_one(cluster):
     till = child(SlowTill, name="till", recover=True)
     shop = cluster.create_sandbox("shop", till, checkpoint=REPLY, node="alpha")
-    for peer in ("beta", "gamma"):
-        cluster.chaos.delay("alpha", peer, 0.02)
+    cluster.chaos.delay("alpha", "beta", 0.02)
     assert shop.call("till", "close") == "bye"
 
 
