@@ -10,7 +10,7 @@ import pytest
 import superlearner as sl
 from superlearner import setting
 from superlearner.errors import CheckpointFailed, MoveFailed, ReplyEvicted
-from superlearner.otp import GenServer, NoReply, Reply, child, supervisor
+from superlearner.otp import GenServer, NoReply, Reply, child, reply, supervisor
 from superlearner.testing import VirtualCluster
 
 BY_HAND = sl.Checkpoint(every=None)
@@ -454,3 +454,25 @@ def test_an_exit_during_pickling_fails_only_the_checkpoint(cluster):
     cluster.sleep(0.1)
     with pytest.raises(CheckpointFailed, match="SystemExit"):
         shop.checkpoint()
+
+
+class WaitingRoom(GenServer):
+    def init(self):
+        return []
+
+    def handle_call(self, request, sender, waiting):
+        if request == "wait":
+            return NoReply([*waiting, sender])
+        for caller in waiting:
+            reply(caller, "your turn")
+        return Reply(len(waiting), [])
+
+
+def test_a_deferred_call_with_a_request_id_is_answered_after_a_restore(cluster):
+    shop = cluster.create_sandbox("shop", application(WaitingRoom), checkpoint=DURABLE)
+    for _ in range(2):
+        with pytest.raises(sl.CallTimeout):
+            shop.call("tally", "wait", 1, request_id="ann")
+        shop.restart()
+    assert shop.call("tally", "open") == 1
+    assert shop.call("tally", "wait", request_id="ann") == "your turn"

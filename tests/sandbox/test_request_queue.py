@@ -6,10 +6,11 @@ from types import SimpleNamespace
 import pytest
 
 from superlearner.core.health.latency import CallDurations
+from superlearner.sandbox.instance import request_queue
 from superlearner.sandbox.instance.backlog import Backlog
 from superlearner.sandbox.instance.durable_replies import DurableRequestQueue
 from superlearner.sandbox.instance.request_queue import RequestQueue
-from superlearner.sandbox.protocol.frames import Envelope
+from superlearner.sandbox.protocol.frames import Envelope, FrameError
 from superlearner.sandbox.protocol.responses import outcome
 from superlearner.sandbox.protocol.statuses import ERROR, OK, REFUSED, is_definite, not_durable
 from tests.support.cluster.replica_kit import in_a_loop, until
@@ -30,6 +31,9 @@ class Line:
         target = Envelope(target, series, b"", retry=False) if series else target
         for id in ids:
             self.queue.request([verb, id, epoch, target, b"%d" % id, timeout], self.respond)
+
+    def batch(self, *ids):
+        self.queue.request(["calls", [*ids], 2, "till", [b"%d" % id for id in ids], None], self.respond)
 
     def respond(self, response):
         id, *rest = response
@@ -269,3 +273,60 @@ async def test_a_late_reply_gets_its_checkpoint_without_another_request():
     line.queue.allow_checkpoint(line.host)
     line.queue.hold_response(line.host, 1, OK, b"")
     assert line.frames[1:] == [["stored"]]
+
+
+@pytest.mark.parametrize("is_restarting", [False, True])
+@in_a_loop
+async def test_calls_past_the_limit_are_refused_and_never_run(is_restarting, monkeypatch):
+    monkeypatch.setattr(request_queue, "MAX_REQUESTS", 2)
+    monkeypatch.setattr(request_queue, "_FEW_REQUESTS", 1)
+    line = Line()
+    if is_restarting:
+        line.queue.hold()
+    line.batch(1, 2, 3)
+    line.queue.open(line.host)
+    assert line.delivered() == [1, 2]
+    assert list(line.responses) == [3]
+    assert is_definite(*line.responses[3])
+
+
+@in_a_loop
+async def test_a_call_that_is_too_large_does_not_fail_the_rest_of_its_batch():
+    def write(frame):
+        if frame[0] == "calls" or frame[3] == b"2":
+            raise FrameError("too large")
+        line.frames.append(frame)
+
+    line = Line()
+    line.host.write = write
+    line.batch(1, 2, 3)
+    line.queue.fail("killed")
+    assert line.delivered() == [1, 3]
+    assert [id for id, response in line.responses.items() if is_definite(*response)] == [2]
+
+
+@pytest.mark.parametrize("client_leaves", [False, True])
+@in_a_loop
+async def test_a_migration_stops_waiting_when_the_last_call_has_ended(client_leaves):
+    def respond(_response):
+        pass
+
+    line = Line()
+    line.queue.request(["call", 1, 2, "till", b"", None], respond)
+    drained = asyncio.create_task(line.queue.idle(3600))
+    await asyncio.sleep(0)
+    assert not drained.done()
+    if client_leaves:
+        line.queue.forget(respond)
+    else:
+        line.queue.reply_batch([1], [b""])
+    await until(drained.done)
+    assert drained.result()
+
+
+@in_a_loop
+async def test_a_durable_host_may_checkpoint_again_before_its_next_batch():
+    line = Line(DurableRequestQueue)
+    line.queue.allow_checkpoint(line.host)
+    line.batch(1, 2)
+    assert [kind for kind, *_ in line.frames] == ["stored", "calls"]

@@ -13,7 +13,9 @@ import psutil
 import pytest
 
 import superlearner as sl
+from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.otp import GenServer, NoReply, cast
+from tests.support.cluster.replica_kit import disk_full
 from tests.support.manual_kit import ROOT, blocks
 
 
@@ -336,3 +338,10 @@ def test_the_directory_of_a_local_manager_is_refused_until_it_closes(tmp_path):
 def test_an_unusable_state_dir_is_refused(state_dir, message):
     with pytest.raises(sl.InvalidSpec, match=message):
         sl.Cluster(state_dir=state_dir)
+
+
+def test_a_local_manager_warns_if_its_last_checkpoint_cannot_be_written(tmp_path, caplog, monkeypatch):
+    with sl.LocalSandboxManager(state_dir=tmp_path) as manager:
+        manager.create_sandbox("shop", Relay)
+        monkeypatch.setattr(CheckpointFiles, "put", disk_full)
+    assert re.search(r"'shop' failed.*Later changes, and queued casts and sends, are lost", caplog.text)

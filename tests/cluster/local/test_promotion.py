@@ -1,5 +1,6 @@
 """Whichever step of a promotion fails, one sandbox is left, with the newest state. The cluster is scripted."""
 
+import threading
 from types import SimpleNamespace
 from unittest import mock
 
@@ -12,7 +13,7 @@ from superlearner.cluster.local import transport_pair
 from superlearner.cluster.local.dual_manager import DualSession
 from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.errors import CheckpointFailed
-from tests.support.cluster.apps import shop
+from tests.support.cluster.apps import Counter, shop
 from tests.support.cluster.replica_kit import until
 
 CUT = sl.NoConnection("the control plane", "cut")
@@ -192,3 +193,17 @@ def test_the_next_run_keeps_the_copy_that_may_have_served_requests(remote, tmp_p
         assert directory.unfinished_moves() == {}
         assert remote.sandboxes.keys() & {"resumed", "arrived"} == {"arrived"}
         assert [manager.call(f"{id}/counter", "value", 60) for id in directory.ids()] == [1, 1]
+
+
+class Locks(Counter):
+    def handle_cast(self, message, state):
+        return threading.Lock()
+
+
+def test_a_state_that_cannot_be_saved_is_not_promoted(manager, remote, fresh):
+    sandbox = manager.create_sandbox(fresh, shop(Locks), node="local")
+    sandbox.cast("counter", "lock")
+    with pytest.raises(sl.MoveFailed, match="lock"):
+        manager.promote(fresh)
+    assert fresh not in remote.sandboxes
+    assert sandbox.call("other", "increment", 60) == 101
