@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from itertools import product
 
 import pytest
@@ -13,6 +14,7 @@ from superlearner.teaching import Lesson, Progress, Questions
 from superlearner.teaching.authoring.lint import problems
 from superlearner.teaching.submissions.credit import with_credit
 from superlearner.teaching.submissions.grader import Grade, Grader
+from superlearner.teaching.submissions.gradescope import grade_upload
 from superlearner.testing import VirtualCluster
 
 CELL = """\
@@ -82,6 +84,21 @@ def test_only_a_pass_replaces_a_grade_and_only_a_failed_one(lesson, first, secon
     else:
         assert final == grades
     assert list(with_credit(stages, grades[:1])) == grades[:1]
+
+
+def test_credit_reaches_past_another_exercise_into_gradescopes_results(lesson, tmp_path, monkeypatch):
+    outcomes = iter(["crashed", "wrong", "passed"])
+    monkeypatch.setattr(
+        Grader, "_grade_exercise", lambda _, one, *__: Grade.unchecked(one, next(outcomes), "")
+    )
+    grader = Grader(lesson, seed=0, timeout=60)
+    correct, budget = grader.exercises.values()
+    grader.exercises = {"correct": correct, "other": replace(correct, id="other"), "budget": budget}
+    file = tmp_path / "ann.py"
+    file.write_text(ONLY_BUDGET)
+    results = tmp_path / "results.json"
+    list(grade_upload(grader, file, results, {"correct": 1, "other": 2, "budget": 4}))
+    assert [one["score"] for one in json.loads(results.read_text())["tests"]] == [1, 0, 4]
 
 
 def test_only_an_earlier_exercise_can_be_included(lesson):

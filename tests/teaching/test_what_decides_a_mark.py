@@ -20,7 +20,7 @@ from superlearner.teaching.submissions.class_run import ClassRun
 from superlearner.teaching.submissions.files import Outline
 from superlearner.teaching.submissions.grader import Grade, Grader, _unfinished
 from superlearner.teaching.submissions.platforms import Student
-from tests.support.teaching.marking_kit import CODE, collect, grade, write
+from tests.support.teaching.marking_kit import CODE, collect, grade, write, zipped
 
 #: A lesson with three exercises.
 LESSON = find_lesson("13")
@@ -130,12 +130,24 @@ def test_a_setback_costs_no_points_if_the_check_passes_alone(ann, setback):
     assert outcomes(Scripted(KeyboardInterrupt), ann) == ["wrong", "passed", "passed"]
 
 
-def test_an_interrupted_submission_continues_with_its_next_exercise(ann):
+@pytest.mark.parametrize("outcome", ["wrong", "crashed", "not tried"])
+def test_an_interrupted_submission_continues_with_its_next_exercise(ann, outcome):
     with pytest.raises(KeyboardInterrupt):
-        outcomes(Scripted(PASSED, WRONG, KeyboardInterrupt), ann)
+        outcomes(Scripted(PASSED, replace(PASSED, outcome=outcome), KeyboardInterrupt), ann)
     grader = Scripted()
-    assert outcomes(grader, ann) == ["passed", "wrong", "passed"]
+    assert outcomes(grader, ann) == ["passed", outcome, "passed"]
     assert grader.checks == [(2, [1])]
+
+
+def test_results_are_kept_although_the_submission_writes_into_its_folder(ann):
+    class Writing(Scripted):
+        def _grade_exercise(self, *arguments):
+            write({"ann/log.txt": "Started."})
+            return super()._grade_exercise(*arguments)
+
+    outcomes(Writing(WRONG), ann)
+    Path("ann/log.txt").unlink()  # each run unpacks the download again
+    assert outcomes(Scripted(), ann)[0] == "wrong"
 
 
 @pytest.mark.parametrize("option", [{"seed": 7}, {"timeout": 61}, {"thorough": True}])
@@ -218,6 +230,18 @@ def test_full_marks_are_exact_and_need_no_review(ann):
     assert SCHEME.totals() == {0, 0.1, 0.2, 0.3, 4.25, 4.35, 4.45, 4.55}
 
 
+@pytest.mark.parametrize("outcome", ["wrong", "crashed", "not tried"])
+def test_only_a_failure_is_doubted(ann, outcome):
+    notebook = replace(ann, outline=Outline(other_lesson="02", passed=frozenset({PASSED.title})))
+    failed = replace(PASSED, outcome=outcome, doubt="An import failed.")
+    assert mark_with(failed, notebook).to_review == [
+        "This notebook is for another lesson: 02.",
+        "An import failed.",
+        "Passed in the notebook's saved output, but not here: second.",
+    ]
+    assert mark_with(PASSED, notebook).notes == []
+
+
 def test_a_pass_that_was_worth_nothing_counts_when_the_points_change(ann):
     optional = Scheme("lesson", {**SCHEME.points, "second": 0})
     mark = replace(mark_with(PASSED, ann), scheme=optional)
@@ -270,3 +294,22 @@ def test_the_newer_of_two_files_is_graded_unless_it_has_more_blanks(names, newer
     write({older: CODE, newer: newer_code, "all/bob/work.py": CODE})
     os.utime(older, (1e9, 1e9))
     assert collect("all")[0].file.name == names[chosen]
+
+
+@pytest.mark.parametrize(("upload", "is_explained"), [("ann/work.py", False), ("ann.zip", True)])
+def test_gradescope_grades_a_file_next_to_its_modules(upload, is_explained):
+    class Importing(Scripted):
+        def _grade_exercise(self, exercise, file, *_):
+            return replace(PASSED if file.with_name("tools.py").exists() else WRONG, id=exercise.id)
+
+    files = {"ann/work.py": "q.check('restart', mine)", "ann/tools.py": "", "ann/old.ipynb": "{"}
+    write(files | {"ann.zip": zipped(files)})
+    grader = Importing()
+    list(
+        gradescope.grade_upload(
+            grader, Path(upload), Path("results.json"), dict.fromkeys(grader.exercises, 1)
+        )
+    )
+    results = json.loads(Path("results.json").read_bytes())
+    assert results["score"] == 3
+    assert ("old.ipynb is not a valid" in results["output"]) == is_explained
