@@ -164,6 +164,20 @@ def test_each_given_path_is_graded_once_under_its_students_name(files, given, la
     assert all(one.file for one in found)
 
 
+def test_uploads_that_are_given_one_by_one_get_their_own_names_back(collector):
+    files = {canvas(1, "a.py"): f"import tools\n{CODE}", canvas(2, "tools-1.py"): "N = 1"}
+    write(files)
+    [ann] = collector.whole_class([*map(Path, files)])
+    assert ann.file.with_name("tools.py").read_text("utf-8") == "N = 1"
+
+
+def test_an_empty_upload_has_nothing_to_grade(collector):
+    Path("upload").mkdir()
+    found = collector.one_student(Path("upload"))
+    assert found.file is None
+    assert found.notes == ("upload contains no files.",)
+
+
 def test_an_archive_from_the_site_is_named_after_a_known_students_folder(collector):
     names = ["di/work.zip", "di/ann.zip", "monday/lab.zip"]
     write(dict.fromkeys(names, zipped({"superlearner-work.json": "{}", "a.py": CODE})))

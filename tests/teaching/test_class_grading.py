@@ -392,6 +392,15 @@ def test_a_timeout_is_retried_alone_before_it_is_marked(checked):
     assert done.exit_code == 0
 
 
+def test_the_terminal_shows_each_mark_and_lists_only_the_doubtful_ones(checked):
+    write({"all/ann.py": "right", "all/bob.py": "wrong", "all/cy.py": "endless"})
+    done = grade("01", "all")
+    rows = [line.split()[:3] for line in done.stdout.splitlines()[-3:]]
+    assert rows == [["ann", "1", "1"], ["bob", "0", "0"], ["cy", "0", "0"]]
+    assert done.stderr.endswith("fault:\n  cy: Time limit reached twice: counter.\n")
+    assert done.stderr.count("is graded again alone") == 1
+
+
 def test_a_mark_survives_another_command_that_finishes_the_same_files(checked, monkeypatch):
     save = ClassRun._save
 

@@ -131,6 +131,20 @@ def test_ids_files_and_notes_stay_text():
     assert column(NOTES) == [""]
 
 
+def test_a_renamed_student_stays_in_their_row_through_two_regrades():
+    enter(marked(Student("=ann"), 1, file="mon\\ann.py"))
+    enter(marked(Student("mon/ann"), 2, file="mon/ann.py"))
+    assert enter(marked(Student("=ann"), 3, file="tue/ann.py")).changes[1] == "=ann: 2 -> 3"
+    assert column(NAME) == ["'=ann"]
+
+
+def test_a_row_that_the_teacher_has_added_is_not_an_edit():
+    enter(marked(ANN, None))
+    save([*load(), ["Mean", "", "0.75"]])
+    run = enter(marked(ANN, None))
+    assert (run.kept, run.entered) == ([], 0)
+
+
 def test_a_table_knows_its_students_and_the_names_of_their_course():
     enter(marked(ANN, 1), marked(Student("cs_425_200001_lab"), 1))
     students = [ANN, Student("cs_425_200002_lab"), BOB, Student("bob"), Student("cs_426_200002_lab")]
@@ -169,6 +183,14 @@ def test_a_regrade_keeps_the_teachers_text(page, after):
     assert enter(marked(late, 0, file="c.py")).entered == 1
     [_, row] = load()
     assert row[:RECORD] == ["Lee, Ann", "S1", "0", "0", "0", "Ill. Late. Excused.", "c.py", after]
+
+
+def test_a_total_that_is_typed_in_for_an_unjudged_submission_is_kept():
+    mark = marked(ANN, 1)
+    enter(replace(mark, grades=(mark.grades[0], replace(mark.grades[1], judged=False))))
+    edit(1, {TOTAL: "1"})
+    enter(marked(ANN, 3))
+    assert column(TOTAL) == ["1"]
 
 
 def test_each_replacement_records_its_attempt():
@@ -236,6 +258,15 @@ def test_other_exercises_replace_the_table_once_all_are_marked_again(points):
     assert "so it is replaced" in enter(again).changes[1]
     assert load()[0][TOTAL:-4] == again.scheme.columns
     assert column(TOTAL) == ["2"]
+
+
+def test_a_row_that_is_pasted_from_another_lesson_costs_no_marks():
+    enter(marked(Student("cy"), 2, PROJECT))
+    pasted = load()[1]
+    enter(marked(ANN, 1))
+    save([*load(), pasted])
+    enter(marked(BOB, 3))
+    assert column(TOTAL) == ["1", "3", "2"]
 
 
 def test_a_deleted_column_of_scores_costs_no_marks():

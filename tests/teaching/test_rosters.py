@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import csv
+import json
 from dataclasses import replace
 
 import pytest
@@ -64,6 +65,13 @@ ROSTERS = {
     "numbers": "Nr,Konto,Lab\n20001,alee,\n20002,bng,\n",
     "canvas": "Student,ID,SIS User ID,Section,Lab\nann,20001,20002,A,\nbob,20002,30003,A,\n",
     "moodle": "Identifier,Full name,Group,Login,Lab\nParticipant 17,Ann Lee,Red,18,\nParticipant 18,Bob Ng,Red,17,\n",
+    "id first": "ID,Student,SIS User ID,Section,Lab\n20001,ann,20002,A,\n20002,bob,30003,A,\n",
+    "reordered": "Status,Identifier,Full name,Lab\n,Participant 17,Ann Lee,\n,Participant 18,Ann Lee,\n",
+    "no section": "Student,ID,Lab\nann,17,\nbob,18,\n",
+    "no student": "Name,ID,Section,Lab\nann,17,A,\nbob,18,A,\n",
+    "partners": "id,name,partner,Lab\n17,Ann Lee,Bob Ng,\n18,Bob Ng,Ann Lee,\n",
+    "usernames": "Username,id,Name,Lab\nuser18,17,Ann Lee,\nuser17,18,Bob Ng,\n",
+    "with email": "Kennung,Email,Group,Lab\nTeilnehmer/in17,ann@x,Red,\nTeilnehmer/in18,bob@x,Red,\n",
     "logins": "Login,Name,Group,Lab\nal17,Ann Lee,Red,\nbn18,Bob Ng,Red,\n",
     "brightspace": "OrgDefinedId,Username,Last Name,First Name,Lab\n#17,#alee,Lee,Ann,\n#18,#blee,Lee,Bob,\n",
 }
@@ -97,9 +105,17 @@ ROSTERS = {
         ("canvas", None, "gradescope", "ann", "20002", [0]),
         ("canvas", "ID", "gradescope", "bob", "20002", [1]),
         ("moodle", None, "moodle", "Ann Lee", "17", [0]),
+        ("moodle", None, "moodle", "Participant", "18", [1]),
+        ("with email", None, "moodle", "Red", "17", [0, 1]),
         ("moodle", "Identifier", "moodle", "Red", "17", [0, 1]),
         ("moodle", "Login", "moodle", "Ann Lee", "18", [0]),
         ("moodle", None, "gradescope", "Ann Lee", "18", [0]),
+        ("id first", None, "canvas", "bob", "20002", [1]),
+        ("reordered", None, "moodle", "Ann Lee", "18", [1]),
+        ("no section", None, "gradescope", "bob", "18", [1]),
+        ("no student", None, "gradescope", "bob", "18", [1]),
+        ("partners", None, "moodle", "Ann Lee", "18", []),
+        ("usernames", None, "moodle", "Ann Lee", "17", [0]),
         ("logins", None, "moodle", "Red", "17", []),
         ("brightspace", None, "brightspace", "Ann Lee", "18", [0]),
         ("brightspace", None, "brightspace", "Ann Ng", "17", []),
@@ -133,6 +149,29 @@ def test_an_unknown_partner_is_listed_and_the_other_gets_the_mark(pair):
     assert teacher.unmatched[pair].startswith("A member of this group is not in the roster")
 
 
+def test_a_pair_whose_file_is_named_like_canvass_gets_two_marks():
+    teacher = Teacher("Student,ID,SIS User ID,Section,Lab\nann,1,20001,A,\nbob,2,20002,A,\n")
+    assert teacher.enter(marked(Student("team", "20001", platform="canvas", attempt=20002), 3)).entered == 2
+    assert teacher.cells() == ["3", "3"]
+
+
+@pytest.mark.parametrize(
+    ("export", "table"),
+    [
+        ("Term,1\nid,name\n4711,ann\n", "Term,1\nid,name,Lab\n4711,ann,3\n"),
+        ("Lab\nLogin,name\n4711,ann\n", "Lab\nLogin,name,Lab\n4711,ann,3\n"),
+        ("Lab,id\n,4711\n", "Lab,id\n3,4711\n"),
+        ("id,lab,Lab\n4711,A,\n", "id,lab,Lab\n4711,A,3\n"),
+        ("id,Lab (20)\n4711,\n", "id,Lab (20)\n4711,3\n"),
+    ],
+)
+def test_the_header_and_the_column_are_found_again_for_a_regrade(export, table):
+    teacher = Teacher(export)
+    assert teacher.enter(marked(ANN, 1)).changes == []
+    teacher.enter(marked(ANN, 3))
+    assert teacher.table == table
+
+
 def test_an_ambiguous_file_costs_no_other_student_their_mark():
     teacher = Teacher("id,name,Lab\n17,Ann,\n18,Ann,\n19,Cy,\n")
     teacher.enter(marked(Student("Ann"), 1), marked(Student("17"), 3))
@@ -149,6 +188,7 @@ def test_a_roster_knows_an_id_only_with_its_name():
     [
         ("Name,Email,Lab", "{name},{id}@x,"),
         ("Group ID,Email,Lab", "1,{id}@x,"),
+        ("Konto,Group ID,Lab", "{id}@x,1,"),
         ("Email,LastName,ID,Section,Lab", "{name}@y,{id}@x,{id},A,"),
     ],
 )
@@ -378,6 +418,59 @@ def test_an_assignment_that_takes_the_title_of_a_deleted_one_keeps_its_own_marks
     assert teacher.cells() == ["3", "1"]
 
 
+def test_an_empty_assignment_that_was_deleted_is_not_uploaded_again():
+    teacher = Teacher(canvas(lab="Lab (7),Essay (9)"))
+    teacher.enter()
+    teacher.export = canvas()
+    teacher.enter(marked(ANN, 3))
+    assert teacher.table == canvas("3")
+
+
+@pytest.mark.parametrize(("column", "scheme"), [("Essay", LAB), ("Project", PROJECT)])
+def test_a_forgotten_mark_for_another_assignment_protects_no_zero_for_missing_work(column, scheme):
+    teacher = Teacher(canvas(",0", lab="Essay (9),Lab (7)"))
+    teacher.column = column
+    teacher.enter(marked(ANN, 2, scheme))
+    teacher.export = canvas(",0", lab="Essay (9),Lab (7)", section="B")
+    teacher.column = "Lab"
+    teacher.enter(marked(ANN, 3))
+    assert teacher.cells() == ["3", ""]
+
+
+def record_of_version_1(totals: dict[str, dict[str, int]], roster: dict) -> bytes:
+    columns = {
+        name: {
+            "lesson": LAB.lesson,
+            "points": LAB.points,
+            "marks": {id: {"student": id, "total": total, "attempt": 0} for id, total in marks.items()},
+        }
+        for name, marks in totals.items()
+    }
+    return json.dumps({"version": 1, "columns": columns, "roster": roster}).encode()
+
+
+def test_two_columns_that_version_0_5_gave_one_assignment_are_merged():
+    teacher = Teacher(canvas("2", "1"))
+    teacher.enter()
+    exported = json.loads(teacher.record)["roster"]
+    teacher.record = record_of_version_1({"lab": {"4711": 1, "4712": 1}, "lab (7)": {"4711": 2}}, exported)
+    teacher.table = canvas("2,1", "1,1", lab="Lab (7),Lab")
+    assert teacher.enter(marked(ANN, 3), marked(BOB, 3)).dropped == []
+    assert teacher.table == canvas("3", "3")
+
+
+def test_a_new_assignment_of_version_0_5_is_continued_and_can_get_other_points():
+    teacher = Teacher(canvas(lab="Essay (9)") + "Points Possible,,,50\n")
+    teacher.enter(marked(ANN, 1))
+    exported = json.loads(teacher.record)["roster"]
+    exported[""]["lab"] = "3"
+    teacher.record = record_of_version_1({"lab": {"4711": 1}}, exported)
+    teacher.enter(marked(BOB, 2))
+    assert teacher.cells() == ["1", "2", "3"]
+    teacher.enter(marked(ANN, 10, TENFOLD), marked(BOB, 20, TENFOLD))
+    assert recorded_points(LAB, teacher.roster(), teacher.record) == TENFOLD.points
+
+
 def test_a_roster_that_is_marked_in_place_follows_a_renamed_assignment():
     teacher = Teacher(canvas(), in_place=True)
     teacher.enter(marked(ANN, 1))
@@ -403,13 +496,12 @@ def test_a_run_lists_the_marks_that_it_left_behind_after_its_last_student(tmp_pa
             file.add(one)
         return file
 
-    run(canvas(), marked(ANN, 3), marked(BOB, 2))
-    second = run(
-        canvas(None) + "cy,4713,A,\ndi,4714,A,\n", marked(Student("cy"), 1), marked(Student("di"), 1)
-    )
-    assert second.missing == ["Column lab (7), saved in marks.backup.csv. ann (4711): 3; bob (4712): 2."]
-    (tmp_path / "marks.backup.csv").unlink()
-    assert second.missing == ["Column lab (7). ann (4711): 3; bob (4712): 2."]
+    run(canvas(), marked(ANN, 3))
+    run(canvas(), marked(BOB, 2))
+    last = run(canvas(None) + "cy,4713,A,\ndi,4714,A,\n", marked(Student("cy"), 1), marked(Student("di"), 1))
+    assert last.missing == ["Column lab (7), saved in marks.backup_2.csv. ann (4711): 3; bob (4712): 2."]
+    (tmp_path / "marks.backup_2.csv").unlink()
+    assert last.missing == ["Column lab (7). ann (4711): 3; bob (4712): 2."]
 
 
 # -- Points

@@ -227,6 +227,7 @@ def test_full_marks_are_exact_and_need_no_review(ann):
     assert mark.notes == ["Late.", "Two files.", "Same as the worked solution: second."]
     assert mark.to_review == []
     assert mark_with(TIMED_OUT, late).to_review == ["Two files.", "Time limit reached twice: second."]
+    assert Scheme("lesson", {"first": 0.1, "second": 0.2}).most == 0.3
     assert SCHEME.totals() == {0, 0.1, 0.2, 0.3, 4.25, 4.35, 4.45, 4.55}
 
 
@@ -274,6 +275,14 @@ def test_one_exercise_that_was_not_judged_withholds_the_whole_mark(ann):
 )
 def test_which_mark_in_a_table_is_kept(entry, total, attempt, kept):
     assert (why_kept(entry, total, attempt) is not None) == kept
+
+
+@pytest.mark.parametrize(
+    ("one", "other"), [("0.00", "0"), ("Needs Grading(2.00)", "2"), ("Needs Grading", "")]
+)
+def test_a_platforms_spelling_is_no_edit(one, other):
+    assert same_mark(one, other)
+    assert same_mark(other, one)
 
 
 def test_a_platforms_rounding_is_no_edit_but_a_hundredth_of_a_point_is():

@@ -1,0 +1,124 @@
+"""Grading one stage of a lesson: when a worked solution stands in, is recognised as a copy, or is withheld."""
+
+from __future__ import annotations
+
+import json
+import sys
+
+import pytest
+
+import superlearner
+from superlearner.teaching import Lesson
+from superlearner.teaching.grading.kernel_history import NOTEBOOK
+from superlearner.teaching.submissions.grader_main import check
+from superlearner.testing import VirtualCluster
+
+CELL = """\
+```{{code-cell}} ipython3
+:tags: [exercise-{0}]
+
+def {0}():
+    ### BEGIN SOLUTION
+    return {1}
+    ### END SOLUTION
+    ### BEGIN STARTER
+    # return ...
+    ### END STARTER
+```
+"""
+USE = '```{code-cell} ipython3\nfirst = q.use("first", first)\n```\n'
+CHECK = """\
+from superlearner.teaching import Exercise
+
+def stage(id):
+    return Exercise(id, id.title(), lambda seen: () if seen.answers["result"] == 1 else None, "Right.", defines=id,
+                    script=lambda trial: trial.answers.update(result=trial.given()), hints=("One?",))
+
+QUESTIONS = (stage("first"), stage("second"), stage("third"))
+"""
+
+
+@pytest.fixture
+def grade(tmp_path, monkeypatch):
+    """Grade cells in this process. Each stage must return 1, and the notebook replaces only the first."""
+    monkeypatch.setitem(sys.modules, "__main__", sys.modules["__main__"])
+    monkeypatch.setattr(sys, "path", list(sys.path))
+    monkeypatch.setattr(superlearner, "Cluster", VirtualCluster)
+    monkeypatch.setattr(NOTEBOOK, "_memories", {})
+    monkeypatch.setattr(NOTEBOOK, "lessons", {})
+    folder = tmp_path / "stages"
+    folder.mkdir()
+    cells = [CELL.format("first", 1), USE, CELL.format("second", "3 - 2"), CELL.format("third", 1)]
+    (folder / "lesson.md").write_text("\n".join(["# Stages\n", *cells]))
+    (folder / "check.py").write_text(CHECK)
+    lesson = Lesson(folder)
+
+    def grade(id: str, *sources: str, failed=()):
+        file = tmp_path / "work.ipynb"
+        file.write_text(json.dumps({"cells": [{"cell_type": "code", "source": one} for one in sources]}))
+        return check(lesson, lesson.questions()[id], file, 600, failed)
+
+    return grade
+
+
+@pytest.mark.parametrize(
+    ("used", "failed", "outcome"),
+    [("first", "first", "passed"), ("first", "second", "wrong"), ("second", "second", "wrong")],
+)
+def test_a_failed_stage_is_replaced_only_where_the_notebook_does_so(used, failed, outcome, grade):
+    one = grade("third", f"def {used}(): return 0", f"def third(): return {used}()", failed=[failed])
+    assert one.outcome == outcome
+
+
+@pytest.mark.parametrize(
+    ("arguments", "failed", "passes"),
+    [
+        ("'first'", [], True),
+        ("'first', lambda: 0", ["first"], True),
+        ("'first', lambda: 0", [], False),
+        ("'second'", [], False),
+        ("'third'", [], False),
+    ],
+)
+def test_only_an_earlier_worked_solution_can_be_borrowed(arguments, failed, passes, grade):
+    cells = [f"used = q.use({arguments})", "def second(): return used()", "q.check('second', second)"]
+    assert (grade("second", *cells, failed=failed).outcome == "passed") == passes
+
+
+@pytest.mark.parametrize(
+    ("id", "body", "is_copy"),
+    [
+        ("second", "'Mine.'; return (3-2)", True),
+        ("second", "return 2 - 1", False),
+        ("first", "return 1", False),
+    ],
+)
+def test_a_copy_is_noted_unless_every_right_answer_is_the_same(id, body, is_copy, grade):
+    one = grade(id, f"def mine(): {body}", f"q.check('{id}', mine)")
+    assert (one.outcome, one.equals_worked) == ("passed", is_copy)
+
+
+@pytest.mark.parametrize(
+    ("code", "outcome", "doubt"),
+    [
+        ("def first(): return 0", "wrong", ""),
+        ("def first(): raise SystemExit", "crashed", ""),
+        ("def other(): return 1", "not tried", "The file does not define first."),
+        ("import not_handed_in\ndef first(): return 1", "passed", ""),
+        ("import not_handed_in\ndef first(): return 0", "wrong", "An import failed"),
+        ("def first(): import not_handed_in", "crashed", "An import failed"),
+    ],
+)
+def test_a_failure_is_doubted_if_a_name_or_module_is_missing(code, outcome, doubt, grade):
+    one = grade("first", code)
+    assert one.judged
+    assert (one.outcome, one.doubt.partition(" (")[0]) == (outcome, doubt)
+
+
+def test_a_submission_is_the_main_module_and_finds_the_modules_next_to_it(grade, tmp_path):
+    (tmp_path / "handed_in.py").write_text("ONE = 1")
+    cells = ["import __main__", "from handed_in import ONE", "def first(): return __main__.ONE"]
+    try:
+        assert grade("first", *cells).outcome == "passed"
+    finally:
+        sys.modules.pop("handed_in", None)
