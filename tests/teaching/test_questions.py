@@ -549,3 +549,9 @@ def test_cleanup_removes_only_other_lessons_sandboxes(tmp_path, monkeypatch):
         assert gone.startswith("lesson-05-")
         assert gone.endswith("-till")
         assert "other lessons" not in repr(q.recall())
+
+
+def test_a_lesson_that_was_deleted_does_not_break_advice_in_another(tmp_path):
+    history = Notebook()
+    history.lessons = {"deleted": Lesson(tmp_path / "31_deleted"), "first": find_lesson("01")}
+    assert "defined in another cell" in history.explain_name("GenServer")

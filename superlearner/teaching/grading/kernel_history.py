@@ -13,7 +13,7 @@ import re
 import traceback
 from collections import deque
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
@@ -160,9 +160,10 @@ class Notebook:
         """Return advice about an undefined name in a cell, or in a `solution`; empty if there is none."""
         if name is None:
             return ""
-        cells = [
-            cell.source for lesson in self.lessons.values() for cell in lesson.cells() if cell.kind == "code"
-        ]
+        cells: list[str] = []
+        for lesson in self.lessons.values():
+            with suppress(OSError):  # its author has moved or deleted it since
+                cells += [cell.source for cell in lesson.cells() if cell.kind == "code"]
         for source in cells:
             # A solution builds on the lesson's imports and definitions, not on the variables of its experiments.
             is_variable = name.islower() and re.search(rf"^{name}\s*=(?! q\.use)", source, re.MULTILINE)
