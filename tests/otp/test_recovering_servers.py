@@ -59,9 +59,10 @@ async def test_giving_up_is_a_crash_also_for_a_transient_supervisor():
 
 @pytest.mark.parametrize("restart", ["permanent", "transient"])
 @pytest.mark.parametrize("kind", ["static", "dynamic"])
+@pytest.mark.parametrize("shutdown", ["infinity", "brutal_kill"])
 @asynchronous
-async def test_restart_of_its_supervisor_is_a_crash(kind, restart):
-    async with running(branch("shop", kind=kind), other(), strategy="one_for_all") as rt:
+async def test_restart_of_its_supervisor_is_a_crash(kind, restart, shutdown):
+    async with running(branch("shop", kind=kind, shutdown=shutdown), other(), strategy="one_for_all") as rt:
         await rt.start_child("shop", till(restart=restart))
         await rt.kill("other")
         assert await exits_with_the_till(rt)

@@ -655,6 +655,20 @@ async def test_a_late_refusal_lets_no_message_overtake_a_refused_one():
     assert box.order == [1, 2, 3]
 
 
+@in_a_world
+async def test_a_late_refusal_does_not_repeat_what_the_new_owner_has_received(world):
+    world.send("ask", b"waits for the old host", 1)
+    await world.settle()
+    first = world.box
+    for number, body in enumerate((b"order", b"pay"), 2):
+        world.move()
+        world.send("ask", body, number)
+        await world.settle()
+    first.answer_all(REFUSED, stale_epoch("moving"))
+    await world.settle()
+    assert world.box.got.count(("ask", b"pay")) == 1
+
+
 # -- Calls with request ids
 
 DIED = process_died("killed", "counter", bystander=False)
