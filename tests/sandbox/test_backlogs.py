@@ -84,10 +84,11 @@ def test_a_sender_is_not_saved_ahead_of_its_receiver(cluster):
     shop = cluster.create_sandbox(
         "shop", supervisor([child(Forwards, name="slow"), child(Slow, name="receiver")])
     )
-    shop.send("slow", 200)
-    cluster.sleep(5)
+    for casts in (3, 200):
+        shop.send("slow", casts)
+        cluster.sleep(5)
     cluster.chaos.kill_sandbox("shop")
-    assert shop.get_state("slow") == shop.get_state("receiver")
+    assert shop.get_state("slow") == shop.get_state("receiver") == 3
 
 
 def test_a_slow_handler_is_saved_with_its_continuation(cluster):
