@@ -256,7 +256,7 @@ class DualTransport:
                     made = await remote.ask("create", spec=spec, checkpoint=checkpoint)
                 except NoQuorum as error:
                     return await self._create_locally(spec, checkpoint, error.what())
-                # No failed promotion has left a copy there, so the next connection must not destroy this sandbox.
+                # Otherwise the next reconnect would destroy this sandbox as the leftover of a failed promotion.
                 if self._local.plane.unfinished_moves.get(spec.id) == "here":
                     self._local.plane.mark_move(spec.id, None)
                 return made

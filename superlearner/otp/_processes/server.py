@@ -283,7 +283,7 @@ class ServerProcess(Process):
                 if not mailbox or (self.suspended and not self.prioritize_urgent()):
                     self._become_idle()
                     return
-                # Only after a continuation, which a checkpoint would not include.
+                # Pending continuations must run first: the hook may take a checkpoint, which does not store them.
                 if clock() > long_from:
                     self.kernel.on_long_turn(self)
                     long_from = clock() + _LONG_TURN

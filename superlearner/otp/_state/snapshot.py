@@ -279,8 +279,9 @@ def ended_kept(kernel: Kernel, processes: list[Process]) -> Iterator[None]:
     found["states"] = servers["states"]
     found["versions"] = servers["versions"]
     for kind, kept in kernel.ended.items():
+        # Discard the children and options that were saved for an earlier supervisor at the same path.
         for supervisor in supervisors:
-            kept.pop(supervisor.path or (), None)  # what an earlier one had, and this one may lack
+            kept.pop(supervisor.path or (), None)
         kept.update(found[kind])
 
 

@@ -43,7 +43,7 @@ class CheckpointedResponses:
 
     def save_then(self, then: Callable[[], None]) -> None:
         """Take a checkpoint; call `then` when the instance has released the responses that it covers."""
-        # Not at the next ``stored``, which may be about an earlier, periodic checkpoint.
+        # Wait for a barrier, because the next ``stored`` may confirm an earlier, periodic checkpoint.
         self._after_barriers.append(then)
         if self._commit.add_reply():
             self._loop.call_soon(self._take)
