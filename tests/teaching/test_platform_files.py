@@ -187,3 +187,12 @@ def test_a_page_does_not_replace_another_lessons():
         mark({"ann.py": WRONG}, *PAGES, lesson="31_same_title")
     assert Path("pages/ann.html").read_bytes() == first
     assert column(6) == ["ann_2.html"]
+
+
+def test_a_new_column_in_brightspaces_export_is_refused():
+    write({"roster.csv": "OrgDefinedId,Last Name,First Name,End-of-Line Indicator\n#200001,Lee,Ann,#\n"})
+    write({"download.zip": zipped({"11-88 - Ann Lee - Oct 1, 2026 115 PM/work.py": RIGHT})})
+    done = grade("01", "download.zip", "--gradebook", "marks.csv", *INTO_CANVAS)
+    assert done.exit_code != 0
+    assert "Create the item in Brightspace" in done.stderr
+    assert not Path("marks.csv").exists()

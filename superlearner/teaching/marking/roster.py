@@ -72,6 +72,11 @@ class Roster:
         self._participant_column, self._participants = self._find_participants()
         found = self._find_marks(column)
         self.is_new_column = found is None
+        if self.is_new_column and heading("End-of-Line Indicator") in headings:
+            raise InvalidTable(
+                f"has no grade item {column!r}, and Brightspace could not import it as a new column. Create the "
+                "item in Brightspace, and export the grades again, as points"
+            )
         #: The index of the column of marks.
         self.marks = self.sheet.add_column(as_text(column, digits=True)) if found is None else found
         self._is_explicit = id_column is not None
