@@ -9,12 +9,19 @@ from __future__ import annotations
 import contextvars
 import logging
 import sys
+import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import Future
 from typing import Any, ParamSpec
 
 P = ParamSpec("P")
+
+
+def kernel_shell() -> Any:
+    """Return IPython's shell if this process is a Jupyter kernel, and otherwise None."""
+    shell = getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
+    return shell if hasattr(shell, "kernel") else None
 
 
 class Cell:
@@ -32,37 +39,54 @@ class Cell:
 
 
 class Cells:
-    """The cells of this process's Jupyter kernel."""
+    """The cells of this process's Jupyter kernel.
+
+    A subshell runs its cells in another thread, concurrently. They are ignored while another cell is running.
+    """
 
     def __init__(self) -> None:
         #: The cell that is running, or else the one that ran last; None outside a kernel.
         self.latest: Cell | None = None
         #: Magics such as ``%%capture`` run a cell within a cell.
         self._depth = 0
+        #: The thread that runs the latest cell.
+        self._thread = threading.main_thread()
+        self._lock = threading.RLock()
         #: Called when a cell has ended, with its exception if it has failed.
         self.on_end: list[Callable[[BaseException | None], None]] = []
 
     def track(self) -> None:
         """Follow the cells from the current one on, if this process is a kernel; idempotent."""
-        shell = getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
-        if self.latest is None and shell is not None and hasattr(shell, "kernel"):
+        if self.latest is None and (shell := kernel_shell()) is not None:
             self._begin()
             shell.events.register("pre_run_cell", self._begin)
             shell.events.register("post_run_cell", self._end)
 
     def _begin(self, _info: object = None) -> None:
-        self._depth += 1
-        previous = self.latest
-        self.latest = Cell()  # first, because those who wait for it wake up in other threads
+        thread = threading.current_thread()
+        with self._lock:
+            if self._depth and thread is not self._thread:
+                if thread is not threading.main_thread():
+                    return
+                self._depth = 0
+            self._thread = thread
+            self._depth += 1
+            previous = self.latest
+            self.latest = Cell()  # first, because those who wait for it wake up in other threads
         if previous is not None:
             previous.replaced.set_result(None)
 
     def _end(self, result: object) -> None:
-        self._depth = max(self._depth - 1, 0)  # an empty cell ends without beginning
-        if self._depth == 0 and self.latest is not None:
+        thread = threading.current_thread()
+        with self._lock:
+            if thread not in (self._thread, threading.main_thread()):
+                return
+            self._depth = max(self._depth - 1, 0)  # an empty cell ends without beginning
+            if self._depth or self.latest is None:
+                return
             self.latest.ended = time.monotonic()
-            for callback in self.on_end:
-                callback(getattr(result, "error_in_exec", None))
+        for callback in self.on_end:
+            callback(getattr(result, "error_in_exec", None))
 
 
 cells = Cells()

@@ -24,6 +24,7 @@ import psutil
 from superlearner import setting
 from superlearner._util.os_compat.process_trees import module_arguments, start_python
 from superlearner._util.paths import state_dir
+from superlearner._util.running_cell import kernel_shell
 from superlearner._util.simulated_mode import SIMULATED_VARIABLE
 from superlearner.cluster.local.base_guardian import STOP_FILE, STOP_TIMEOUT, read_report
 from superlearner.cluster.local.locks import STARTING, locked
@@ -60,8 +61,6 @@ _KILL_TIMEOUT = 5
 _ABORT_POLL = 0.02
 #: Bytes of the daemon's log that an error quotes.
 _LOG_TAIL = 2000
-#: A restarting Jupyter kernel kills all its descendants on Windows; elsewhere, only its process group.
-_KERNELS_KILL_DESCENDANTS = os.name == "nt"
 
 
 class DaemonFailed(SuperlearnerError):
@@ -133,11 +132,7 @@ def start_daemon(
             # If they are not loaded, the daemon reads them itself; loading them first would delay its start.
             "config": setting.everything() if setting.is_loaded() else None,
         }
-        relay = (
-            module_arguments("superlearner.cluster.local.relay_main")
-            if not owned and _KERNELS_KILL_DESCENDANTS
-            else []
-        )
+        relay = module_arguments("superlearner.cluster.local.relay_main") if _needs_relay(owned=owned) else []
         daemon = start_python(
             [*relay, *module_arguments(GUARDIAN), json.dumps(settings)],
             # An owned daemon stops when its standard input closes, which happens however the owner exits.
@@ -161,6 +156,14 @@ def start_daemon(
             raise
         _daemons[connection.pid] = daemon
     return connection
+
+
+def _needs_relay(*, owned: bool) -> bool:
+    """Return whether the cluster must not descend from this process.
+
+    VS Code's Interrupt and Restart signal all descendants of a kernel. On Windows, any restart of a kernel kills them.
+    """
+    return not owned if os.name == "nt" else kernel_shell() is not None
 
 
 @contextlib.contextmanager

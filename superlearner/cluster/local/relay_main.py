@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import signal
 import subprocess
 import sys
 
@@ -12,7 +13,10 @@ from superlearner.cluster.local.base_guardian import REPORT, read_report
 
 def main() -> None:
     """Run Python with this program's arguments, until it is ready or has failed."""
-    guardian = start_python(sys.argv[1:], env=os.environ, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
+    # It inherits the standard input, by which it knows when its owner has exited.
+    guardian = start_python(sys.argv[1:], env=os.environ, stdin=sys.stdin, stdout=subprocess.PIPE)
+    for number in (signal.SIGTERM, signal.SIGINT):  # the start is cancelled
+        signal.signal(number, lambda *_: guardian.terminate())
     assert guardian.stdout is not None
     report = read_report(guardian.stdout)
     if not report:
