@@ -463,7 +463,7 @@ def main(settings: dict[str, Any]) -> None:
             with _lock_journal(settings["journal"]), local_cluster.runner() as runner:
                 runner.run(run(settings))
     except LockHeld as error:
-        sys.exit(f"{REFUSED}{refused(settings['journal'], error.holder)}")
+        sys.exit(f"{REFUSED}{refused(settings['journal'], error)}")
     except SuperlearnerError as error:
         sys.exit(f"{REFUSED}The local cluster could not start. {error.what()} {error.next_step()}".rstrip())
     except Exception as error:

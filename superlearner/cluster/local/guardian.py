@@ -202,7 +202,7 @@ def listen_for_pages(dashboard: bool | int, journal: str | None = None) -> socke
         from superlearner.cluster.local.not_found import refused
 
         if journal is not None and (held := lock_holder(Path(f"{journal}.lock"))) is not None:
-            sys.exit(f"{REFUSED}{refused(journal, held.holder)}")
+            sys.exit(f"{REFUSED}{refused(journal, held)}")
         why = str(error.strerror).partition(" (while")[0]  # without the address, which Python appends
         sys.exit(
             f"{REFUSED}Dask's dashboard cannot be served at 127.0.0.1, port {port}: {why}. Nothing was started. Set "

@@ -1,6 +1,7 @@
 """File locks between a user's processes. A lock names its holder, and is released when the holder exits.
 
-The holder's pid is in ``NAME.pid``, beside the lock ``NAME``. Releases before 0.5.0 write it into the lock's own file.
+The holder's pid and host are in ``NAME.pid``, beside the lock ``NAME``. Releases before 0.7.0 omit the host, and those
+before 0.5.0 write the pid into the lock's own file.
 """
 
 from __future__ import annotations
@@ -8,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import os
 import select
+import socket
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -31,15 +33,21 @@ class LockHeld(SuperlearnerError):
     path: str
     #: The holder's pid, if known.
     holder: int | None = None
+    #: The holder's host, if that is not this machine.
+    other_host: str | None = None
 
     def what(self) -> str:
         """Say what happened."""
-        return f"{self.path} is in use by {holder_name(self.holder)}."
+        return f"{self.path} is in use by {holder_name(self)}."
 
 
-def holder_name(holder: int | None) -> str:
+def holder_name(held: LockHeld) -> str:
     """Return a description of the holder for messages."""
-    return "another process" if holder is None else f"process {holder}"
+    if held.other_host is not None:
+        return f"process {held.holder} on the host {held.other_host}"
+    if held.holder == os.getpid():
+        return "this process"
+    return "another process" if held.holder is None else f"process {held.holder}"
 
 
 @contextlib.contextmanager
@@ -63,14 +71,14 @@ def locked(
         # Even without `wait` this takes a moment, for which `lock_holder` may hold the lock.
         while not _take(lock):
             if not wait or (abort is not None and select.select([abort], [], [], 0)[0]):
-                raise LockHeld(str(path), _read_pid(_pid_file(path)))
+                raise _refusal(path)
     except OSError as error:
         raise SuperlearnerError(
             f"{path} cannot be locked ({error.strerror}), so another cluster could use its files at the same time; "
             "nothing was started. Set SUPERLEARNER_STATE_DIR to a directory on a file system that supports locking."
         ) from None
     try:
-        _record(path, holder or os.getpid())
+        _record(path, f"{holder or os.getpid()} {socket.gethostname()}")
         yield
     finally:
         _record(path, None)
@@ -83,32 +91,39 @@ def lock_holder(path: Path) -> LockHeld | None:
         if path.exists():
             lock = FileLock(path)
             if not _take(lock):
-                return LockHeld(str(path), _read_pid(_pid_file(path)))
+                return _refusal(path)
             lock.release()
     return None
 
 
 def _take(lock: FileLock) -> bool:
-    of_earlier_release = _read_pid(lock.path)  # the attempt erases it
+    of_earlier_release = _read(lock.path)  # the attempt erases it
     is_taken = lock.acquire(_ATTEMPT)
     if of_earlier_release and not is_taken:
         _record(lock.path, of_earlier_release)
     return is_taken
 
 
-def _record(path: Path, holder: int | None) -> None:
+def _record(path: Path, holder: str | None) -> None:
     with contextlib.suppress(OSError):  # on a full disk the lock is held without a recorded pid
         _pid_file(path).unlink(missing_ok=True)
         if holder is not None:
-            write_private(_pid_file(path), str(holder))
+            write_private(_pid_file(path), holder)
 
 
 def _pid_file(path: Path) -> Path:
     return Path(f"{path}.pid")
 
 
-def _read_pid(file: Path) -> int | None:
+def _refusal(path: Path) -> LockHeld:
+    pid, _, host = _read(_pid_file(path)).partition(" ")
+    if not pid.isdecimal():
+        return LockHeld(str(path))
+    return LockHeld(str(path), int(pid), None if host in ("", socket.gethostname()) else host)
+
+
+def _read(file: Path) -> str:
     try:
-        return int(file.read_bytes())
+        return file.read_text(encoding="utf-8").strip()
     except (OSError, ValueError):
-        return None
+        return ""

@@ -92,8 +92,7 @@ class PersistentSession(Session):
             self._path.mkdir(mode=0o700, parents=True, exist_ok=True)
             ownership.enter_context(locked(self._path / _OWNER_LOCK))
         except LockHeld as held:
-            owner = "this process" if held.holder == os.getpid() else holder_name(held.holder)
-            raise self._in_use(f"a cluster of {owner}") from None
+            raise self._in_use(f"a cluster of {holder_name(held)}") from None
         except (OSError, SuperlearnerError) as error:
             cause = error if isinstance(error, OSError) else error.__context__
             raise InvalidSpec(
@@ -105,7 +104,7 @@ class PersistentSession(Session):
         deadline = time.monotonic() + 2 * STOP_TIMEOUT
         while held := await asyncio.to_thread(lock_holder, self._path / f"{JOURNAL}.lock"):
             if time.monotonic() >= deadline:
-                raise self._in_use(f"a cluster of {holder_name(held.holder)}")
+                raise self._in_use(f"a cluster of {holder_name(held)}")
             await asyncio.sleep(_POLL)
         # Only now: a daemon holds this lock too, and releases it first.
         if lock_holder(self._path / LOCK):

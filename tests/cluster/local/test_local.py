@@ -327,3 +327,14 @@ def test_uncreatable_directory_is_reported_with_advice(tmp_path, monkeypatch, va
         SuperlearnerError, match=f"cannot be created .* Set {variable} to a directory that you own"
     ):
         directory()
+
+
+def test_a_state_directory_in_use_on_another_machine_names_its_host(tmp_path, monkeypatch):
+    monkeypatch.setenv("SUPERLEARNER_STATE_DIR", str(tmp_path))
+    monkeypatch.setenv("SUPERLEARNER_RUNTIME_DIR", str(tmp_path / "run"))
+    monkeypatch.setattr(socket, "gethostname", lambda: "login-2")
+    with (
+        locked(tmp_path / "journal.sqlite.lock", holder=4242),
+        pytest.raises(DaemonFailed, match=r"process 4242 on the host login-2.*stop --keep` there"),
+    ):
+        start_daemon(["alpha"], detached=True)
