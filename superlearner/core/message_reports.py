@@ -5,9 +5,10 @@ Reports are pushed to connected clients. They are never logged or stored, since 
 
 from __future__ import annotations
 
-import reprlib
 from collections.abc import Sequence
 from typing import Any, Literal, NamedTuple
+
+from superlearner._util.value_text import ValueText
 
 #: A sandbox with this label set to ``"yes"`` reports its messages.
 TRACED = "superlearner-traced"
@@ -55,19 +56,9 @@ class MessageReport(NamedTuple):
     after: int = 0
 
 
-_repr = reprlib.Repr()
-_repr.maxlevel = 3
-_repr.maxstring = MAX_TEXT
-_repr.maxother = MAX_TEXT
-
-
 def message_text(value: Any) -> str:
-    """Return a short ``repr``; never raise, so that tracing cannot change the outcome of a call."""
-    try:
-        text = _repr.repr(value)
-    except Exception:
-        return type(value).__name__
-    return text if len(text) <= MAX_TEXT else f"{text[: MAX_TEXT - 1]}…"
+    """Return a value as one line. None of its code runs, so tracing cannot change the outcome of a call."""
+    return ValueText(MAX_TEXT, depth=3, items=6).of(value)
 
 
 def split_reports(events: Sequence[dict[str, Any]]) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:

@@ -17,8 +17,8 @@ def test_only_long_messages_are_truncated():
 
 
 def test_an_unprintable_message_is_named_by_its_type():
-    impostor = type("list", (), {"__module__": "builtins"})  # reprlib dispatches on these two names
-    assert message_text(impostor()) == "list"
+    impostor = type("ndarray", (), {"__module__": "numpy"})
+    assert message_text(impostor()) == "ndarray"
 
 
 def test_reports_are_kept_out_of_the_log():

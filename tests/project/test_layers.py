@@ -73,7 +73,7 @@ UNLAYERED = {"superlearner.core", "superlearner.sandbox"}
 #: The helpers that `core` may use.
 PURE_UTILITIES = tuple(
     f"superlearner._util.{name}"
-    for name in ("durations", "fast_dataclass", "immutable", "signatures", "stderr_tail")
+    for name in ("durations", "fast_dataclass", "immutable", "signatures", "stderr_tail", "value_text")
 )
 
 MODULES = sorted(PACKAGE.rglob("*.py"))

@@ -18,6 +18,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from superlearner import DurableDict
+from superlearner.core.message_reports import message_text
 from superlearner.otp._processes.brief import brief
 from superlearner.sandbox.host.state_tree import MAX_ROWS, MAX_TEXT, PAGE, state_rows
 
@@ -52,7 +53,7 @@ def shown(state, expand=()):
         (Seat("A", 7), [("row", "'A'"), ("number", "7")]),
         (Point(1, 2), [("x", "1"), ("y", "2")]),
         (SimpleNamespace(_lock=threading.Lock()), [("_lock", "lock")]),
-        ({("a", 1): None, Point(1, 2): True}, [("('a', 1)", "None"), ("Point(1, 2)", "True")]),
+        ({("a", 1): None, Point(1, 2): True}, [("('a', 1)", "None"), ("Point(x=1, y=2)", "True")]),
         (defaultdict(list, a=[1]), [("'a'", "list, 1 item")]),
         ([Colour.RED, Decimal("1.5")], [("0", "Colour.RED"), ("1", "Decimal('1.5')")]),
         ([dt.date(2030, 1, 2)], [("0", "2030-01-02")]),
@@ -84,6 +85,8 @@ def test_no_code_of_the_state_runs(base):
     members |= dict.fromkeys(["total", "__class__", "__dict__"], property(trap))
     value = type("Trap", (base,), {**members, "__hash__": lambda _: 1})()
     assert len(state_rows({value: [value]}, Everything())) == 2
+    assert brief({value: [value]}).startswith("{")
+    assert message_text([value]).startswith("[")
     assert not ran
 
 

@@ -9,9 +9,9 @@ from typing import Any
 
 from superlearner._util.garbage import gc_paused
 from superlearner._util.immutable import immutable
+from superlearner._util.value_parts import shortened
 from superlearner.errors import InvalidSpec, MethodRaised, SuperlearnerError
 from superlearner.otp.messages import safe_repr
-from superlearner.sandbox.host.state_tree import shortened
 
 #: Maximum characters of the arguments, and of the text for a reply.
 MAX_INPUT = 10_000

@@ -2,53 +2,39 @@
 
 from __future__ import annotations
 
-import reprlib
-from itertools import islice
+from collections.abc import Callable
 from typing import Any
+
+from superlearner._util.value_parts import first_attributes
+from superlearner._util.value_text import ValueText, cut
 
 #: Maximum number of characters in a summary.
 LENGTH = 40
-#: How many attributes of an object are shown.
-_MAX_ATTRIBUTES = 3
-#: How many keys of a dict or a set are considered: `reprlib` sorts all that it is given.
-_MAX_SORTED = 1000
+_SHORT = ValueText(LENGTH, depth=2, items=4, class_names=False)
+_HEAD = _SHORT._replace(length=LENGTH // 2)
 
 
-class _Brief(reprlib.Repr):
-    """A short ``repr`` that never calls code of the value's class."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.maxlevel = 2
-        self.maxdict = 3
-        self.maxlist = self.maxtuple = self.maxset = self.maxfrozenset = 4
-        self.maxstring = self.maxlong = LENGTH // 2
-
-    def repr1(self, x: Any, level: int) -> str:
-        if type(x) in {set, frozenset, dict} and len(x) > _MAX_SORTED:
-            x = type(x)(islice(x.items() if type(x) is dict else x, _MAX_SORTED))
-        known = type(x) in {int, str, list, tuple, set, frozenset, dict}
-        if known:
-            return super().repr1(x, level)
-        return repr(x) if type(x) in {bool, float, type(None)} else self.repr_instance(x, level)
-
-    def repr_instance(self, x: Any, level: int) -> str:
-        """Return the first plain attributes of any other object, or its class name."""
-        attributes = getattr(x, "__dict__", {})
-        plain = ((name, value) for name, value in attributes.items() if not name.startswith("_"))
-        parts = [f"{name}={self.repr1(value, 0)}" for name, value in islice(plain, _MAX_ATTRIBUTES)]
-        return ", ".join(parts) if parts and level > 0 else type(x).__name__
-
-
-def brief(value: Any) -> str:
+def brief(
+    value: Any, pid_text: Callable[[Any], str | None] = lambda _: None, *, attributes: bool = True
+) -> str:
     """Return a value in at most 40 characters; empty for None.
+
+    `pid_text` names the processes in it. Without `attributes`, each object is only the name of its class.
 
     >>> brief(41), brief("open"), brief(None), brief({"a": [1, 2, 3, 4, 5]})
     ('41', 'open', '', "{'a': [1, 2, 3, 4, ...]}")
     """
     if value is None:
         return ""
-    return _cut(value if type(value) is str else _short.repr(value))
+    if type(value) is str:
+        return cut(value, LENGTH)
+    style = _SHORT._replace(special=pid_text, attributes=attributes)
+    text = style.of(value)
+    if (
+        text.endswith("…") and len(first_attributes(value, 2)) > 1
+    ):  # one attribute must not crowd out the others
+        return style._replace(depth=1).of(value)
+    return text
 
 
 def head(message: Any) -> str:
@@ -59,14 +45,7 @@ def head(message: Any) -> str:
     """
     match message:
         case str() | int() | None:
-            return _cut(_short.repr(message))
+            return _HEAD.of(message)
         case (str(what), _, *_):
-            return f"({_cut(_short.repr(what))}, …)"
+            return f"({_HEAD.of(what)}, …)"
     return type(message).__name__
-
-
-def _cut(text: str) -> str:
-    return text if len(text) <= LENGTH else f"{text[: LENGTH - 1]}…"
-
-
-_short = _Brief()

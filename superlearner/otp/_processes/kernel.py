@@ -143,6 +143,8 @@ class Kernel:
         self._signals: deque[Callable[[], None]] = deque()
         self._pumping = False
         self._refs = 0
+        #: The names of the last processes to exit, whose pids may remain in a state.
+        self._exited: deque[tuple[Pid, str]] = deque(maxlen=256)
         #: The pid that stands for code outside of the runtime: the root's parent, and the caller of its calls.
         self.outside = Pid.of(node, sandbox, 0)
 
@@ -238,6 +240,7 @@ class Kernel:
             return
         del self.addresses[process.pid]
         name = label(process)
+        self._exited.append((process.pid, name))
         for freed in list(process.names):
             del self.addresses[freed]
             self.record("name_freed", process, name=freed, reason=process.reason)
@@ -245,6 +248,15 @@ class Kernel:
             self.record_exit(process, name)
         for timer in process.timers:
             self.cancel_timer(timer)
+
+    def pid_text(self, value: Any) -> str | None:
+        """Return the pid of one of this kernel's processes as ``<ann>`` or ``<dead ann>``; None for other values."""
+        if type(value) is not Pid:
+            return None
+        if (process := self.processes.get(value)) is not None:
+            return f"<{label(process)}>"
+        name = dict(self._exited).get(value)
+        return None if name is None else f"<dead {name}>"
 
     def record_exit(self, process: Process, name: str) -> None:
         who: dict[str, Any] = {}

@@ -487,7 +487,7 @@ class ServerProcess(Process):
 
     def shown_state(self) -> str:
         try:
-            return brief(self.server.format_status(self.state))
+            return brief(self.server.format_status(self.state), self.kernel.pid_text)
         except Exception as error:
             return f"format_status: {type(error).__name__}"
 

@@ -36,6 +36,7 @@ from contextvars import ContextVar
 from types import FunctionType
 from typing import Any, ClassVar, Self, TypeVar, final
 
+from superlearner._util.value_parts import MAPPINGS
 from superlearner.core.durability.change_log import ChangeLog, Record, SavedLog, Store
 from superlearner.core.durability.code_table import CodeTable
 from superlearner.core.durability.segments import SegmentId
@@ -504,6 +505,9 @@ def peek(mapping: DurableDict[K, V], key: K) -> V:
 def peek_items(mapping: DurableDict[K, V]) -> Iterable[tuple[K, V]]:
     """Return a view of the items, under the same terms as `peek`."""
     return mapping._items.values()  # noqa: SLF001
+
+
+MAPPINGS[DurableDict] = peek_items
 
 
 def any_exist() -> bool:

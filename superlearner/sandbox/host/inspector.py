@@ -16,6 +16,7 @@ from typing import Any
 
 from superlearner._util.garbage import gc_paused
 from superlearner._util.user_code import is_runtime_file, without_solution_source
+from superlearner._util.value_parts import shortened
 from superlearner.core.inspection import (
     Inspection,
     LastException,
@@ -43,7 +44,7 @@ from superlearner.sandbox.host.actor import ActorServer
 from superlearner.sandbox.host.actor_class import public_methods
 from superlearner.sandbox.host.actor_messages import Invoke, Read
 from superlearner.sandbox.host.method_calls import stepped
-from superlearner.sandbox.host.state_tree import shortened, state_rows
+from superlearner.sandbox.host.state_tree import state_rows
 from superlearner.sandbox.pickling.error_chains import MAX_CHAINED, earlier_error
 from superlearner.sandbox.pickling.payload import dumps_error, loads
 from superlearner.sandbox.protocol.statuses import ERROR, OK
