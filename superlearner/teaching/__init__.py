@@ -9,6 +9,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 from superlearner._util.moved_modules import MOVED, alias_loaded
+from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import (
     ChartQuestion,
     Exercise,
@@ -45,6 +46,7 @@ alias_loaded(__name__)  # `lesson` and `exercise` are functions, and were also m
 logging.getLogger("superlearner.cluster.client.state_warnings").addHandler(logging.NullHandler())
 
 __all__ = [
+    "Challenge",
     "ChartQuestion",
     "DirectedRun",
     "Exercise",

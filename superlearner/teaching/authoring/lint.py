@@ -9,6 +9,8 @@ from importlib.util import decode_source
 from itertools import takewhile
 
 from superlearner.teaching.authoring.cell_lint import cell_problems
+from superlearner.teaching.definition.challenge import Challenge
+from superlearner.teaching.definition.challenge_system import system_source
 from superlearner.teaching.definition.check import ChartQuestion, Exercise, Question, Recall
 from superlearner.teaching.definition.figures import figures_of
 from superlearner.teaching.definition.lesson import InvalidLesson, Lesson, solved, starter
@@ -48,6 +50,7 @@ def problems(lesson: Lesson) -> list[str]:
         *_markup_problems(lesson, cells),
         *_tag_problems(lesson, cells, exercises),
         *_question_problems(lesson, exercises),
+        *_challenge_problems(questions.values()),
         *_choice_problems(lesson, questions.values()),
         *cell_problems(lesson, cells, questions),
     ]
@@ -151,6 +154,17 @@ def _question_problems(lesson: Lesson, exercises: dict[str, Exercise]) -> Iterat
         for mistake in exercise.mistakes:
             if not mistake.example:
                 yield f"{place_in_checks(lesson, mistake.id)}: the mistake {mistake.id} of {id} has no example."
+
+
+def _challenge_problems(questions: Iterable[Question]) -> Iterator[str]:
+    for question in questions:
+        if isinstance(question, Challenge):
+            try:
+                system_source(question, repaired=True)
+            except InvalidLesson as error:
+                yield str(error)
+            except SyntaxError:
+                continue  # `cell_problems` reports it
 
 
 def _choice_problems(lesson: Lesson, questions: Iterable[Question]) -> Iterator[str]:

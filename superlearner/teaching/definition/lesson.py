@@ -30,12 +30,13 @@ import sys
 import traceback
 from collections import Counter
 from contextlib import AbstractContextManager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from types import ModuleType
 from typing import Any
 
 from superlearner.errors import SuperlearnerError
+from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import Exercise, Prediction, Question
 from superlearner.teaching.definition.course import (
     LATER_PARTS,
@@ -206,13 +207,13 @@ class Lesson:
         if not isinstance(declared, tuple) or not all(isinstance(one, Question) for one in declared):
             raise InvalidLesson(
                 f"{self.place('check.py', 'QUESTIONS')}: check.py must define QUESTIONS, a tuple of "
-                "Exercise, Prediction, Recall, ChartQuestion and Puzzle."
+                "Exercise, Prediction, Recall, ChartQuestion, Challenge and Puzzle."
             )
         twice = [id for id, times in Counter(question.id for question in declared).items() if times > 1]
         if twice:
             place = self.place("check.py", f'"{twice[0]}"', repr(twice[0]), occurrence=1)
             raise InvalidLesson(f"{place}: there are two questions with the id {twice[0]!r}.")
-        return {question.id: question for question in declared}
+        return {one.id: replace(one, lesson=self) if isinstance(one, Challenge) else one for one in declared}
 
     def earlier_questions(self) -> dict[str, Question]:
         """Return the questions that only copies of an earlier release's notebook ask: ``EARLIER`` of ``check.py``."""
@@ -411,6 +412,6 @@ def describe(lesson: Lesson) -> dict[str, Any]:
     return {
         "name": lesson.name,
         "title": title,
-        "exercises": sum(isinstance(question, Exercise) for question in questions),
+        "exercises": sum(isinstance(one, Exercise) and not isinstance(one, Challenge) for one in questions),
         "predictions": sum(isinstance(question, Prediction) for question in questions),
     }

@@ -83,7 +83,7 @@ def attribution_warnings(learners: Sequence[Learner], *, names: bool) -> list[st
 
 
 def gradebook(learners: Sequence[Learner], course: Course) -> str:
-    """Return CSV with one row per learner. Chart questions are optional, so they are not counted."""
+    """Return CSV with one row per learner. Chart questions and challenges are optional, so they are not counted."""
     rows = [row for learner in learners for row in learner.rows.values()]
     tried = sorted({row.lesson for row in rows if row.outcome != "not tried"}, key=course_order)
     required = Counter(lesson for lesson, _ in _required([*to_rows(course, {}), *rows]))
@@ -109,7 +109,7 @@ def gradebook(learners: Sequence[Learner], course: Course) -> str:
 
 
 def _required(rows: Iterable[Row]) -> set[tuple[str, str]]:
-    return {(row.lesson, row.question) for row in rows if row.kind != "chartquestion"}
+    return {(row.lesson, row.question) for row in rows if row.kind not in ("chartquestion", "challenge")}
 
 
 def as_text(value: str, *, digits: bool = False) -> str:

@@ -22,7 +22,8 @@ class Row:
 
     lesson: str
     question: str
-    #: ``exercise``, ``prediction``, ``recall``, ``chartquestion``, ``puzzle`` or ``quiz``; empty for an unknown lesson.
+    #: ``exercise``, ``prediction``, ``recall``, ``chartquestion``, ``challenge``, ``puzzle`` or ``quiz``; empty
+    #: for an unknown lesson.
     kind: str
     done: bool
     outcome: str

@@ -11,7 +11,9 @@ from typing import Any
 from superlearner._util.assertions import require_assertions
 from superlearner._util.immutable import immutable
 from superlearner.core.fault_kinds import sentence
+from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import Exercise, Explore, Observation
+from superlearner.teaching.grading.attacks import run_attack
 from superlearner.teaching.grading.finders import owner_at
 from superlearner.teaching.grading.findings import with_findings
 from superlearner.teaching.grading.learner_traceback import blank_line
@@ -123,6 +125,8 @@ def run_solution(exercise: Exercise, given: Any, manager: Any = None, id: str = 
 
     Return the observation of the run that fails, or else of the last schedule.
     """
+    if isinstance(exercise, Challenge):
+        return run_attack(exercise, given, manager, id)
     return with_findings(given, partial(_run_all, exercise, given, manager, id))
 
 

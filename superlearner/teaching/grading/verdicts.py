@@ -14,6 +14,7 @@ from dataclasses import replace
 from typing import Any
 
 from superlearner.core.history import Event
+from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import (
     Exercise,
     Mistake,
@@ -25,6 +26,7 @@ from superlearner.teaching.definition.check import (
     known_at,
     read,
 )
+from superlearner.teaching.grading.attack_verdicts import ATTACK, failure_of_check, judge_attack
 from superlearner.teaching.grading.comparable import short
 from superlearner.teaching.grading.error_hints import RAISED_HINTS, READ_THE_ERROR, hint_for
 from superlearner.teaching.grading.missing_await import NOT_AWAITED
@@ -89,6 +91,11 @@ def _first_verdict(exercise: Exercise, seen: Observation) -> Verdict:
         return Verdict(exercise.id, "not tried", text, line=seen.blank)
     if seen.check_error is not None:
         return Verdict(exercise.id, "not tried", f"{CHECK_FAILED}Run it again. {seen.check_error}")
+    if isinstance(exercise, Challenge):
+        if failure := failure_of_check(seen):
+            return Verdict(exercise.id, "not tried", f"{CHECK_FAILED}Run it again. {failure}")
+        if ATTACK in seen.answers:
+            return judge_attack(exercise, seen)
     if seen.unawaited and judge(exercise, replace(seen, unawaited="")).outcome != "passed":
         # Any other finding would be a consequence of this.
         return Verdict(exercise.id, "wrong", NOT_AWAITED, hint=RAISED_HINTS["coroutine"], line=seen.unawaited)

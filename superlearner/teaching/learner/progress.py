@@ -16,6 +16,7 @@ from typing import Any, get_args
 from superlearner._util.immutable import immutable
 from superlearner._util.os_compat.file_locks import FileLock
 from superlearner._util.paths import write_private
+from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import ChartQuestion, Exercise, Outcome, Puzzle, Question
 from superlearner.teaching.definition.progress_path import BROWSER_FILES, default_path
 
@@ -55,9 +56,9 @@ def is_done(question: Question, entry: Entry | None) -> bool:
 def completion(questions: Mapping[str, Question], entries: Mapping[str, Entry]) -> tuple[int, int]:
     """Return how many of a lesson's required questions are done, and how many there are.
 
-    Chart questions are optional: a learner's copy of the notebook may be older than its chart.
+    Chart questions and challenges are optional: a learner's copy of the notebook may be older than they are.
     """
-    required = [question for question in questions.values() if not isinstance(question, ChartQuestion)]
+    required = [one for one in questions.values() if not isinstance(one, ChartQuestion | Challenge)]
     return sum(is_done(question, entries.get(question.id)) for question in required), len(required)
 
 

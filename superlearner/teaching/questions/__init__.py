@@ -20,6 +20,7 @@ from typing import Any
 
 from superlearner.core.history import Event
 from superlearner.errors import Unsupported
+from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import (
     ChartQuestion,
     Exercise,
@@ -224,7 +225,7 @@ class Questions:
         thorough: bool = False,
         **values: Any,
     ) -> Shown:
-        """Judge an exercise, or compare a prediction with what was recorded.
+        """Judge an exercise or a challenge, or compare a prediction with what was recorded.
 
         A prediction is compared with the cluster's events and the replies that this notebook received, never with the
         notebook's variables.
@@ -337,6 +338,8 @@ class Questions:
             if isinstance(question, Puzzle):
                 best = f"done in {entry.best_steps} steps" if entry and entry.best_steps else "to do"
                 items.append(f"{best} (par {question.par}): {title}")
+            elif isinstance(question, Challenge):
+                items.append(f"optional challenge{', solved' if is_done(question, entry) else ''}: {title}")
             elif is_done(question, entry) and entry is not None:
                 optional = "optional, " if isinstance(question, ChartQuestion) else ""
                 items.append(f"{optional}done ({outcome_word(question, entry.outcome)}): {title}")

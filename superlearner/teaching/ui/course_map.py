@@ -11,15 +11,18 @@ from html import escape
 from pathlib import Path
 from typing import Any, cast
 
+from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import Outcome, Prediction
 from superlearner.teaching.definition.course import BUILDS_ON, PART_TITLES, RAFT_ROUTE
 from superlearner.teaching.definition.lesson import Lesson, all_lessons, find_lessons
 from superlearner.teaching.definition.quiz_questions import ROUNDS
 from superlearner.teaching.export.parsing import FILE_LIMIT, InvalidProgress, parse
 from superlearner.teaching.export.rows import Row, load_course, merge, to_rows
-from superlearner.teaching.learner.progress import Entry, Progress, completion, timestamp
+from superlearner.teaching.learner.progress import Entry, Progress, completion, is_done, timestamp
 from superlearner.teaching.ui.feedback import Shown
 from superlearner.teaching.ui.quiz import Quiz
+
+_STARS = "☆ is an optional challenge, and ★ one that you have solved. A lesson is complete without it."
 
 
 def progress(lessons: Path | None = None) -> CourseMap:
@@ -106,6 +109,16 @@ class CourseMap:
             )
             yield lesson.name, lesson.title, *completion(questions, entries), right
 
+    def _stars(self, lesson: str) -> str:
+        """Return a star for each challenge of a lesson, which is filled once it is solved."""
+        challenges = [one for one in self._course[lesson].values() if isinstance(one, Challenge)]
+        return "".join(
+            "★" if is_done(one, self._progress.entry(lesson, one.id)) else "☆" for one in challenges
+        )
+
+    def _has_challenges(self) -> bool:
+        return any(self._stars(lesson.name) for lesson, _ in self._lessons)
+
     def _gains(self) -> Shown | None:
         """Return the gain for each question of the quiz, once it was answered after the course."""
         answered = self._progress.entries(ROUNDS[1])
@@ -124,9 +137,12 @@ class CourseMap:
             lines += [heading] if heading else []
             for name, title, done, all_, right in summaries:
                 mark = "✓" if all_ and done == all_ else "·"
+                about = f"{self._stars(name)} {_after(name)}".strip()
                 lines.append(
-                    f"{mark} {_number(name):2}  {title:<28} {done} of {all_}  {_after(name):<16} {right}".rstrip()
+                    f"{mark} {_number(name):2}  {title:<28} {done} of {all_}  {about:<16} {right}".rstrip()
                 )
+        if self._has_challenges():
+            lines += ["", _STARS]
         if route := self._route(_number):
             lines += ["", route]
         gains = self._gains()
@@ -140,12 +156,13 @@ class CourseMap:
                 f"<tr><td>{'✓' if all_ and done == all_ else ''}</td>"
                 f'<td style="text-align:left"><a href="{escape(name)}.ipynb">{escape(_numbered(name, title))}</a></td>'
                 f'<td><progress max="{all_ or 1}" value="{done}"></progress> {done} of {all_}</td>'
-                f"<td>{_after(name)}</td><td>{escape(right)}</td></tr>"
+                f"<td>{_labelled(self._stars(name))}{_after(name)}</td><td>{escape(right)}</td></tr>"
                 for name, title, done, all_, right in summaries
             )
         gains = self._gains()
         route = self._route(lambda name: f'<a href="{name}.ipynb">{_number(name)}</a>')
-        return f"<table>{rows}</table>{route and f'<p>{route}</p>'}{gains.html if gains else ''}"
+        legend = f"<p>{_STARS}</p>" if self._has_challenges() else ""
+        return f"<table>{rows}</table>{legend}{route and f'<p>{route}</p>'}{gains.html if gains else ''}"
 
     def _repr_mimebundle_(self, **_: Any) -> dict[str, str]:
         shown = Shown(repr(self), self._repr_html_())
@@ -168,6 +185,12 @@ def _updated(entry: Entry, row: Row) -> Entry:
         mistake=row.mistake or None,
         best_steps=row.best_steps,
     )
+
+
+def _labelled(stars: str) -> str:
+    """Return stars as HTML that a screen reader can speak."""
+    labels = {"☆": "Challenge not solved yet", "★": "Challenge solved"}
+    return "".join(f'<span role="img" aria-label="{labels[star]}">{star}</span>' for star in stars)
 
 
 def _number(name: str) -> str:

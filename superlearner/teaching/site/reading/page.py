@@ -9,6 +9,7 @@ from html import escape
 from urllib.parse import quote, unquote, urlencode
 
 from superlearner.teaching.authoring.spoilers import reveals, solution_lines
+from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import ChartQuestion, Exercise, Prediction, Puzzle, Recall
 from superlearner.teaching.definition.course import REAL_ONLY
 from superlearner.teaching.definition.lesson import Lesson
@@ -115,7 +116,8 @@ class Page:
             yield _fenced("python", code.source.partition("\n")[0])
             yield _note("The notebook has the rest of this cell.")
         elif isinstance(exercise := self._questions.get(code.cell.exercise or ""), Exercise):
-            yield f'<div class="card exercise"><p class="kind">Exercise</p><p>{_inline(exercise.title)}</p>'
+            kind = "Optional challenge" if isinstance(exercise, Challenge) else "Exercise"
+            yield f'<div class="card exercise"><p class="kind">{kind}</p><p>{_inline(exercise.title)}</p>'
             yield _fenced("python", code.source)
             yield "</div>"
         else:
@@ -164,6 +166,10 @@ class Page:
             yield _choice("Predict", question, self._lesson.usual_choice(question.id))
         elif isinstance(question, Puzzle):
             yield from self._puzzle(question)
+        elif isinstance(question, Challenge):
+            yield self._in_notebook(
+                "A check replays your attack. If it succeeds, you see the repair.", "Break it in the notebook"
+            )
         elif isinstance(question, Exercise):
             if request.code in self._recorded.outputs:
                 yield _note("The check finds this run, in which the starter fails.")

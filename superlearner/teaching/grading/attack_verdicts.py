@@ -1,0 +1,91 @@
+"""The pure rules that judge the record of an attack. What the learner's function returns or prints never counts."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from superlearner._util.immutable import immutable
+from superlearner.teaching.definition.challenge import Challenge
+from superlearner.teaching.definition.check import Evidence, Observation, Verdict, read
+
+#: The label of the `Attack` among an observation's answers.
+ATTACK = "the attack"
+_BREAKS_BOTH = (
+    "Your run contradicts the claim, but it does so on the repaired system too, so it has not found the flaw in "
+    "this code. Look for an attack that needs only ordinary requests, and as few faults as possible."
+)
+
+
+@immutable
+class Attack:
+    """How the learner's function has ended."""
+
+    #: The rule that it has broken, if any.
+    foul: str = ""
+    #: The error or the limit that has ended it early, and the learner's line at that moment.
+    error: str = ""
+    line: str = ""
+    #: Whether that error is a slip in the function. An error of the cluster is a result, as in an experiment.
+    is_bug: bool = False
+    #: The record of the same function on the repaired system, if it has broken the flawed one.
+    on_repaired: Observation | None = None
+
+
+def counterexample(challenge: Challenge, seen: Observation) -> Evidence | None:
+    """Return what contradicts the claim in a complete run that kept to the rules; None if nothing does."""
+    if seen.crash or seen.aborted or seen.answers[ATTACK].foul:
+        return None
+    return read(challenge.passed, seen)
+
+
+def failure_of_check(seen: Observation) -> str:
+    """Return why a system could not be started or audited, which is never the attack's fault; empty if it could."""
+    if seen.crash or (seen.aborted and seen.run):
+        return str(seen.crash or seen.aborted)
+    on_repaired = seen.answers.get(ATTACK, Attack()).on_repaired
+    return failure_of_check(on_repaired) if on_repaired else ""
+
+
+def allowed_moves(challenge: Challenge) -> str:
+    """Return a challenge's rules as a sentence."""
+    moves = {
+        "call": map(repr, challenge.calls),
+        "kill": map(repr, challenge.kills),
+        "use": challenge.faults,
+    }
+    listed = {verb: ", ".join(names) for verb, names in moves.items()}
+    return f"Allowed moves: {'; '.join(f'{verb} {names}' for verb, names in listed.items() if names)}."
+
+
+def judge_attack(challenge: Challenge, seen: Observation) -> Verdict:
+    """Return the first verdict that applies: not allowed, not broken, breaks the repair too, passed."""
+    attack: Attack = seen.answers[ATTACK]
+    on_repaired = attack.on_repaired
+    if foul := attack.foul or (on_repaired and on_repaired.answers[ATTACK].foul):
+        message = f"{foul} So this run says nothing about the claim. {allowed_moves(challenge)}"
+        return Verdict(challenge.id, "wrong", message, line=attack.line, label="not allowed")
+    evidence = counterexample(challenge, seen)
+    if evidence is None or on_repaired is None:
+        verdict = _not_broken(challenge, seen, attack)
+    elif counterexample(challenge, on_repaired) is not None:
+        verdict = Verdict(challenge.id, "wrong", _BREAKS_BOTH, tuple(evidence), label="not the flaw")
+    else:
+        verdict = Verdict(challenge.id, "passed", f"The claim is false. {challenge.praise}", tuple(evidence))
+    if not attack.error:
+        return verdict
+    return replace(
+        verdict, message=f"{verdict.message} Your attack ended early. {attack.error}", line=attack.line
+    )
+
+
+def _not_broken(challenge: Challenge, seen: Observation, attack: Attack) -> Verdict:
+    missing = f"This run does not show that the claim is false. Missing evidence: {challenge.evidence}."
+    if attack.is_bug:
+        return Verdict(challenge.id, "crashed", missing)
+    verdict = Verdict(challenge.id, "wrong", missing, label="not broken yet")
+    for mistake in challenge.mistakes:
+        if read(mistake.found, seen) is not None:
+            return replace(
+                verdict, message=f"{missing} {mistake.message}", hint=mistake.hint, mistake=mistake.id
+            )
+    return verdict

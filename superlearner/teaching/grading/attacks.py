@@ -1,0 +1,106 @@
+"""Runs an attack on a challenge's system and, if it breaks the claim, on the repaired system."""
+
+from __future__ import annotations
+
+import inspect
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from superlearner.errors import NoSandbox, SuperlearnerError
+from superlearner.teaching.definition.challenge import Challenge
+from superlearner.teaching.definition.challenge_system import load_system
+from superlearner.teaching.definition.check import Observation, Raised
+from superlearner.teaching.grading.attack_moves import Referee
+from superlearner.teaching.grading.attack_verdicts import ATTACK, Attack, counterexample
+from superlearner.teaching.grading.learner_traceback import blank_line, line_of_error
+from superlearner.teaching.grading.trial import CheckAborted, Trial, observe
+
+#: Seconds that the system has to start, and to recover from the attack.
+_PATIENCE = 30.0
+_OTHER_HANDLE = (
+    "A call or a fault did not go through your function's arguments. Use only those: not a variable of the "
+    "notebook, or a helper that reads one."
+)
+
+
+def run_attack(challenge: Challenge, given: Any, cluster: Any, id: str) -> Observation:
+    """Return the record of an attack on the flawed system. Without a `cluster`, that run is simulated too."""
+    blank = blank_line(given)
+    seen = _observe(challenge, given, cluster, id, repaired=False)
+    if counterexample(challenge, seen) is None:
+        return Observation(blank=blank) if blank else seen
+    # Simulated, so that the learner does not wait for every timeout and lease a second time.
+    on_repaired = _observe(challenge, given, None, id, repaired=True)
+    return _with_attack(seen, on_repaired=on_repaired)
+
+
+def _observe(challenge: Challenge, given: Any, cluster: Any, id: str, *, repaired: bool) -> Observation:
+    if cluster is None:
+        from superlearner.testing.virtual.cluster import VirtualCluster
+
+        with VirtualCluster() as simulated:
+            return _observe(challenge, given, simulated, id, repaired=repaired)
+    system = load_system(challenge, repaired=repaired)
+    referee = Referee(challenge, cluster)
+    seen = observe(partial(_script, challenge, system, referee), given, cluster, id)
+    # Findings are about the given code, and would give its flaw away.
+    seen = replace(seen, findings=())
+    if len(seen.calls) > referee.moves.count("call") or len(seen.of("fault_injected")) > referee.faults:
+        return _with_attack(seen, foul=_OTHER_HANDLE)
+    return seen
+
+
+def _with_attack(seen: Observation, **changes: Any) -> Observation:
+    attack = replace(seen.answers.get(ATTACK, Attack()), **changes)
+    return replace(seen, answers={**seen.answers, ATTACK: attack})
+
+
+def _script(challenge: Challenge, system: Any, referee: Referee, trial: Trial) -> None:
+    """Start the system, attack it, and let it recover. After an interrupt, `observe` heals the faults."""
+    cluster = trial.cluster
+    trial.until(lambda: all(node.status == "up" for node in cluster.nodes()), _PATIENCE)
+    earlier = {fault.id for fault in cluster.chaos.faults()}
+    started = system(partial(trial.start, start_timeout=_PATIENCE))
+    sandboxes = started if isinstance(started, tuple | list) else [started]
+
+    attack = _attack(challenge, trial, referee.handles(sandboxes))
+    trial.answers[ATTACK] = replace(attack, foul=referee.foul or attack.foul)
+
+    for fault in cluster.chaos.faults():
+        if fault.id not in earlier:
+            fault.revert()
+    for sandbox in sandboxes:
+        trial.until(partial(_has_settled, sandbox), _PATIENCE)
+    if challenge.audit is not None:
+        challenge.audit(trial)
+
+
+def _attack(challenge: Challenge, trial: Trial, handles: list[Any]) -> Attack:
+    """Run the learner's function, and return how it has ended."""
+    if inspect.iscoroutinefunction(trial.given):
+        return Attack(foul=f"Write {challenge.defines} as a plain function, without async and await.")
+    try:
+        challenge.script(trial, *handles)
+    except NoSandbox:  # no allowed move destroys one
+        return Attack(foul=_OTHER_HANDLE)
+    except CheckAborted as error:
+        return Attack(error=str(error), line=line_of_error(error, trial.given))
+    except Exception as error:
+        return Attack(
+            error=str(Raised.of(error)),
+            line=line_of_error(error, trial.given),
+            is_bug=not isinstance(error, SuperlearnerError | AssertionError),
+        )
+    return Attack()
+
+
+def _has_settled(sandbox: Any) -> bool:
+    """Return whether a sandbox has handled the attack's last move, or has stopped for good."""
+    status = sandbox.info().status
+    if status == "running":
+        with suppress(SuperlearnerError):
+            sandbox.processes()  # a round trip through the sandbox, behind the last kill
+            return True
+    return status in ("failed", "stopped")
