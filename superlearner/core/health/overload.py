@@ -10,6 +10,8 @@ from superlearner.core.history import Event
 
 #: The fraction of a worker's memory limit that all its queues may use.
 QUEUE_SHARE = 0.25
+#: The fraction of a sandbox's memory limit that a long queue leaves free.
+HANDLER_SHARE = 0.25
 
 
 def admits(size: int, queue: int, total: int, capacity: int) -> bool:
@@ -24,6 +26,19 @@ def admits(size: int, queue: int, total: int, capacity: int) -> bool:
     True
     """
     return queue == 0 or queue + size <= capacity - total
+
+
+def fits_in_sandbox(size: int, queue: int, free: int, limit: int) -> bool:
+    """Return whether `size` more bytes of calls may enter a sandbox that has `free` bytes left of its memory `limit`.
+
+    Its handlers keep as much memory as its `queue` takes, up to a share of the limit.
+
+    >>> [fits_in_sandbox(1, queue, free=20, limit=100) for queue in (10, 20)]
+    [True, False]
+    >>> fits_in_sandbox(1, queue=60, free=30, limit=100)
+    True
+    """
+    return free - size >= min(queue, limit * HANDLER_SHARE)
 
 
 @dataclass(slots=True)

@@ -481,6 +481,10 @@ class HostConnection:
         """Whether the host responds to pings."""
         return self._watchdog.responsive
 
+    def has_room(self, size: int, queue: int) -> bool:
+        """See `Watchdog.has_room`."""
+        return self._watchdog.has_room(size, queue)
+
     def ping(self) -> None:
         """Ping the host."""
         self._watchdog.pinged = True

@@ -259,7 +259,7 @@ class Instance:
                 self._requests.hold()
                 self._pause_timers(paused=True)
             case decisions.ForwardRequests() if host is not None:
-                self._requests.open(host.stream)
+                self._requests.open(host.stream, host.has_room)
             case decisions.RefuseRequests(why):
                 self._requests.close(why)
                 self._pause_timers(paused=True)

@@ -37,6 +37,7 @@ _MAX_FAILED_SERIES = 100_000
 _FEW_REQUESTS = SHORT_QUEUE // REQUEST_BYTES
 _TOO_MANY = statuses.overloaded(f"{MAX_REQUESTS:,} requests are queued for it")
 _TOO_LARGE = statuses.overloaded(f"{MAX_QUEUED_BYTES // 2**20} MiB of messages are queued for it")
+_NO_MEMORY = statuses.overloaded("more queued calls would exhaust its memory limit")
 _CALLS = frozenset({"call", "ask", "once"})
 #: The requests that go to a mailbox.
 _MESSAGES = _CALLS | {"cast", "send"}
@@ -56,6 +57,7 @@ class RequestQueue:
         self._clock = call_clock(running_loop())
         self._backlog = node.backlog
         self._host: FrameStream | None = None
+        self._has_room: Callable[[int, int], bool] | None = None
         self._closed: str | None = None
         self._numbers = itertools.count(1)
         self._inflight: dict[int, _InFlight] = {}
@@ -106,8 +108,9 @@ class RequestQueue:
 
     # -- State
 
-    def open(self, host: FrameStream) -> None:
-        """Send the queued requests to the host, in order, and pass on new ones."""
+    def open(self, host: FrameStream, has_room: Callable[[int, int], bool] | None = None) -> None:
+        """Send the queued requests to the host, in order, and pass on new ones; see `Watchdog.has_room`."""
+        self._has_room = has_room
         self._host = self._stream = host
         self._closed = None
         self.turned_away = 0
@@ -276,7 +279,17 @@ class RequestQueue:
             return _TOO_LARGE
         if len(self._inflight) + requests > MAX_REQUESTS:
             return _TOO_MANY
-        return None if self._backlog.admits(self, _size(frame)) else WORKER_FULL
+        size = _size(frame)
+        if (frame[0] in _CALLS or frame[0] == "calls") and not self._fits_in_host(host, size):
+            return _NO_MEMORY
+        return None if self._backlog.admits(self, size) else WORKER_FULL
+
+    def _fits_in_host(self, host: FrameStream, size: int) -> bool:
+        """Return whether the host has memory for more calls. It reads ahead, so what is unread will need some too."""
+        queue = self._sizes.waiting + REQUEST_BYTES * len(self._inflight)
+        if queue < SHORT_QUEUE or self._has_room is None:
+            return True
+        return self._has_room(size + host.held, queue)
 
     def _send(self, host: FrameStream, frame: list[Any], respond: ResponseCallback, came: float) -> None:
         verb, call_id, _, target, payload, timeout = frame

@@ -6,9 +6,10 @@ import asyncio
 from collections.abc import Callable
 
 from superlearner._util.clocks import on_grid
+from superlearner.core.health.overload import fits_in_sandbox
 from superlearner.core.spec import SandboxSpec
 from superlearner.sandbox.spawn.forkserver import HostProcess
-from superlearner.sandbox.spawn.limits import broken_limit, name_disk
+from superlearner.sandbox.spawn.limits import broken_limit, free_memory, name_disk
 
 #: Seconds between checks of the limits that the kernel does not enforce, and maximum seconds between pings.
 TICK = 1.0
@@ -61,6 +62,13 @@ class Watchdog:
             self._every("limits", TICK, self._check_limits)
         if resources.disk is not None:
             self._later("disk", TICK, self._check_disk)
+
+    def has_room(self, size: int, queue: int) -> bool:
+        """Return whether the host's memory limit leaves room for `size` more bytes in a queue of `queue` bytes."""
+        limit = self._spec.resources.memory_bytes
+        if limit is None:
+            return True
+        return fits_in_sandbox(size, queue, free_memory(self._process.usage(), limit, self._shared), limit)
 
     def health(self) -> None:
         """Start sending pings."""

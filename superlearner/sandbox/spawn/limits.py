@@ -127,9 +127,20 @@ def raise_oom_score() -> None:
         os.close(descriptor)
 
 
-def data_size() -> int:
-    """Return the private writable memory of this process, as counted by ``RLIMIT_DATA``."""
-    with open("/proc/self/statm", "rb") as file:  # noqa: PTH123 - pathlib is slower, and this is on the start path
+def free_memory(now: Usage, limit: int, shared: int) -> int:
+    """Return how many more bytes a host may allocate; `shared` is its memory at the fork."""
+    if sys.platform == "linux" and now.pids:
+        host = now.pids[0]
+        with contextlib.suppress(OSError):  # it has exited
+            allowed, _ = resource.prlimit(host, resource.RLIMIT_DATA)
+            if allowed != resource.RLIM_INFINITY:
+                return allowed - data_size(str(host))
+    return limit - (now.resident - shared)
+
+
+def data_size(pid: str = "self") -> int:
+    """Return the private writable memory of a process, as counted by ``RLIMIT_DATA``."""
+    with open(f"/proc/{pid}/statm", "rb") as file:  # noqa: PTH123 - pathlib is slower, and this is on the start path
         _size, _resident, _shared, _text, _library, data, *_ = file.read().split()
     return int(data) * _PAGE
 

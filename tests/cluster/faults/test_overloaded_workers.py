@@ -2,6 +2,8 @@
 
 import os
 import signal
+import time
+from concurrent.futures import as_completed
 
 import psutil
 import pytest
@@ -112,3 +114,29 @@ def test_a_worker_that_is_terminated_for_its_memory_use_is_a_failure(tmp_path):
         with cluster.get_client() as client:
             client.run(leak)
         until(lambda: any(alert.rule == "node_failure" and alert.fired_at for alert in cluster.alerts()))
+
+
+@pytest.mark.parametrize(("ballast", "size"), [(0, 50_000), (40 * 2**20, 50_000), (0, 140_000)])
+def test_a_burst_of_calls_does_not_kill_an_actor_with_a_memory_limit(cluster, tmp_path, ballast, size):
+    class Sink:
+        def work_until(self, started, gate):
+            model = bytearray(ballast)
+            started.touch()
+            while not gate.exists():
+                time.sleep(0.05)
+            return len(model)
+
+        def put(self, page):
+            return len(page)
+
+    sink = cluster.actor(Sink, name="sink", resources=sl.Resources(memory="64 MiB"))
+    work = sink.work_until(tmp_path / "started", tmp_path / "gate")
+    while not (tmp_path / "started").exists():
+        time.sleep(0.05)
+    calls = [sink.put(bytes(size)) for _ in range(1500)]
+    with pytest.raises(Overloaded, match="its memory limit"):
+        next(as_completed(calls, timeout=60)).result()
+    (tmp_path / "gate").touch()
+    assert work.result() == ballast
+    assert {type(call.exception()) for call in calls} == {type(None), Overloaded}
+    assert sink.put(b"again").result() == 5

@@ -21,7 +21,7 @@ import yaml
 from superlearner import config
 from superlearner.cluster.local.daemon import PROCESS_NAME
 from superlearner.cluster.local.guardian import listen_for_pages
-from superlearner.cluster.local.launch import stop_daemon
+from superlearner.cluster.local.launch import DaemonFailed, start_daemon, stop_daemon
 from superlearner.cluster.local.locks import STARTING, LockHeld, locked
 from superlearner.cluster.storage.connection_file import (
     ConnectionInfo,
@@ -296,6 +296,7 @@ def test_lock_names_holder_and_is_released_on_exit(tmp_path):
     held = tmp_path / "lock"
     program = f"""
 from pathlib import Path
+from superlearner.cluster.local.launch import DaemonFailed, start_daemon
 from superlearner.cluster.local.locks import locked
 with locked(Path({str(held)!r})):
     print("held", flush=True)
