@@ -229,6 +229,8 @@ class SandboxInfo:
     moved: Migration | None = None
     #: Which part of its state is not saved as configured, and would be lost with its OS process or with all nodes.
     unsaved: str | None = None
+    #: Its options, named as in `create_sandbox`; of ``env`` only the names. None in listings and snapshots.
+    options: Mapping[str, Any] | None = field(default=None, compare=False)
 
 
 @immutable

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import asdict, field, replace
 from typing import Any, Literal, get_args
 
 from superlearner._util.durations import Seconds, convert_fields
@@ -406,6 +406,18 @@ class SandboxSpec:
             f"durability={self.checkpoint!r}" if self.checkpoint in get_args(Durability) else "every=2.0"
         )
         _require_type(self.checkpoint, "checkpoint", Checkpoint, example)
+
+    def options(self) -> dict[str, Any]:
+        """Return the options as plain data. Of ``env`` there are only the names, because its values may be secrets.
+
+        >>> options = SandboxSpec("shop", env={"PASSWORD": "moonlight"}).options()
+        >>> options["checkpoint"]["durability"], options["env"]
+        ('interval', ['PASSWORD'])
+        """
+        options = asdict(self)
+        del options["id"]
+        del options["application"]
+        return options | {"env": sorted(self.env or ())}
 
     def without_group(self) -> SandboxSpec:
         """Return the same spec without a group."""

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 import msgpack
 
 from superlearner import setting
+from superlearner._util.fast_dataclass import changed
 from superlearner._util.os_compat.signals import send_signal
 from superlearner._util.protocol_version import PROTOCOL_VERSION
 from superlearner._util.signal_numbers import SIGKILL, signal_name
@@ -408,8 +409,10 @@ class Requests:
         return self._plane.snapshots.now().sandboxes(node, status)
 
     async def sandbox(self, sandbox: str) -> SandboxInfo:
-        """Return the info of one sandbox."""
-        return self._plane.snapshots.now().sandbox(sandbox)
+        """Return the info of one sandbox, with its options."""
+        info = self._plane.snapshots.now().sandbox(sandbox)
+        record = self._plane.state.sandboxes.get(sandbox)
+        return info if record is None else changed(info, options=record.spec.options())
 
     async def keep(self, sandboxes: list[str], client: object = None) -> None:
         """Keep a client's unnamed actors for as long as it is connected."""
