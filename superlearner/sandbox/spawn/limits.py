@@ -130,6 +130,8 @@ def raise_oom_score() -> None:
 def free_memory(now: Usage, limit: int, shared: int) -> int:
     """Return how many more bytes a host may allocate; `shared` is its memory at the fork."""
     if sys.platform == "linux" and now.pids:
+        import resource
+
         host = now.pids[0]
         with contextlib.suppress(OSError):  # it has exited
             allowed, _ = resource.prlimit(host, resource.RLIMIT_DATA)

@@ -118,7 +118,7 @@ def test_a_worker_that_is_terminated_for_its_memory_use_is_a_failure(tmp_path):
 
 @pytest.mark.parametrize(("ballast", "size"), [(0, 50_000), (40 * 2**20, 50_000), (0, 140_000)])
 def test_a_burst_of_calls_does_not_kill_an_actor_with_a_memory_limit(cluster, tmp_path, ballast, size):
-    class Sink:
+    class Pages:
         def work_until(self, started, gate):
             model = bytearray(ballast)
             started.touch()
@@ -129,7 +129,7 @@ def test_a_burst_of_calls_does_not_kill_an_actor_with_a_memory_limit(cluster, tm
         def put(self, page):
             return len(page)
 
-    sink = cluster.actor(Sink, name="sink", resources=sl.Resources(memory="64 MiB"))
+    sink = cluster.actor(Pages, resources=sl.Resources(memory="64 MiB"))
     work = sink.work_until(tmp_path / "started", tmp_path / "gate")
     while not (tmp_path / "started").exists():
         time.sleep(0.05)
