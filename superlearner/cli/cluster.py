@@ -291,7 +291,7 @@ def stop(*, keep: bool, yes: bool, as_json: bool) -> None:
 @click.command()
 @json_option
 def status(*, as_json: bool) -> None:
-    """Show the cluster, its nodes, the active injected faults and the open alerts."""
+    """Show the cluster, its nodes, the active injected faults, the findings and the open alerts."""
     from superlearner.views.text.alerts import active, alerts
 
     snapshot = take_snapshot()
@@ -300,7 +300,13 @@ def status(*, as_json: bool) -> None:
     nodes = snapshot.nodes(now)
     if as_json:
         print_json(
-            {"cluster": state, "nodes": nodes, "alerts": active(snapshot.alerts), "faults": snapshot.faults}
+            {
+                "cluster": state,
+                "nodes": nodes,
+                "alerts": active(snapshot.alerts),
+                "faults": snapshot.faults,
+                "findings": snapshot.findings(),
+            }
         )
         return
     from superlearner.views.text.faults import faults
@@ -310,6 +316,8 @@ def status(*, as_json: bool) -> None:
     if snapshot.faults:
         click.echo(faults(snapshot.faults, real=True).text())
         click.echo("`superlearner op heal` reverts all faults.")
+    for finding in snapshot.findings():
+        click.echo(f"▲ {finding.summary} {finding.advice}")
     if active(snapshot.alerts):
         click.echo(alerts(snapshot.alerts, snapshot.health, real=True).text())
 

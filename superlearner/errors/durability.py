@@ -19,6 +19,11 @@ def unsaved_advice(reason: Any) -> str:
         return "Define that method without async, and move what needs the event loop to __actor_start__."
     if "a Dask future" in str(reason):
         return "Store the computed result, or publish the collection with client.publish_dataset() and store its name."
+    if "MemoryError" in str(reason):
+        return (
+            "The sandbox has reached its memory limit, or that of its machine, and saving needs memory too: keep less "
+            "in its state, or create it with a higher resources=Resources(memory=...)."
+        )
     if "(loading " in str(reason):
         return (
             "That value can be pickled but not unpickled: store plain data instead, such as an exception's message, "

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 pytest.importorskip("anywidget")
 
 from superlearner.testing import VirtualCluster
 from superlearner.views import Dashboard
-from superlearner.views.stage.layout import stage
 from superlearner.views.stage.playback import live_playback
 from tests.support.views.panel_kit import ask
 
@@ -112,18 +109,3 @@ def test_the_page_follows_the_simulated_clock(cluster, dashboard):
 def test_simulated_resources_are_not_shown(dashboard):
     assert [label for label, _ in details(dashboard, "@alpha")["facts"]] == ["Lease", "Labels"]
     assert "MiB" not in str(details(dashboard, "counter")["summary"])
-
-
-def test_samples_reveal_problems(cluster, dashboard):
-    def problems(**sample):
-        sample |= {"in_flight": 1}
-        state = stage(
-            replace(cluster.snapshot(), measured={"alpha": {"at": 9.0, "sandboxes": {"counter": sample}}})
-        )
-        assert state["glance"].get("about") == ("counter" if state["problems"] else None)
-        return [problem["text"] for problem in state["problems"]]
-
-    assert problems(error_rate=1.5, errors=3) == ["Calls to counter are failing."]
-    assert problems(oldest=6, calls=0) == ["A call to counter has taken over 5 s."]
-    assert problems(oldest=6, calls=2, queue=30) == ["Calls to counter are queueing up."]
-    assert problems(error_rate=0, errors=3) == problems(oldest=0.01, calls=9000, queue=90) == []

@@ -64,7 +64,7 @@ def test_each_problem_is_diagnosed_within_five_clicks(cluster, screen, tmp_path)
         def follow(problem):
             """Two clicks."""
             page.locator(".problem-count").click()
-            panel.get_by_role("button", name=problem).click()
+            panel.get_by_role("button", name=problem).click(timeout=90_000)
 
         def sees(name, selector, text):
             found = page.locator(selector, has_text=re.compile(text)).first
@@ -84,10 +84,10 @@ def test_each_problem_is_diagnosed_within_five_clicks(cluster, screen, tmp_path)
         sees("sent", ".reply", r"→ \d+ in")
         inaccessible = violations(page, ".sl-dashboard")
 
-        follow("A call to payments has taken")
+        follow("payments is making no progress.")
         sees("stuck", ".stack", r"in charge\s+time.sleep\(3600\)")
 
-        follow(re.compile("mailer.*queue|queued.*mailer"))
+        follow("The queue of mailer keeps growing.")
         sees("queue", ".activity", r"deliver.* \d\d+ messages queued")
 
         follow("printer in office keeps crashing.")

@@ -265,10 +265,11 @@ def test_unresponsive_sandbox_is_flagged_until_it_replies():
     assert stage(WELL.changed(Rows(measured={"alpha": sample}), 2))["sandboxes"]["shop"]["status"] == "stuck"
 
 
-def test_long_queue_is_shown_before_alert_fires():
-    slow = replace(COUNTER, mailbox=20)
-    now = stage(WELL.changed(Rows(trees={"shop": TreeRows((slow,))}), 2))["glance"]
-    assert now["text"] == "20 messages are queued for counter in shop."
+def test_long_queue_is_a_fact_and_no_problem():
+    slow = replace(COUNTER, mailbox=200)
+    state = stage(WELL.changed(Rows(trees={"shop": TreeRows((slow,))}), 2))
+    assert state["glance"]["text"] == "All is well."
+    assert state["processes"]["shop/counter"]["mailbox"] == 200
 
 
 def test_suspended_process_is_shown_with_advice():

@@ -81,6 +81,7 @@ _READ_VERBS = frozenset(
         "events",
         "story",
         "snapshot",
+        "recent_history",
         "metrics",
         "explain",
         "alerts",

@@ -93,6 +93,8 @@ class ControlDriver(Effects):
     prefix = ""
     #: Whether ``fsync=True`` needs a state directory; a simulation ignores the option.
     has_disks = False
+    #: Whether it runs on a Dask cluster that superlearner did not start.
+    is_external = False
 
     def __init__(self, directory: Registry | None = None) -> None:
         super().__init__(directory)
@@ -121,7 +123,7 @@ class ControlDriver(Effects):
             **{name.replace("-", "_"): value for name, value in setting.get("health").items()}
         )
         #: Maintains the snapshot that clients see.
-        self.snapshots = SnapshotPublisher(self, self.thresholds)
+        self.snapshots = SnapshotPublisher(self, self.thresholds, external=self.is_external)
         self._unused = UnusedSandboxes()
         self._recorder = Recorder(
             self._journal_path,

@@ -101,6 +101,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
             self._takes_over = True
             self.must_save = True
         self.launcher = launcher
+        self.is_external = launcher is None
 
     async def start(self, scheduler: Scheduler) -> None:
         """Register with the scheduler: handle requests and reports, and install a node agent on each worker."""

@@ -115,6 +115,8 @@ def _metrics(snapshot: ClusterSnapshot) -> Iterator[tuple[str, str, Labels, Rows
     yield "sandboxes", "Sandboxes by state", ("state",), _counts((info.status,) for info in sandboxes)
     alerts = ((alert.state, alert.rule, alert.severity) for alert in snapshot.alerts)
     yield "alerts", "Alerts by state", ("state", "rule", "severity"), _counts(alerts, always=_FIRING)
+    findings = _counts((one.rule, one.sandbox) for one in snapshot.findings())
+    yield "findings", "1 while a sandbox stalls, falls behind or fails calls", ("rule", "sandbox"), findings
     restarts: Rows = [((info.id,), info.restarts) for info in sandboxes]
     yield "sandbox_restarts_total", "Restarts of a sandbox's OS process", ("sandbox",), restarts
 

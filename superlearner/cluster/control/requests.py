@@ -458,6 +458,10 @@ class Requests:
         """Return the current snapshot, and from now on send this client every event with its rows."""
         return self._plane.snapshots.now()
 
+    async def recent_history(self) -> tuple[ClusterSnapshot, list[Event]]:
+        """Return an earlier snapshot, and the events since then with their rows."""
+        return self._plane.snapshots.recent.span()
+
     async def explain(self, spec: SandboxSpec) -> list[PlacementRow]:
         """Return the scores by which a sandbox like this one would be placed now."""
         return list(self._plane.state.explain(spec).rows)

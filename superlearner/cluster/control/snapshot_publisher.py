@@ -11,6 +11,7 @@ from superlearner.cluster.wire.addresses import plain_address
 from superlearner.core.control.records import SandboxRecord
 from superlearner.core.health.alert_rules import UnsavedStates
 from superlearner.core.health.alerts import Alert
+from superlearner.core.health.findings import CallHealth
 from superlearner.core.health.scores import ClusterScore
 from superlearner.core.health.thresholds import Thresholds
 from superlearner.core.history import Event, is_routine
@@ -18,6 +19,7 @@ from superlearner.core.info import CheckpointInfo, LeaseInfo, NodeInfo, NodeStat
 from superlearner.core.link_faults import FaultRecord, frozen
 from superlearner.core.snapshot import trees
 from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.recent_history import RecentHistory
 from superlearner.core.snapshot.rows import ClusterRow, Rows, with_rows
 from superlearner.core.snapshot.saved_values import Saved, SavedValues
 from superlearner.core.snapshot.trees import TreeRows
@@ -51,11 +53,15 @@ class SnapshotSource(ClusterView, Protocol):
 class SnapshotPublisher:
     """The snapshot of one control plane."""
 
-    def __init__(self, plane: SnapshotSource, thresholds: Thresholds) -> None:
+    def __init__(self, plane: SnapshotSource, thresholds: Thresholds, *, external: bool) -> None:
         self._plane = plane
         policy = plane.state.policy
         self._run = ClusterRow(
-            run=plane.now(), partition=policy.partition, lease=policy.lease, thresholds=thresholds
+            run=plane.now(),
+            partition=policy.partition,
+            lease=policy.lease,
+            thresholds=thresholds,
+            external=external,
         )
         #: The newest snapshot, and the snapshot as of the last event that carried rows.
         self.snapshot = self._recorded = ClusterSnapshot()
@@ -65,6 +71,8 @@ class SnapshotPublisher:
         self.health: ClusterScore | None = None
         #: State changes that no checkpoint holds yet.
         self.unsaved = UnsavedStates()
+        self._call_health: dict[str, CallHealth] = {}
+        self.recent = RecentHistory()
         #: The rows that may differ from the newest snapshot.
         self._stale = _Keys()
         #: The rows that changed with a sample. The journal lacks them until the next event carries them.
@@ -126,6 +134,7 @@ class SnapshotPublisher:
                 rows = Rows(changes.at, skippable=self._skippable)
             attached.append(with_rows(event, rows))
             self._skippable = self._skippable + 1 if is_routine(event) else 0
+        self.recent.add(attached, self._recorded)
         return attached
 
     def _take_changes(self, seq: int) -> Rows:
@@ -165,7 +174,12 @@ class SnapshotPublisher:
 
     def measure(self, node: str, sample: Mapping[str, Any]) -> Rows:
         """Apply a node's sample, and return it with the rows that have changed since the last sample or event."""
-        rows = replace(self._changes(), measured={node: {**sample, **self._heard(node)}})
+        for gone in self._call_health.keys() - self._plane.state.nodes.keys():
+            del self._call_health[gone]
+        findings = self._call_health.setdefault(node, CallHealth()).judge(sample)
+        rows = replace(
+            self._changes(), measured={node: {**sample, **self._heard(node), "findings": findings}}
+        )
         self._stale = _Keys()
         self._unrecorded.add(rows.nodes, rows.sandboxes, rows.groups)
         return self._fold(rows)

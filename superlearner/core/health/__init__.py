@@ -1,1 +1,1 @@
-"""Health rules: thresholds, scores, alerts, anomalies and bottlenecks, computed from samples."""
+"""Health rules: thresholds, scores, alerts, findings, anomalies and bottlenecks, computed from samples."""

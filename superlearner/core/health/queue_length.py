@@ -19,6 +19,17 @@ class QueueReport(NamedTuple):
     queue: int = 0
     #: The method that the queue waited behind.
     blocking: str | None = None
+    #: How many messages the process with the longest queue had finished.
+    finished: int = 0
+
+    def progress(self, now: float, answered: int) -> int:
+        """Return a count that changes whenever the queue moves. While the host cannot report, its replies count.
+
+        >>> report = QueueReport(at=10.0, sent=50, answered=47, finished=7)
+        >>> report.progress(11.0, answered=48), report.progress(20.0, answered=48)
+        (7, 8)
+        """
+        return self.finished if now - self.at <= FRESH_FOR else self.finished + answered - self.answered
 
     def current(self, now: float, sent: int, answered: int) -> tuple[int, str | None]:
         """Return the length of the queue and the method that blocks it, given the present totals.

@@ -14,6 +14,7 @@ from typing import Any
 from superlearner._util.fast_dataclass import changed
 from superlearner._util.immutable import immutable
 from superlearner.core.health.alerts import Alert
+from superlearner.core.health.findings import Finding, finding
 from superlearner.core.health.scores import ClusterScore
 from superlearner.core.health.thresholds import cluster_health, node_health
 from superlearner.core.history import Event
@@ -220,6 +221,17 @@ class ClusterSnapshot:
         if row is None:
             raise NoSandbox(id, self.sandbox_rows)
         return self.with_measurements(row)
+
+    def findings(self) -> list[Finding]:
+        """Return the running sandboxes that are stalled, fall behind, or fail many calls; a history has none."""
+        found = [
+            finding(rule, id)
+            for node, sample in self.measured.items()
+            for id, rules in sample.get("findings", {}).items()
+            if (row := self.sandbox_rows.get(id)) and (row.node, row.status) == (node, "running")
+            for rule in rules
+        ]
+        return [] if self.ended else sorted(found, key=lambda one: one.sandbox)
 
     def groups(self) -> list[GroupInfo]:
         """Return the groups by id."""

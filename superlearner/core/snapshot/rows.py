@@ -40,6 +40,8 @@ class ClusterRow:
     reachable: int = 0
     known: int = 0
     thresholds: Thresholds = field(default_factory=Thresholds)
+    #: Whether it runs on a Dask cluster that superlearner did not start, and to which it cannot add nodes.
+    external: bool = False
 
 
 @immutable
@@ -62,7 +64,7 @@ class Rows:
     alerts: tuple[Alert, ...] | None = None
     #: The cluster's health, without the scores of its nodes and sandboxes.
     health: ClusterScore | None = None
-    #: The latest sample of each node, with ``heard_at``, the time of its last heartbeat.
+    #: The latest sample of each node, with ``heard_at``, the time of its last heartbeat, and its ``findings``.
     measured: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     #: How many routine records directly precede the event. They changed no row, so a reader may lack them.
     skippable: int = 0

@@ -21,7 +21,7 @@
  ``["stored"]``: the checkpoint for durable responses was stored, or has failed | none |
  ``["copied"]``: the last large checkpoint was stored, or has failed | none |
  ``["rewrite"]``: the node has lost a segment | none |
- ``["ping", mark]`` | ``["pong", mark, handled, mailbox, processes, delay, queue, blocking]`` once it runs |
+ ``["ping", mark]`` | ``["pong", mark, handled, mailbox, processes, delay, queue, blocking, finished]`` once it runs |
  ``["inspect", number, payload]`` | ``["inspected", number, status, payload]``; see also `inspection_files` |
  ``["stop", reason, timeout]`` | ``["ended", reason]``, then the end of file |
 
@@ -414,16 +414,17 @@ class Host:
         counts = self._rt.handled, waiting, len(processes)
         self.write(["pong", mark, *counts, self._checkpointer.delay(), *self._queue(waiting)])
 
-    def _queue(self, in_mailboxes: int) -> tuple[int, str | None]:
-        """Return how many messages have not started, and the method that they wait behind."""
+    def _queue(self, in_mailboxes: int) -> tuple[int, str | None, int]:
+        """Return how many messages have not started, the method that they wait behind, and its process's progress."""
         actor = actor_of(self._kernel)
         if isinstance(actor, ActorServer):
             queue = in_mailboxes + actor.calls_about_to_start()
-            return queue, actor.blocking_method() if queue else None
+            finished = self._rt.handled - len(actor.concurrent_calls())
+            return queue, actor.blocking_method() if queue else None, finished
         if not in_mailboxes:
-            return 0, None
+            return 0, None, 0
         fullest = max(self._kernel.processes.values(), key=lambda process: len(process.mailbox))
-        return in_mailboxes, fullest.current
+        return in_mailboxes, fullest.current, fullest.handled
 
     # -- Start and stop
 

@@ -43,10 +43,12 @@ class CallStatistics:
         """Return the mark for a ping, which its response repeats."""
         return self._clock(), self.sent
 
-    def note_queue(self, mark: Sequence[Any], queue: int = 0, blocking: str | None = None) -> None:
+    def note_queue(
+        self, mark: Sequence[Any], queue: int = 0, blocking: str | None = None, finished: int = 0
+    ) -> None:
         """Record the host's queue, as it was after the messages that preceded `mark`."""
         at, sent = mark
-        self._report = QueueReport(at, sent, self.answered, queue, blocking)
+        self._report = QueueReport(at, sent, self.answered, queue, blocking, finished)
 
     def forget_queue(self) -> None:
         """Record that the host has died, and its queue with it."""
@@ -65,5 +67,6 @@ class CallStatistics:
             "error_rate": (self.errors - errors) / (now - since) if now > since else None,
             "queue": waiting + queue,
             "blocking": blocking,
+            "progress": self._report.progress(now, self.answered) if self._report else 0,
             **self.latency.take(),
         }

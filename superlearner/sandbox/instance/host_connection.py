@@ -332,8 +332,8 @@ class HostConnection:
                 self.outgoing.take(message)
             case ["events", events, tree]:
                 self._owner.on_events(events, tree)
-            case ["pong", mark, handled, mailbox, processes, delay, queue, blocking]:
-                self._requests.statistics.note_queue(mark, queue, blocking)
+            case ["pong", mark, handled, mailbox, processes, delay, *queue]:
+                self._requests.statistics.note_queue(mark, *queue)
                 self.handled = handled
                 self.mailbox = mailbox
                 self.processes = processes

@@ -82,7 +82,11 @@ def stage(
     }
     state["processes"] = _processes(snapshot, state["sandboxes"], recent, {} if known is None else known)
     summary = recent.summary(snapshot.at, state["sandboxes"])
-    facts = state | {"recent": summary, "measured": snapshot.measured}
+    facts = state | {
+        "recent": summary,
+        "findings": snapshot.findings(),
+        "external": snapshot.cluster.external,
+    }
     glance = summarise(facts, snapshot.cluster.reachable, snapshot.cluster.known)
     return state | {"glance": glance, "problems": [] if snapshot.ended else problems(facts)}
 

@@ -10,6 +10,7 @@ from typing import Any
 from superlearner._util.immutable import immutable
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.supervision.restart import LEFT, RETIRED
 from superlearner.views.stage.aftermath import Aftermath, without
 from superlearner.views.text.sentences import reason, was_intended
 
@@ -101,7 +102,9 @@ class RecentEvents:
             return later
         known = {id: at for id, at in later.trouble.items() if at > event.at - RECENT_SECONDS}
         if event.kind == "node_lost" and event.node:
-            lost = {name: last for name, last in later.lost_nodes.items() if name in before.node_rows}
+            lost = {
+                name: last for name, last in later.lost_nodes.items() if last[0] > event.at - RECENT_SECONDS
+            }
             later = replace(later, lost_nodes={**lost, event.node: (event.at, reason(event.reason))})
         deaths = later.deaths
         if event.kind == "process_exited":
@@ -174,7 +177,7 @@ def _restart(event: Event) -> str:
 
 def _is_failure(event: Event) -> bool:
     if event.kind in {"process_exited", "node_lost"}:
-        return not was_intended(event) and event.reason != "it has left"
+        return not was_intended(event) and event.reason not in (LEFT, RETIRED)
     return event.kind in {"host_exited", "sandbox_exited", "sandbox_unresponsive", "node_fenced"}
 
 

@@ -10,14 +10,7 @@ from superlearner.core.scheduling.quorum import has_quorum
 
 State = Mapping[str, Any]
 Headline = dict[str, Any]
-#: A mailbox of this length means that a process is too slow for its callers.
-QUEUE = 20
-#: A sandbox that answers nothing while a call has waited for this many seconds may be stuck.
-STUCK_SECONDS = 5.0
-#: Calls count as failing from this many errors on; a single crash is reported as a crash.
-ERRORS = 3
 MAX_PROBLEMS = 50
-_TOO_SLOW = "It handles one message at a time: do less per message, or spread the work over more processes."
 
 
 def summarise(state: State, reachable: int, known: int) -> Headline:
@@ -33,17 +26,28 @@ def summarise(state: State, reachable: int, known: int) -> Headline:
     {'tone': 'busy', 'text': 'beta is frozen; hall will fail over in {left}.', 'until': 4.0}
     """
     if state["ended"]:
-        return _wrong("The cluster has stopped.", "Run superlearner start to start one.")
+        return _wrong(*stopped(external=state.get("external", False)))
     if not state["nodes"]:
         return {"tone": "busy", "text": "No node has joined yet."}
     if not has_quorum(reachable, known):
+        remedy = "Restart the lost Dask workers" if state.get("external") else "Check the lost nodes"
         return _wrong(
             f"Only {reachable} of {known} nodes are reachable: no sandbox can start or migrate.",
-            "Heal the faults, or wait until more than half of the nodes are back.",
+            f"{'Heal the faults' if state.get('faults') else remedy}, or wait until more than half of the nodes are back.",
         )
     found = (line for rule in _RULES for line in rule(state))
     again = " again" if state.get("recent", {}).get("trouble") else ""
     return next(found, {"tone": "well", "text": f"All is well{again}."})
+
+
+def stopped(*, external: bool) -> tuple[str, str]:
+    """Return what to say of a cluster that has ended, and what to do."""
+    if external:
+        return (
+            "The cluster has stopped, or is unreachable.",
+            "Check its Dask scheduler, and restart it if it has exited.",
+        )
+    return "The cluster has stopped.", "Run superlearner start to start one."
 
 
 def names(ids: Sequence[str], plural: str = "sandboxes") -> str:
@@ -57,7 +61,7 @@ def names(ids: Sequence[str], plural: str = "sandboxes") -> str:
 
 def problems(state: State) -> list[Headline]:
     """Return what is wrong with single sandboxes and processes, the most important first, and recent outages."""
-    rules = (_failed, _failing, _suspended, _stuck, _queues, _symptoms, _rejoined)
+    rules = (_failed, _failing, _suspended, _stuck, _findings, _outages)
     return list(islice((line for rule in rules for line in rule(state)), MAX_PROBLEMS))
 
 
@@ -105,11 +109,15 @@ def _lost_nodes(state: State) -> Iterator[Headline]:
         yield {"tone": "busy", "text": f"{name} is {word}; {outcome}.", "about": f"@{name}"}
 
 
-def _rejoined(state: State) -> Iterator[Headline]:
+def _outages(state: State) -> Iterator[Headline]:
     """Report recent outages: a killed node is often back, and its alert resolved, before anyone has looked."""
     for name, why in state.get("recent", {}).get("lost_nodes", {}).items():
         if state["nodes"].get(name, {}).get("status") == "up":
             yield {"tone": "well", "text": f"{name} was lost ({why}), and has rejoined.", "about": f"@{name}"}
+        elif name not in state["nodes"] and all(
+            alert.get("about") != f"@{name}" for alert in state["alerts"]
+        ):
+            yield {"tone": "well", "text": f"{name} was lost ({why}), and is no longer a member."}
 
 
 def _failed(state: State) -> Iterator[Headline]:
@@ -119,7 +127,8 @@ def _failed(state: State) -> Iterator[Headline]:
             advice = f"{why[:1].upper()}{why[1:]}. Fix the cause, then restart {id}."
             yield _wrong(f"{id} failed and will not be restarted.", advice, id)
         elif sandbox["status"] == "lost":
-            yield _wrong(f"{id} is waiting for a node that can host it.", "Add a node.", id)
+            advice = "Start another Dask worker." if state.get("external") else "Add a node."
+            yield _wrong(f"{id} is waiting for a node that can host it.", advice, id)
 
 
 def _sandboxes(state: State) -> Iterator[Headline]:
@@ -137,8 +146,6 @@ def _sandboxes(state: State) -> Iterator[Headline]:
                 text = f"{id} is starting on {sandbox['node']}."
             case "suspended":
                 text = f"{id} is suspended; its callers are waiting."
-            case "stopped":
-                text = f"{id} is stopped."
             case _:
                 continue
         yield {"tone": "busy", "text": text}
@@ -184,27 +191,16 @@ def _stuck(state: State) -> Iterator[Headline]:
             yield _wrong(f"{id} is not responding.", advice, id)
 
 
-def _queues(state: State) -> Iterator[Headline]:
-    for key, process in state["processes"].items():
-        if (waiting := process.get("mailbox", 0)) >= QUEUE:
-            text = f"{waiting} messages are queued for {process['name']} in {key.partition('/')[0]}."
-            yield _wrong(text, _TOO_SLOW, key)
+def _findings(state: State) -> Iterator[Headline]:
+    for finding in state.get("findings", ()):
+        if finding.sandbox in state["sandboxes"]:
+            yield _wrong(finding.summary, finding.advice, finding.sandbox)
 
 
-def _symptoms(state: State) -> Iterator[Headline]:
-    """Report what only the latest samples show."""
-    queued = {line["about"].partition("/")[0] for line in _queues(state)}
+def _stopped_sandboxes(state: State) -> Iterator[Headline]:
     for id, sandbox in state["sandboxes"].items():
-        if sandbox["status"] != "running":
-            continue
-        sample = state.get("measured", {}).get(sandbox["node"], {}).get("sandboxes", {}).get(id, {})
-        if (sample.get("oldest") or 0) >= STUCK_SECONDS and not sample.get("calls"):
-            text = f"A call to {id} has taken over {STUCK_SECONDS:g} s."
-            yield _wrong(text, f"Select {id} to see what it is running.", id)
-        elif (sample.get("queue") or 0) >= QUEUE and (sample.get("oldest") or 0) >= 1 and id not in queued:
-            yield _wrong(f"Calls to {id} are queueing up.", _TOO_SLOW, id)
-        if sample.get("error_rate") and sample.get("errors", 0) >= ERRORS:
-            yield _wrong(f"Calls to {id} are failing.", f"Select {id} to see the exception.", id)
+        if sandbox["status"] == "stopped":
+            yield {"tone": "busy", "text": f"{id} is stopped."}
 
 
 def _alerts(state: State) -> Iterator[Headline]:
@@ -270,11 +266,11 @@ _RULES: tuple[Callable[[State], Iterator[Headline]], ...] = (
     _suspended,
     _links,
     _stuck,
-    _queues,
     _alerts,
     _active_faults,
+    _findings,
+    _stopped_sandboxes,
     _losses,
-    _symptoms,
     _recoveries,
     _acknowledged,
 )

@@ -65,7 +65,7 @@ def troubled(cluster):
     app = sl.supervisor([sl.child(Printer, id="printer", name="printer")], max_restarts=1000)
     office = cluster.create_sandbox("office", app, node="beta")
     stop = threading.Event()
-    replies = [payments.charge(), *(mailer.deliver() for _ in range(25))]
+    replies = [payments.charge(), payments.charge(), *(mailer.deliver() for _ in range(25))]
 
     def call():
         for beat in itertools.count():
