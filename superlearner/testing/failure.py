@@ -9,7 +9,7 @@ from types import FrameType, TracebackType
 from typing import Any
 
 from superlearner._util.user_code import is_solution_file, is_user_file, without_solution_source
-from superlearner.core.message_reports import message_text
+from superlearner.testing.differences import exact_text, explain_assertion
 from superlearner.testing.virtual.runaway_handlers import NeverEnds
 
 #: Values of these types are shown beside the failing line.
@@ -50,6 +50,8 @@ class Failure:
         summary = f"{name}: {source}" if source and not text else headline.partition("\n")[0]
 
         variables = _variables(frames[-1][0], source) if frames else []
+        if source and isinstance(error, AssertionError):
+            variables += explain_assertion(*frames[-1])
         lines = ["".join(stack.format()).rstrip(), *variables, headline, *getattr(error, "__notes__", ())]
         error.__context__ = None
         return cls(
@@ -86,7 +88,5 @@ def _variables(frame: FrameType, line: str) -> list[str]:
     values = frame.f_locals
     names = [name for name in dict.fromkeys(re.findall(r"\w+", line)) if name in values and name != "_"]
     return [
-        f"    where {name} = {message_text(values[name])}"
-        for name in names
-        if isinstance(values[name], _SHOWN)
+        f"    where {name} = {exact_text(values[name])}" for name in names if isinstance(values[name], _SHOWN)
     ]

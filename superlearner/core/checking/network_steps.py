@@ -36,7 +36,7 @@ class NetworkStep(NamedTuple):
     kind: StepKind
     member: str = ""
     #: A `MessageId`; the groups of a partition; a request, or its number in the workload; or for a timer, where to
-    #: stop firing timers: after the ``"next"``, at a ``"change"`` of any kind, or at a ``"message"`` or disk write.
+    #: stop firing timers: after the ``"next"``, at an ``"effect"`` of any kind, or at a ``"message"`` or disk write.
     #: A wait that is ``"due"`` takes only the steps that no allowed fault could delay.
     detail: Any = None
     #: The number of the disk write in this step during which the power fails; 0 for none.

@@ -20,6 +20,7 @@ from superlearner.teaching.protocols.runner import (
 )
 from superlearner.testing import Cell, Row
 from superlearner.testing.network.run import NetworkRun
+from superlearner.testing.network.simulation.contents import content_of
 from superlearner.testing.network.simulation.message import Message
 from superlearner.testing.network.simulation.spec import Network, Property
 from superlearner.testing.network.simulation.variables import text_of
@@ -62,9 +63,9 @@ def _stored_cell(run: World, stored: object) -> Cell:
     if not (isinstance(stored, tuple) and len(stored) == 2):
         return Cell(text_of(stored))
     version, value = stored
-    written = [text_of(one.argument) for one in run.history if one.kind == "write"]
-    text = text_of(value)
-    return Cell(text, text_of(version), written.index(text) + 1 if text in written else 0)
+    written = [content_of(one.argument) for one in run.history if one.kind == "write"]
+    content = content_of(value)
+    return Cell(text_of(value), text_of(version), written.index(content) + 1 if content in written else 0)
 
 
 def replies_heard(run: World) -> Iterator[Row]:

@@ -2,15 +2,10 @@
 
 from __future__ import annotations
 
-import reprlib
 from typing import Any
 
 from superlearner._util.immutable import immutable
 from superlearner.core.checking.operations import Operation
-
-_SHORT = reprlib.Repr()
-_SHORT.maxstring = 80
-_SHORT.maxother = 80
 
 
 @immutable
@@ -54,10 +49,9 @@ def short(value: Any) -> str:
     >>> short("x" * 1000)[:12], len(short("x" * 1000))
     ("'xxxxxxxxxxx", 80)
     """
-    try:
-        return " ".join(_SHORT.repr(value).split())
-    except Exception:
-        return f"<{type(value).__name__}>"
+    from superlearner.testing.repr_text import ReprText  # the test kit is slow to import
+
+    return " ".join(ReprText(items=6, rounds=False).of(value, 400).split())
 
 
 def reply_text(call: Operation) -> str:

@@ -18,10 +18,10 @@ from typing import NamedTuple
 from superlearner._util.garbage import gc_paused
 from superlearner.core.checking.network_steps import MessageId, NetworkStep
 from superlearner.core.checking.step_kinds import STEP_KINDS
+from superlearner.testing.network.simulation.contents import content_of
 from superlearner.testing.network.simulation.isolation import ProcessGlobals
 from superlearner.testing.network.simulation.shared_variables import SharedVariables
 from superlearner.testing.network.simulation.spec import Network
-from superlearner.testing.network.simulation.variables import text_of
 from superlearner.testing.network.simulation.violations import situations
 from superlearner.testing.network.simulation.world import SEED_STRIDE, World
 from superlearner.testing.network.strategies.episodes import Episodes
@@ -217,9 +217,9 @@ def _scheduler(world: World, rates: ChangeRates, number: int, batch: Batch) -> S
 
 def _repeats(world: World, again: World) -> bool:
     """Return whether a run's steps have sent the same messages again."""
-    same_messages = _message_texts(world).items() <= _message_texts(again).items()
+    same_messages = _message_contents(world).items() <= _message_contents(again).items()
     return same_messages and again.steps[: len(world.steps)] == world.steps
 
 
-def _message_texts(world: World) -> dict[MessageId, str]:
-    return {id: text_of(message.value) for id, message in world.messages.items()}
+def _message_contents(world: World) -> dict[MessageId, object]:
+    return {id: content_of(message.value) for id, message in world.messages.items()}

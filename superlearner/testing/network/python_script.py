@@ -128,7 +128,7 @@ class _Writer:
                 return False
             case "timer":
                 can_jump = "clock_jump" in self.copy.network.allowed
-                return can_jump and (self._style == "plain" or step.detail == "change")
+                return can_jump and (self._style == "plain" or step.detail == "effect")
             case "deliver":
                 return self._message(step).id in _world(self.copy).flying
             case "request":

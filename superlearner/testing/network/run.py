@@ -550,7 +550,7 @@ class NetworkRun:
         if due == inf:
             raise InvalidSpec(f"{member} has no timer; nothing was done.")
         if "clock_jump" in self.network.allowed:
-            self._act("timer", member, "change")
+            self._act("timer", member, "effect")
         else:
             self._act("wait", at=due)
 
@@ -767,7 +767,8 @@ class NetworkRun:
             been delivered can be delivered again.
         detail
             For a request, a tuple of what `request` takes, or its number in the workload. For a timer, where to stop
-            firing timers: after the ``"next"``, at a ``"change"`` of any kind, or at a ``"message"`` or disk write.
+            firing timers: after the ``"next"``, at an ``"effect"`` of any kind, or at a ``"message"`` or disk write.
+            ``"change"`` is like ``"effect"``, but misses changes that rounding or shortening the state hides.
         at
             Its `time`; by default now.
         failing_write
@@ -801,7 +802,7 @@ class NetworkRun:
                 return self._known(subject), self._valid_request(subject, tuple(detail))
             case (
                 ("request", _, int())
-                | ("timer", _, "next" | "change" | "message")
+                | ("timer", _, "next" | "effect" | "change" | "message")
                 | ("kill" | "restart", _, None)
             ):
                 return self._known(subject), detail

@@ -14,6 +14,7 @@ from superlearner.core.checking.step_kinds import StepKind
 from superlearner.otp.messages import one_line
 from superlearner.testing.network.simulation.awaits import AwaitObserver
 from superlearner.testing.network.simulation.clients import operation, result_text
+from superlearner.testing.network.simulation.contents import content_of
 from superlearner.testing.network.simulation.isolation import Frozen
 from superlearner.testing.network.simulation.member import Instance, Member
 from superlearner.testing.network.simulation.member_kernel import exit_error
@@ -76,18 +77,27 @@ def _restart(world: World, step: NetworkStep) -> None:
     _boot(world, world.members[step.member])
 
 
+def _state_content(process: Any) -> object:
+    return content_of((process.state, getattr(process.server, "__dict__", None)))
+
+
+#: How a timer step sees that the state has changed. Only released tokens and scripts say ``"change"``: they must skip
+#: the same timers as when they were written.
+_STATE_READERS: dict[str, Callable[[Any], object]] = {"effect": _state_content, "change": variables_of}
+
+
 def _timer(world: World, step: NetworkStep) -> None:
     """Fire a member's timers, up to the one that the step's detail describes."""
     instance = world.instance_of(step.member)
     assert instance is not None
-    stops_at_change = step.detail == "change"
-    before = variables_of(instance.server) if stops_at_change else None
+    read_state = _STATE_READERS.get(step.detail)
+    before = read_state(instance.server) if read_state else None
     most_timers = 1 if step.detail == "next" else _MAX_SKIPPED
     for _ in range(most_timers):
         instance.fire()
         if world.had_effect or instance.server.dead or not instance.process.alive or instance.due() == inf:
             break
-        if stops_at_change and (world.printed_in == step.id or before != variables_of(instance.server)):
+        if read_state and (world.printed_in == step.id or before != read_state(instance.server)):
             break
     _after_running(world, instance)
 

@@ -2,115 +2,22 @@
 
 from __future__ import annotations
 
-import asyncio
-import dataclasses
-import enum
-import inspect
-import re
-import reprlib
-from collections.abc import Mapping
 from itertools import islice
 from typing import Any
 
 from superlearner._util.cpython_compat import event_loops
 from superlearner.core.checking.protocol_trace import EffectKind
-from superlearner.core.childspec import ChildSpec, SupervisorSpec
 from superlearner.otp.lowlevel import Deadlines, Kernel
-from superlearner.otp.messages import ABSENT, NoReply, Reply, Stop
-from superlearner.testing.guard import acts_for_user
+from superlearner.testing.repr_text import MAX_FIELDS, ReprText, fields_of
 
-#: The most variables of one member that a search compares, and the most that the debugger lists.
-_MAX_VARIABLES = 40
+#: The most variables of one member that the debugger lists.
 _MAX_SHOWN = 500
 #: The most characters of one value.
 _MAX_TEXT = 400
-#: How many items the debugger shows of each end of a long list or dict.
-_END = 12
 
-
-class _Text(reprlib.Repr):
-    """A ``repr`` that is bounded, the same in every interpreter, and looks inside the user's objects."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.maxlevel = 5
-        self.maxstring = 80
-        self.maxother = 120
-        self.maxdict = self.maxlist = self.maxtuple = self.maxset = self.maxfrozenset = self.maxdeque = 30
-
-    def repr_float(self, x: float, _level: int) -> str:
-        return repr(round(x, 3))
-
-    def repr_dict(self, x: dict[Any, Any], level: int) -> str:
-        if level <= 0:
-            return "{...}" if x else "{}"
-        items = [
-            f"{self.repr1(k, level - 1)}: {self.repr1(v, level - 1)}"
-            for k, v in islice(x.items(), self.maxdict)
-        ]
-        if len(x) > self.maxdict:
-            items.append("...")
-        return "{" + ", ".join(items) + "}"
-
-    def repr_instance(self, x: Any, level: int) -> str:
-        if isinstance(x, enum.Enum):
-            return f"{type(x).__name__}.{x.name}"
-        if isinstance(x, dict):
-            return self.repr_dict(x, level)
-
-        has_repr = any("__repr__" in vars(cls) for cls in type(x).__mro__ if cls is not object)
-        plain = not has_repr or dataclasses.is_dataclass(x)
-        attributes = fields_of(x) if plain and level > 0 else None
-        if attributes:
-            inside = ", ".join(f"{name}={self.repr1(value, level - 1)}" for name, value in attributes.items())
-            return f"{type(x).__name__}({inside})"
-        if plain or isinstance(x, asyncio.Future):
-            return f"<{type(x).__name__}>"
-        return super().repr_instance(x, level)
-
-
-class _Ends(_Text):
-    """Leaves out the middle of a long list or dict, since a log changes at its end."""
-
-    def repr_list(self, x: list[Any], level: int) -> str:
-        if len(x) <= self.maxlist or level <= 0:
-            return super().repr_list(x, level)
-        head = super().repr_list(x[:_END], level)
-        tail = super().repr_list(x[-_END:], level)
-        return f"{head[:-1]}, …{len(x) - 2 * _END} more…, {tail[1:]}"
-
-    def repr_dict(self, x: dict[Any, Any], level: int) -> str:
-        if len(x) <= self.maxdict or level <= 0:
-            return super().repr_dict(x, level)
-        items = list(x.items())
-        head = super().repr_dict(dict(items[:_END]), level)
-        tail = super().repr_dict(dict(items[-_END:]), level)
-        return f"{head[:-1]}, …{len(x) - 2 * _END} more…, {tail[1:]}"
-
-
-class _Listed(_Ends):
-    """Leaves out memory addresses, and the options of this package's values that a lesson's code rarely sets."""
-
-    def repr_instance(self, x: Any, level: int) -> str:
-        match x:
-            case Reply() | NoReply() | Stop():
-                fields = {name: value for name, value in (fields_of(x) or {}).items() if value is not ABSENT}
-                if fields.get("timeout") is None:
-                    fields.pop("timeout", None)
-                inside = ", ".join(f"{name}={self.repr1(value, level - 1)}" for name, value in fields.items())
-                return f"{type(x).__name__}({inside})"
-            case SupervisorSpec():
-                return f"<supervisor, {x.strategy}: {self.repr1(list(x.children), level - 1)}>"
-            case ChildSpec():
-                return f"<child {x.id!r}, {x.restart}>"
-        if inspect.isroutine(x):
-            return f"<function {x.__name__}>"
-        return re.sub(r" at 0x\w+", "", super().repr_instance(x, level))
-
-
-_text = _Text()
-_ends = _Ends()
-_listed = _Listed()
+_text = ReprText()
+_ends = ReprText(ends=True)
+_listed = ReprText(ends=True, terse=True)
 
 
 def text_of(value: Any) -> str:
@@ -119,8 +26,7 @@ def text_of(value: Any) -> str:
     >>> text_of({"b": {3, 1}, "a": 0.12345}), text_of(object())
     ("{'b': {1, 3}, 'a': 0.123}", '<object>')
     """
-    text = _written(_text, value)
-    return text if len(text) <= _MAX_TEXT else f"{text[: _MAX_TEXT - 1]}…"
+    return _text.of(value, _MAX_TEXT)
 
 
 def shown_text(value: Any, limit: int = _MAX_TEXT) -> str:
@@ -129,25 +35,17 @@ def shown_text(value: Any, limit: int = _MAX_TEXT) -> str:
     >>> shown_text(list(range(100)), 21)
     '[0, 1, 2, …7, 98, 99]'
     """
-    text = _written(_ends, value)
-    half = (limit - 1) // 2
-    return text if len(text) <= limit else f"{text[:half]}…{text[-half:]}"
+    return _ends.of(value, limit)
 
 
 def listed_text(value: Any) -> str:
     """Return a value for a listing of the lines that ran, which shortens it further.
 
+    >>> from superlearner.otp import Reply
     >>> listed_text(Reply(len, None))
     'Reply(value=<function len>, state=None)'
     """
-    return _written(_listed, value)
-
-
-def _written(writer: _Text, value: Any) -> str:
-    try:
-        return writer.repr(value)
-    except Exception:  # the user's __repr__ may raise anything
-        return f"<{type(value).__name__}>"
+    return _listed.of(value)
 
 
 def timer_effects(callback: Any, args: tuple[Any, ...]) -> list[tuple[EffectKind, str]]:
@@ -180,23 +78,9 @@ def _timer_text(callback: Any, args: tuple[Any, ...]) -> str:
             return "timeout"
 
 
-@acts_for_user
-def fields_of(state: Any) -> Mapping[str, Any] | None:
-    """Return the named parts of a state; None if it has none."""
-    if isinstance(state, dict):
-        is_record = 0 < len(state) <= _MAX_VARIABLES and all(type(key) is str for key in state)
-        return state if is_record else None
-    if isinstance(state, type | enum.Enum):
-        return None
-    if attributes := getattr(state, "__dict__", None):
-        return dict(attributes)
-    names = getattr(state, "_fields", None) or getattr(state, "__slots__", ())
-    return {name: getattr(state, name, None) for name in names} or None
-
-
 def variables_of(process: Any) -> dict[str, str]:
     """Return the first variables of a server's process as text."""
-    return {name: text_of(value) for name, value in islice(_variables(process).items(), _MAX_VARIABLES)}
+    return {name: text_of(value) for name, value in islice(_variables(process).items(), MAX_FIELDS)}
 
 
 def shown_variables(process: Any) -> dict[str, str]:

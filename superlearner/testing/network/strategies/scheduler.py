@@ -23,8 +23,8 @@ from typing import Any
 from superlearner.core.checking.network_steps import StepId
 from superlearner.testing.network.simulation.member import Disk
 from superlearner.testing.network.simulation.message import Message
-from superlearner.testing.network.simulation.variables import fields_of
 from superlearner.testing.network.simulation.world import World
+from superlearner.testing.repr_text import fields_of
 
 #: With both of these faults, any message and any timer may be late, so no step is automatic.
 TIMING_FAULTS = frozenset({"delay_message", "clock_jump"})
