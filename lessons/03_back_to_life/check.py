@@ -68,13 +68,13 @@ RESTARTED = {"killed": ["till", "receipt"], "finished": ["till"]}
 
 
 def two_evenings(trial):
-    trial.start(trial.run(trial.given), "killed")
-    trial.start(trial.run(trial.given), "finished")
+    trial.start(trial.run(trial.given), "killed", case=True)
+    trial.start(trial.run(trial.given), "finished", case=True)
     for job in JOBS:
         trial.kill(f"killed/{job}")
         trial.call(f"finished/{job}", "finish", f"the {job}, asked to finish", ends=True)
         for evening in RESTARTED:
-            down = isinstance(trial.call(f"{evening}/{job}", "hello"), Raised)
+            down = isinstance(trial.call(f"{evening}/{job}", "hello", probe=True), Raised)
             trial.answers[f"the {job}, after it was {evening}"] = "down" if down else "running"
 
 

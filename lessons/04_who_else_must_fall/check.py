@@ -69,13 +69,13 @@ ALONE_EACH = {victim: [victim] for victim in RIGHT}
 
 def each_dies(trial):
     """Kill each part once; the receipt while it is printed, and the others after that."""
-    trial.start(trial.run(trial.given), "receipt")
+    trial.start(trial.run(trial.given), "receipt", case=True)
     trial.kill("receipt/receipt")
     for victim in RIGHT:
-        trial.start(trial.run(trial.given), victim)
+        trial.start(trial.run(trial.given), victim, case=True)
         trial.call(f"{victim}/receipt", "finish", ends=True)
         trial.kill(f"{victim}/{victim}")
-        trial.call(f"{victim}/receipt", "hello", f"receipt after the death of {victim}")
+        trial.call(f"{victim}/receipt", "hello", f"receipt after the death of {victim}", probe=True)
 
 
 def fell(seen):

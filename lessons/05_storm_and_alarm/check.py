@@ -146,7 +146,7 @@ def sit_out(trial, seconds):
         for _ in range(CROWD if seconds > 10 else 1):  # calls take time, which would stretch a short outage
             if trial.call("cards", "pay", "while it is closed", timeout=1) != "cash only":
                 return
-        if len(trial.call("bank/Bank", "knocks", "attempts")) > BUDGET:
+        if len(trial.call("bank/Bank", "knocks", "attempts", probe=True)) > BUDGET:
             return
     trial.call("bank/Bank", "open")
     for _ in range(SLACK * 2):

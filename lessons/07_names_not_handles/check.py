@@ -101,7 +101,7 @@ def a_long_evening(trial, steps):
             trial.later(12, lambda cluster: cluster.sandbox(hall.id).resume("Hall"))
         else:
             step.strike(trial)
-    trial.call("hall/Hall", "buy", "at the hall", timeout=30, request_id="at the hall")
+    trial.call("hall/Hall", "buy", "at the hall", timeout=30, request_id="at the hall", probe=True)
 
 
 def until_wrong(seen):

@@ -124,8 +124,8 @@ def sale_night(trial, steps):
             continue
         with trial.explored():
             trial.call_concurrently("kiosk/kiosk", {one: one.removesuffix(AGAIN) for one in step}, **customer)
-    trial.call("hall/Hall", "buy", "hall", timeout=30, request_id="the last one")
-    trial.call("payments/Payments", "pay", "payments", timeout=30, request_id="the last one")
+    trial.call("hall/Hall", "buy", "hall", timeout=30, request_id="the last one", probe=True)
+    trial.call("payments/Payments", "pay", "payments", timeout=30, request_id="the last one", probe=True)
 
 
 def replies(seen):
@@ -177,8 +177,7 @@ def night(condition, sandbox=None, *, forgot=None):
                 *(event for event in events if first.invoked < event.at < second.completed),
                 second,
             ]
-        last = [call for call in seen.calls[-2:] if call.subject.startswith(f"{sandbox}/")]
-        return [*seen.of("fault_injected"), *again, *sales, *last]
+        return [*seen.of("fault_injected"), *again, *sales]
 
     return found
 
@@ -191,8 +190,7 @@ def reset_by_a_crash(seen):
     crashes = [event for event in seen.of("process_exited", resets[0].name) if event.at <= resets[0].at]
     sales = [call for call in seen.calls if call.subject == "kiosk/kiosk" and call.outcome == "ok"]
     before = [call for call in sales if call.completed <= resets[0].at]
-    count = [call for call in seen.calls[-2:] if call.subject.startswith(f"{resets[0].sandbox}/")]
-    return [*before[-1:], *crashes[-1:], resets[0], *sales[len(before) :][:1], *count]
+    return [*before[-1:], *crashes[-1:], resets[0], *sales[len(before) :][:1]]
 
 
 def without_a_seat(seen):

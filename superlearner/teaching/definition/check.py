@@ -77,6 +77,10 @@ class RecordedRun:
     preceding: dict[int, int] = field(default_factory=dict, compare=False)
     #: What the stage says about the options of sandboxes and processes, by their keys.
     notes: dict[str, str] = field(default_factory=dict, compare=False)
+    #: The names of the sandboxes that each hold a case of their own.
+    cases: set[str] = field(default_factory=set, compare=False)
+    #: The calls that only measure something for the check: the ``number`` of each, by the id of its reports.
+    probes: dict[str, int] = field(default_factory=dict, compare=False)
 
     @property
     def real(self) -> bool:

@@ -98,8 +98,13 @@ class Trial:
         self._background: list[asyncio.Task[None]] = []
         self._faults_before = {fault.id for fault in manager.chaos.faults()}
 
-    def start(self, app: Any, name: str = "", **options: Any) -> Any:
-        """Start an application in a sandbox of its own and return that; the options are `Cluster.create_sandbox`'s."""
+    def start(self, app: Any, name: str = "", *, case: bool = False, **options: Any) -> Any:
+        """Start an application in a sandbox of its own and return that; the options are `Cluster.create_sandbox`'s.
+
+        With `case`, the named sandbox holds a test case of its own, so the replay of a failure in it shows no other.
+        """
+        if case and name:
+            self._record.run.cases.add(name)
         id = f"{self._id}-{name}" if name else self._id
         with contextlib.suppress(NoSandbox):  # left behind by a killed kernel
             self.cluster.destroy_sandbox(id)
@@ -188,12 +193,14 @@ class Trial:
         *,
         ends: bool = False,
         attempts: int = 1,
+        probe: bool = False,
         **options: Any,
     ) -> Any:
         """Call a process, and record its reply or exception under `label`.
 
         With `ends`, the request makes the process exit, so this waits for its supervisor as `kill` does. With
-        `attempts`, the call is retried after any error but a timeout.
+        `attempts`, the call is retried after any error but a timeout. A `probe` only measures something for the check,
+        so a replay omits it unless the verdict cites it.
         """
         box, process = self._find(target)
         options = {"timeout": STEP_TIMEOUT} | options
@@ -203,7 +210,8 @@ class Trial:
                 return box.call(process, request, **options)
             return self.cluster.run(self._retried(box.id, process, request, attempts, options))
 
-        answer = self._record_result(label, ask, target, _no_reply(target, request), options["timeout"])
+        with self._probing() if probe else contextlib.nullcontext():
+            answer = self._record_result(label, ask, target, _no_reply(target, request), options["timeout"])
         if ends and not isinstance(answer, Raised):
             self._settle(target)
         return answer
@@ -323,6 +331,16 @@ class Trial:
             except SuperlearnerError:
                 await asyncio.sleep(_RETRY_DELAY)
         return await box.call(process, request, **options)
+
+    @contextlib.contextmanager
+    def _probing(self) -> Iterator[None]:
+        """Mark the block's call as a probe, unless it aborts the check."""
+        run = self._record.run
+        before = len(run.recording.messages)
+        yield
+        for report in run.recording.messages[before:]:
+            if report.phase == "sent" and not report.source:
+                run.probes[report.id] = len(self._record.calls)
 
     def _find(self, target: str) -> tuple[Any, str]:
         self._before = len(self._record.events)

@@ -13,6 +13,7 @@ from typing import Any
 
 from superlearner.otp.lowlevel import DurableDict, peek_items
 from superlearner.testing.guard import acts_for_user
+from superlearner.testing.repr_text import ReprText
 
 #: Objects of these packages, such as disks and tasks, lead to the whole simulation.
 _MACHINERY = ("superlearner.otp", "superlearner.testing", "asyncio", "_asyncio")
@@ -43,7 +44,7 @@ def content_of(value: Any) -> Hashable:
     try:
         return content(value)
     except RecursionError:
-        return object()  # it may have changed
+        return ReprText().of(value)  # its outer levels are all that can be compared
 
 
 def _parts(value: Any) -> list[Any]:
