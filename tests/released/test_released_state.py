@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import time
 from collections.abc import Iterator
@@ -189,6 +190,13 @@ def test_ids_with_a_suffix_keep_their_own_states_and_classes(opened: Opened):
     ]
 
 
+def test_instances_of_installed_classes_still_work_as_keys(opened: Opened):
+    crawler = opened.cluster.actor(opened.sandbox("crawler").id)
+    crawler.visit(1).result(timeout=30)
+    pages = {f"/page/{number}": "GONE" for number in range(3)}
+    assert crawler.report().result(timeout=30) == (re.IGNORECASE | re.MULTILINE, pages)
+
+
 def test_overdue_timer_fires_and_distant_timer_stays(opened: Opened):
     hall = opened.cluster.actor(opened.sandbox("hall").id)
     wait_until(lambda: hall.timers().result(timeout=30)[0])
@@ -219,6 +227,16 @@ def test_history_is_complete_and_continues(opened: Opened):
     assert [event["kind"] for event in events].count("cluster_started") == 2
     (moved,) = (event["detail"] for event in history("--sandbox", "front", "--kind", "sandbox_moved"))
     assert moved["source"] != moved["target"]
+
+
+@pytest.mark.parametrize(
+    "release", [release for release in RELEASES if (release / "folder").exists()], ids=lambda path: path.name
+)
+def test_the_folder_of_a_closed_cluster_reopens(release: Path, tmp_path: Path):
+    with sl.Cluster(nodes=2, state_dir=shutil.copytree(release / "folder", tmp_path / "folder")) as cluster:
+        assert cluster.sandbox(IMPORTED).call("Counter", "report", timeout=30)["value"] == 3
+        if read(release / "recorded.json")["python"] == PYTHON:
+            assert cluster.actor("notes").add("more").result(timeout=30) == ["tea ☕", "more"]
 
 
 def history(*options: str) -> list[dict[str, Any]]:

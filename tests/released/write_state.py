@@ -11,9 +11,11 @@ import enum
 import functools
 import json
 import os
+import re
 import sys
 from dataclasses import dataclass
 from http import HTTPStatus
+from urllib.parse import urlsplit
 
 import superlearner as sl
 from superlearner.otp import GenServer, Reply, child, supervisor
@@ -205,6 +207,20 @@ class Bank:
         return type(self.owner).__name__, self.balance, self.status.name
 
 
+class Crawler:
+    """An actor whose state has instances of installed classes, whose layouts are stored."""
+
+    def __init__(self):
+        self.flags = re.IGNORECASE | re.MULTILINE
+        self.pages = sl.DurableDict()
+
+    def visit(self, number):
+        self.pages[urlsplit(f"app://shop/page/{number}")] = HTTPStatus.GONE
+
+    def report(self):
+        return self.flags, {address.path: status.name for address, status in self.pages.items()}
+
+
 def ledger(start=0):
     return [child(Ledger, start, id="ledger", name="ledger")]
 
@@ -277,6 +293,12 @@ def write_upgrades(cluster: sl.Cluster) -> None:
     cluster.sandbox("Bank").checkpoint()
 
 
+def write_crawler(cluster: sl.Cluster) -> None:
+    crawler = cluster.actor(Crawler, name="crawler", durable=True)
+    for number in range(3):
+        crawler.visit(number).result()
+
+
 def write_hall(cluster: sl.Cluster) -> None:
     hall = cluster.actor(Hall, name="hall", durable=True)
     for n in range(100):
@@ -308,6 +330,7 @@ if __name__ == "__main__":
         write_actors(running)
         write_season(running)
         write_upgrades(running)
+        write_crawler(running)
         write_hall(running)
     for export in sys.argv[2:]:
         write_progress(Progress())

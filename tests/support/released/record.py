@@ -54,6 +54,7 @@ def record(folder: Path) -> None:
     (folder / "surface.json").write_text(as_lines(surface), encoding="utf-8")
     record_state(folder)
     record_bucket(folder)
+    record_folder(folder)
     record_lesson_packages(folder)
     record_marks(folder)
     record_work(folder)
@@ -91,6 +92,13 @@ def record_bucket(folder: Path) -> None:
         for key in bucket.keys(""):
             (path := folder / "bucket" / key).parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(b"".join(bucket.download(key)))
+
+
+def record_folder(folder: Path) -> None:
+    """Keep what ``sl.Cluster(state_dir=)`` leaves when it is closed."""
+    with tempfile.TemporaryDirectory() as directory:
+        run_program("write_folder.py", directory)
+        shutil.copytree(directory, folder / "folder", ignore=shutil.ignore_patterns("lock", "*.lock"))
 
 
 def record_lesson_packages(folder: Path) -> None:
@@ -144,9 +152,13 @@ def lessons(*arguments: str | Path, cwd: str) -> None:
 
 
 def write_state(connect: Mapping[str, Any], *export: Path, **variables: str) -> None:
+    run_program("write_state.py", json.dumps(connect), *export, **variables)
+
+
+def run_program(name: str, *arguments: str | Path, **variables: str) -> None:
     subprocess.run(
-        [sys.executable, "-", json.dumps(connect), *export],
-        input=(RELEASED / "write_state.py").read_bytes(),
+        [sys.executable, "-", *arguments],
+        input=(RELEASED / name).read_bytes(),
         cwd="/",  # code pickled by value records its working directory
         env=os.environ | variables,
         check=True,
