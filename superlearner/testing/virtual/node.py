@@ -96,8 +96,8 @@ class VirtualAgent(NodeAgent):
         return measure
 
 
-async def run_node(agent: VirtualAgent, network: VirtualNetwork, place: str) -> None:
-    """Run a node's agent as a Dask worker does, until its process dies or the scheduler exits."""
+async def run_node(agent: VirtualAgent, network: VirtualNetwork, place: str, close: asyncio.Event) -> None:
+    """Run a node's agent as a Dask worker does, until `close` is set, its process dies or the scheduler exits."""
     address = f"{SCHEME}://{place}"
     stream = await network.open(f"{SCHEME}://{SCHEDULER_PLACE}", _CONNECT_TIMEOUT)
     stream.write_plain({"op": STREAM_OP})
@@ -117,9 +117,17 @@ async def run_node(agent: VirtualAgent, network: VirtualNetwork, place: str) -> 
     )
     network.listen(place, serving(worker.handlers))
     await agent.setup(worker)
+    async with asyncio.TaskGroup() as tasks:
+        orders = tasks.create_task(_follow_orders(stream, worker.stream_handlers))
+        await close.wait()
+        await agent.teardown(worker)
+        orders.cancel()  # only now, since a closing node still needs its lease
+
+
+async def _follow_orders(stream: VirtualComm, handlers: Mapping[str, Callable[..., object]]) -> None:
     while True:
         order = await stream.read()
-        handler = worker.stream_handlers[order.pop("op")]
+        handler = handlers[order.pop("op")]
         handler(**order)
 
 

@@ -39,6 +39,8 @@ from superlearner.testing.virtual_time import SimulatedProcess
 #: are seen to close before the exit is reported.
 _EXIT_SEEN = 0.02
 _RESTART = 0.8
+#: Seconds after which a nanny kills a worker that it has asked to close.
+_CLOSE_TIMEOUT = 4.0
 
 
 class VirtualPlane(ControlDriver):
@@ -126,6 +128,7 @@ class Nodes:
         self._world = world
         self._labels: dict[str, dict[str, str]] = {}
         self._processes: dict[str, SimulatedProcess] = {}
+        self._close_requests: dict[str, asyncio.Event] = {}
         #: The agent of each node's latest process.
         self.agents: dict[str, VirtualAgent] = {}
         self._lives = 0
@@ -142,26 +145,34 @@ class Nodes:
         process.on_death.append(partial(self._restart_later, name, process))
         place = f"{name}:{self._lives}"
         labels = self._labels[name]
+        close = self._close_requests[name] = asyncio.Event()
 
         async def live() -> None:
             agent = self.agents[name] = VirtualAgent(self._world, loop, labels)
-            await run_node(agent, VirtualNetwork(self._world, loop), place)
+            await run_node(agent, VirtualNetwork(self._world, loop), place, close)
 
         loop.create_task(live()).add_done_callback(partial(_on_node_done, process))
 
     def _restart_later(self, name: str, dead: SimulatedProcess) -> None:
         def restart() -> None:
-            if self._processes.get(name) is dead:  # otherwise it was removed, and perhaps added again
+            # Otherwise it was removed, and perhaps added again.
+            if name in self._labels and self._processes[name] is dead:
                 self._start(name)
 
         self._world.time.at(self._world.time.now + _RESTART, restart)
 
     async def remove(self, name: str) -> None:
-        """Stop a node permanently."""
-        self._labels.pop(name, None)
-        if name in self._processes:
-            with self._world.guard:
-                self._processes.pop(name).die()
+        """Stop a node permanently, as a nanny does: ask it to close, and kill it if that takes too long."""
+        process = self._processes[name]
+        if self._labels.pop(name, None) is None or not process.alive:
+            return
+        exited = asyncio.Event()
+        process.on_death.append(exited.set)
+        self._close_requests[name].set()
+        with suppress(TimeoutError):
+            await asyncio.wait_for(exited.wait(), _CLOSE_TIMEOUT)
+        with self._world.guard:
+            process.die()
 
     def signal(self, name: str, number: int) -> None:
         """Kill, stop or continue a node's process."""
@@ -214,7 +225,7 @@ class Nodes:
 
 
 def _on_node_done(process: SimulatedProcess, life: asyncio.Task[None]) -> None:
-    """Kill the process of a node whose agent has exited: it lost the scheduler, or could not start."""
+    """Kill the process of a node whose agent has exited: it was closed, lost the scheduler, or could not start."""
     if not life.cancelled():
         life.exception()  # marks it as retrieved, so that asyncio does not log it
     process.die()
