@@ -11,7 +11,8 @@ import click
 from superlearner._util.install_command import install_command
 from superlearner._util.os_compat import shell
 from superlearner._util.os_compat.streams import prepare_output, raise_if_pipe_closed
-from superlearner.cli.output import print_json
+from superlearner._util.terminal_text import printable
+from superlearner.cli.output import echo, print_json
 from superlearner.errors import SuperlearnerError, did_you_mean
 from superlearner.setting import malformed_file
 
@@ -96,6 +97,7 @@ class Commands(click.Group):
         except click.ClickException as error:
             if ctx.meta[_AS_JSON]:
                 print_json(failure(error))
+            error.message = printable(error.message)  # click prints it
             raise
         except (click.exceptions.Exit, click.Abort, BrokenPipeError):
             raise  # click exits quietly on a closed pipe, as after `| head -1`
@@ -105,7 +107,7 @@ class Commands(click.Group):
                 raise
             if ctx.meta[_AS_JSON]:
                 print_json(failure(error))
-            click.echo(sentence(error), err=True)
+            echo(sentence(error), err=True)
             raise SystemExit(1) from None
 
 

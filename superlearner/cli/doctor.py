@@ -19,7 +19,7 @@ from superlearner._util.os_compat.features import linux_features
 from superlearner._util.os_compat.files import is_private
 from superlearner._util.paths import runtime_dir, used_dirs
 from superlearner.cli import self_test
-from superlearner.cli.output import json_option, print_json
+from superlearner.cli.output import echo, json_option, print_json
 from superlearner.cli.remote import remote, remote_options
 from superlearner.core.health.thresholds import FULL, ROOM
 from superlearner.errors import SuperlearnerError
@@ -216,5 +216,5 @@ def doctor(*, as_json: bool) -> None:
         print_json({"ok": healthy, "checks": checks})
     else:
         for check in checks:
-            click.echo(check.line())
+            echo(check.line())
     raise SystemExit(0 if healthy else 1)

@@ -12,7 +12,7 @@ import click
 
 from superlearner._util.paths import local_path
 from superlearner.cli.durations import DurationRange
-from superlearner.cli.output import json_option, print_json, write_file
+from superlearner.cli.output import echo, json_option, print_json, write_file
 from superlearner.cli.signals import stops_cleanly
 
 if TYPE_CHECKING:
@@ -169,8 +169,8 @@ def autograder(
     if as_json:
         print_json({"written": [str(path)], "points": total, "timeout": timeout})
         return
-    click.echo(path)
-    click.echo(
+    echo(str(path))
+    echo(
         f"Upload it to a programming assignment with Autograder Points set to {total:g}, and a time limit of "
         f"{minutes} minutes. Each exercise may take {timeout} s.",
         err=True,
@@ -246,16 +246,16 @@ def _grade_one(
         for one in with_credit(grader.exercises, graded):
             grades.append(one)
             if not as_json:
-                click.echo(f"{one.feedback}\n".encode(errors="replace"))
+                echo(f"{one.feedback}\n".encode(errors="replace"))
             try:
                 if one.judged and _is_plain_file(path):  # a folder or an archive is somebody else's work
                     Progress().checked(lesson.name, one.id, one.outcome, mistake=one.mistake)
             except OSError as error:
-                click.echo(f"Your progress could not be saved: {error}.", err=True)
+                echo(f"Your progress could not be saved: {error}.", err=True)
     if html is not None:
         write_file(html, reports.page(lesson.title, grades))
     if as_json:
         print_json(reports.document(lesson, grades))
     else:
-        click.echo(reports.summary(grades))
+        echo(reports.summary(grades))
     return reports.score(grades) == len(grades)

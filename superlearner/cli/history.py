@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from superlearner.cli.output import json_option, print_json
+from superlearner.cli.output import echo, json_option, print_json
 from superlearner.cli.page import page_options, write_page
 from superlearner.cli.remote import ask, remote, remote_options
 from superlearner.core.event_kinds import KINDS
@@ -48,7 +48,7 @@ def history(
         if as_json:
             print_json({"written": str(page)})
         else:
-            click.echo(f"Wrote {page}")
+            echo(f"Wrote {page}")
         return
     from superlearner.cluster.client.history import History
     from superlearner.cluster.storage.connection_file import journal_path
@@ -63,13 +63,13 @@ def history(
         print_json([event.as_dict() for event in events])
         return
     if events:
-        click.echo(event_table(events))
+        echo(event_table(events))
         return
     known = {event.sandbox for event in read() if event.sandbox}
     if sandbox is None or sandbox in known:
-        click.echo("No matching events yet.")
+        echo("No matching events yet.")
         return
-    click.echo(f"No event mentions the sandbox {sandbox!r}. {did_you_mean(sandbox, known)}".rstrip())
+    echo(f"No event mentions the sandbox {sandbox!r}. {did_you_mean(sandbox, known)}".rstrip())
 
 
 def event_table(events: list[Event]) -> str:

@@ -20,6 +20,7 @@ from superlearner._util.paths import local_path
 from superlearner._util.simulated_mode import SIMULATED_VARIABLE, simulated_mode
 from superlearner.cli import cluster, self_test
 from superlearner.cli.cluster import nodes_option, stop_and_keep, warn_other_size
+from superlearner.cli.output import echo
 from superlearner.cli.restore_report import RestoreReport
 from superlearner.cli.server import LISTENS
 from superlearner.cli.signals import stops_cleanly
@@ -78,22 +79,22 @@ def lab(
         ):
             serve(server, root)
     except KeyboardInterrupt:
-        click.echo("JupyterLab has stopped.", err=True)
+        echo("JupyterLab has stopped.", err=True)
 
 
 def choose_simulated(nodes: list[str] | None, *, requested: bool) -> bool:
     """Return whether the notebooks get simulated clusters, and tell the user if they do."""
     if requested:
-        click.echo("Each notebook gets its own simulated cluster.")
+        echo("Each notebook gets its own simulated cluster.")
     elif self_test.is_needed() and (found := self_test.result()) != self_test.PASSED:
-        click.echo(
+        echo(
             f"A real cluster does not work here, so each notebook gets a simulated one: {found}.\n"
             "`superlearner doctor` repeats this test. Real processes are also available in WSL2 and on Binder."
         )
     else:
         return False
     if nodes is not None:
-        click.echo(
+        echo(
             "--nodes does not apply to simulated clusters: use sl.connect(nodes=...) in a notebook.", err=True
         )
     return True
@@ -116,9 +117,9 @@ def notebooks(folder: Path | None) -> Path:
     except CopyFailed as error:
         if not holds_copies(root):
             raise
-        click.echo(error.what(), err=True)  # the existing copies are still usable
+        echo(error.what(), err=True)  # the existing copies are still usable
         return root
-    click.echo(copies.summary(root))
+    echo(copies.summary(root))
     return root
 
 
@@ -140,13 +141,13 @@ def local_cluster(nodes: list[str] | None, *, quiet: bool = False, owned: bool =
             running = cluster.running_cluster()
     if running is not None:
         if not quiet:
-            click.echo(f"Using the running cluster: nodes {', '.join(running.nodes)}.")
+            echo(f"Using the running cluster: nodes {', '.join(running.nodes)}.")
         warn_other_size(nodes)
         yield
         return
     try:
         if not quiet:
-            click.echo(
+            echo(
                 f"The cluster is ready: nodes {', '.join(started.nodes)}.\n"
                 "It stops when this command exits. Its sandboxes are kept, and the next start restores them."
             )
@@ -272,13 +273,11 @@ def follow(server: subprocess.Popen[str], page: str, *, simulated: bool = False)
                 f"  standalone dashboard: {address}/{PREFIX}/dashboard\n"
                 f"  operations: {address}/{PREFIX}/\n"
             )
-            click.echo(
-                f"JupyterLab: {address}{page}\n{'' if simulated else other_pages}Press Ctrl-C to stop."
-            )
+            echo(f"JupyterLab: {address}{page}\n{'' if simulated else other_pages}Press Ctrl-C to stop.")
         elif not listens:
             early_lines.append(line)
         elif line.startswith(("[E", "[C")):
-            click.echo(line.rstrip(), err=True)
+            echo(line.rstrip(), err=True)
     if not listens:
-        click.echo("".join(early_lines[-20:]).rstrip(), err=True)
+        echo("".join(early_lines[-20:]).rstrip(), err=True)
     return listens

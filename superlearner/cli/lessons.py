@@ -10,7 +10,7 @@ import click
 
 from superlearner._util.paths import local_path
 from superlearner.cli.grading import autograder, grade
-from superlearner.cli.output import json_option, print_json, warn_unless_csv, write_file
+from superlearner.cli.output import echo, json_option, print_json, warn_unless_csv, write_file
 from superlearner.cli.signals import stops_cleanly
 from superlearner.errors import SuperlearnerError
 from superlearner.views.text import numbers as fmt
@@ -65,7 +65,7 @@ def list_lessons(*, as_json: bool) -> None:
         print_json(rows)
         return
     header = ("name", "title", "exercises", "predictions")
-    click.echo(fmt.table(header, [tuple(str(row[column]) for column in header) for row in rows]))
+    echo(fmt.table(header, [tuple(str(row[column]) for column in header) for row in rows]))
 
 
 @lessons.command("copy")
@@ -81,7 +81,7 @@ def copy_lessons(folder: Path | None) -> None:
     from superlearner.teaching.learner.notebook_copies import copy_notebooks, home_folder
 
     root = local_path(folder or home_folder(), "DIR").resolve()
-    click.echo(copy_notebooks(root).summary(root))
+    echo(copy_notebooks(root).summary(root))
 
 
 @lessons.command("new")
@@ -170,7 +170,7 @@ def check_lessons(folder: str | None, *, run: bool, as_json: bool) -> None:
     if problems:
         raise LessonsBroken(f"{fmt.count(len(problems), 'problem')} found in the lessons.")
     if run and not as_json:
-        click.echo("Every cell, prediction, exercise and puzzle ran as expected.", err=True)
+        echo("Every cell, prediction, exercise and puzzle ran as expected.", err=True)
 
 
 @lessons.command("pack")
@@ -193,7 +193,7 @@ def pack_lesson(lesson: str, output: Path | None, *, without_solutions: bool, as
         raise LessonsBroken(f"{found.name} was not packed: {' '.join(wrong)}")
     path = local_path(output or f"{found.name}.zip", "--output")
     for warning in pack(found, path, solutions=not without_solutions):
-        click.echo(warning, err=True)
+        echo(warning, err=True)
     report([str(path)], as_json=as_json, key="written")
 
 
@@ -221,7 +221,7 @@ def add_lesson(file: Path, into: Path | None, *, as_json: bool) -> None:
         print_json({"lesson": lesson.name, "notebook": notebook, "copies": copies})
         return
     command = f"superlearner lab {into}" if into else "superlearner lab"
-    click.echo("\n".join([f"Added {lesson.name}. Run `{command}` and open {notebook}.", *copies.notices()]))
+    echo("\n".join([f"Added {lesson.name}. Run `{command}` and open {notebook}.", *copies.notices()]))
 
 
 @lessons.command("site")
@@ -258,7 +258,7 @@ def build_site(
     from superlearner.teaching.site import build as site
 
     local_path(folder, "FOLDER")
-    progress = partial(click.echo, err=True)
+    progress = partial(echo, err=True)
     with stops_cleanly():
         warnings = site.build_site(
             folder,
@@ -270,7 +270,7 @@ def build_site(
             progress=progress,
         )
     if warnings:
-        click.echo(warnings, err=True)
+        echo(warnings, err=True)
     report([str(folder / "index.html")], as_json=as_json, key="written")
 
 
@@ -334,9 +334,9 @@ def show_class(
     if as_json:
         print_json({"learners": len(classroom.learners), "steps": list(classroom.steps()), **notes})
     elif written := [str(path) for path in (save, gradebook) if path]:
-        click.echo("\n".join((*classroom.left_out, *classroom.warnings, *written)))
+        echo("\n".join((*classroom.left_out, *classroom.warnings, *written)))
     else:
-        click.echo(repr(classroom))
+        echo(repr(classroom))
 
 
 @lessons.command("starter")
@@ -345,7 +345,7 @@ def print_starter(lesson: str) -> None:
     """Print a lesson's exercises as a Python file: superlearner lessons starter 13 > supervisor.py."""
     from superlearner.teaching.submissions.starter import starter_file
 
-    click.echo(starter_file(_lesson(lesson)).encode(), nl=False)  # UTF-8 in any locale
+    echo(starter_file(_lesson(lesson)), nl=False, utf8=True)
 
 
 lessons.add_command(grade)
@@ -358,4 +358,4 @@ def report(lines: list[str], *, as_json: bool, key: str) -> None:
         print_json({key: lines})
         return
     for line in lines:
-        click.echo(line)
+        echo(line)

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 import click
 
+from superlearner.cli.output import echo
 from superlearner.cli.remote import ask, remote, remote_options
 from superlearner.errors import CallTimeout, NoConnection, NoQuorum, SandboxFailed
 
@@ -16,8 +16,6 @@ if TYPE_CHECKING:
 
 #: Seconds between two readings.
 _INTERVAL = 0.25
-#: Control characters that a terminal would obey, except for white space and the sequences that set a colour.
-_CONTROL = re.compile(r"(?!\x1b\[[0-9;]*m)[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]")
 
 
 @remote_options
@@ -37,11 +35,11 @@ async def _print_once(cluster: Any, name: str) -> None:
     try:
         text = await cluster.sandbox(name).logs()
     except SandboxFailed as error:
-        click.echo(error.what(), err=True)
+        echo(error.what(), err=True)
         text = _last_words(await cluster.story(name))
     if not text:
-        click.echo(f"{name} has no output.", err=True)
-    _print(text)
+        echo(f"{name} has no output.", err=True)
+    echo(text, nl=False)
 
 
 async def _follow(cluster: Any, name: str) -> None:
@@ -51,12 +49,12 @@ async def _follow(cluster: Any, name: str) -> None:
     is_waiting = False
     while True:
         try:
-            _print(await reader.read())
+            echo(await reader.read(), nl=False)
             is_waiting = False
         except (CallTimeout, NoConnection, NoQuorum, SandboxFailed) as error:
             if not is_waiting:
                 why = error.what() if isinstance(error, SandboxFailed) else f"{name} cannot be reached."
-                click.echo(f"{why} Waiting for it; Ctrl-C stops.", err=True)
+                echo(f"{why} Waiting for it; Ctrl-C stops.", err=True)
             is_waiting = True
         await cluster.sleep(_INTERVAL)
 
@@ -67,7 +65,3 @@ def _last_words(story: Sequence[Event]) -> str:
     for key in ("output", "traceback"):
         found += [event.detail[key] for event in story if event.detail.get(key)][-1:]
     return "".join(f"{text.rstrip()}\n" for text in found)
-
-
-def _print(text: str) -> None:
-    click.echo(_CONTROL.sub(lambda found: f"\\x{ord(found[0]):02x}", text), nl=False)

@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 
 from superlearner._util.immutable import immutable
-from superlearner.cli.output import print_json, warn_unless_csv
+from superlearner.cli.output import echo, print_json, warn_unless_csv
 from superlearner.teaching.marking import own_table, roster_table
 from superlearner.teaching.marking.marks import Mark, Scheme
 from superlearner.teaching.marking.own_table import OwnTable
@@ -27,7 +27,7 @@ from superlearner.teaching.submissions.collection import Collector
 from superlearner.teaching.submissions.files import Handout
 from superlearner.teaching.submissions.grader import Grader
 
-_announce = partial(click.echo, err=True)
+_announce = partial(echo, err=True)
 #: The most students that an error names.
 _NAMED = 5
 
@@ -109,7 +109,7 @@ def _mark(
             if outputs.as_json:
                 print_json(results.document())
             else:
-                click.echo(results.table().encode(errors="replace"))
+                echo(results.table(), utf8=True)
             _announce(results.summary())
             if pages is not None:
                 _finish_pages(pages, gradebook)

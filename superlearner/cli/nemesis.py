@@ -15,7 +15,7 @@ from click.core import ParameterSource
 
 from superlearner._util.paths import state_dir
 from superlearner.cli.durations import DurationRange
-from superlearner.cli.output import json_option, print_json
+from superlearner.cli.output import echo, json_option, print_json
 from superlearner.cli.simulate import read_numbers
 from superlearner.core.checking.verdicts import NOTHING_LOST, ONCE, ONE_OWNER, median_and_worst, together
 from superlearner.views.text import numbers as fmt
@@ -74,7 +74,7 @@ class Plan:
         report = simulate_nemesis(schedule)
         if report.verdict or self.steps is not None:
             return report
-        click.echo(f"\nSeed {seed} failed; looking for a shorter schedule ...", err=True)
+        echo(f"\nSeed {seed} failed; looking for a shorter schedule ...", err=True)
         return shrunk(report)
 
     def command(self, played: FaultSchedule) -> str:
@@ -172,7 +172,7 @@ def nemesis(
         raise click.UsageError("--state and --disk need a real cluster; omit --simulated.")
     source = click.get_current_context().get_parameter_source
     if seed is not None and ParameterSource.COMMANDLINE in (source("seeds"), source("first")):
-        click.echo(f"Running only seed {seed}: --seed overrides --seeds and --first.", err=True)
+        echo(f"Running only seed {seed}: --seed overrides --seeds and --first.", err=True)
     names = tuple(faults.replace(",", " ").split())
     plan = Plan(seconds or (30.0 if simulated else 5.0), names, state, disk, simulated, steps)
     chosen = range(first, first + seeds) if seed is None else range(seed, seed + 1)
@@ -184,17 +184,17 @@ def nemesis(
                 trial = plan.play(number)
                 trials.append(trial)
                 if trial.verdict is not True and not as_json:
-                    click.echo(f"\n{_failure_text(trial, plan)}\n")
+                    echo(f"\n{_failure_text(trial, plan)}\n")
     except KeyboardInterrupt:
         if trials:
-            click.echo(f"Interrupted after {_sentence(trials)}", err=True)
+            echo(f"Interrupted after {_sentence(trials)}", err=True)
         raise
     if as_json:
         print_json(_summary(trials, plan))
     else:
         if seed is not None and trials[0].verdict:
-            click.echo(str(trials[0]))
-        click.echo(_sentence(trials))
+            echo(str(trials[0]))
+        echo(_sentence(trials))
     raise SystemExit({True: 0, False: 1, None: UNKNOWN}[_verdict(trials)])
 
 

@@ -23,7 +23,7 @@ from superlearner.arsenal.reference.openapi import API_ROOT, document
 from superlearner.arsenal.reference.schema_text import metavar, object_names
 from superlearner.arsenal.registry import Registry, by_group, shared
 from superlearner.arsenal.remote_operations import OFFERS_TIMEOUT, OperationTable
-from superlearner.cli.output import print_json
+from superlearner.cli.output import echo, print_json
 from superlearner.cli.remote import ask, remote, remote_options
 from superlearner.errors import SuperlearnerError
 from superlearner.views.text import numbers as fmt
@@ -82,9 +82,9 @@ def op(ctx: click.Context, *, list_them: bool, as_json: bool) -> None:
     if as_json:
         print_json([described(operation) for operation in everything()])
     elif list_them:
-        click.echo("\n".join(listed()))
+        echo("\n".join(listed()))
     else:
-        click.echo(ctx.get_help())
+        echo(ctx.get_help())
 
 
 def everything() -> Registry:
@@ -112,7 +112,7 @@ async def _learned() -> Registry:
     except (SuperlearnerError, TimeoutError, OSError) as error:
         why = str(error) or f"It did not respond within {OFFERS_TIMEOUT:g} s."
         where = "the local cluster" if scheduler is None else "the cluster"
-        click.echo(f"Could not list the custom operations registered in {where}. {why}", err=True)
+        echo(f"Could not list the custom operations registered in {where}. {why}", err=True)
     return table.all
 
 
@@ -189,7 +189,7 @@ def command_of(operation: Operation) -> click.Command:
 
             body = client.ask(url, operation, given, confirm=confirm, token_file=token_file)
         if body:
-            click.echo(json.dumps(json.loads(body), indent=2))
+            echo(json.dumps(json.loads(body), indent=2))
 
     notes = [operation.summary, operation.description]
     notes.append(f"Access: {operation.access}. Timeout: {operation.timeout:g} s.")
@@ -262,4 +262,4 @@ def from_words(operation: Operation, words: dict[str, Any]) -> dict[str, Any]:
 @click.option("--server", default="/", show_default=True, help="The URL at which the operations are served.")
 def openapi(server: str) -> None:
     """Print the OpenAPI document of all operations."""
-    click.echo(json.dumps(document(everything(), server=server), indent=2))
+    echo(json.dumps(document(everything(), server=server), indent=2))

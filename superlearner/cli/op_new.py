@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from superlearner.cli.output import json_option, print_json
+from superlearner.cli.output import echo, json_option, print_json
 from superlearner.errors import SuperlearnerError
 
 _MODULE = '''"""The custom operation {name}."""
@@ -94,9 +94,7 @@ def new(name: str, folder: Path, *, as_json: bool) -> None:
     if as_json:
         print_json({"module": str(module), "test": str(test)})
         return
-    click.echo(f"Wrote {module} and {test}. Try it with `pytest {test}`.")
-    click.echo(f"To register it cluster-wide from a notebook: `cluster.ops.register({module.stem}.{name})`.")
-    click.echo(
-        f"To load it in one server: `superlearner serve --operations {module.stem}`, from that directory."
-    )
-    click.echo(f"To load it everywhere, add it to your package's pyproject.toml:\n{_POINT.format(**words)}")
+    echo(f"Wrote {module} and {test}. Try it with `pytest {test}`.")
+    echo(f"To register it cluster-wide from a notebook: `cluster.ops.register({module.stem}.{name})`.")
+    echo(f"To load it in one server: `superlearner serve --operations {module.stem}`, from that directory.")
+    echo(f"To load it everywhere, add it to your package's pyproject.toml:\n{_POINT.format(**words)}")

@@ -1,4 +1,4 @@
-"""JSON and file output for commands. Human-readable text comes from the views."""
+"""Terminal, JSON and file output for commands. Human-readable text comes from the views."""
 
 from __future__ import annotations
 
@@ -10,11 +10,21 @@ from typing import Any
 
 import click
 
+from superlearner._util.terminal_text import printable
 from superlearner.core.plain_data import to_plain
 
 json_option: Callable[[Any], Any] = click.option(
     "--json", "as_json", is_flag=True, help="Print one JSON document instead of text."
 )
+
+
+def echo(text: str = "", *, err: bool = False, nl: bool = True, utf8: bool = False) -> None:
+    """Print text, with its escape codes written out: any part of it may come from an application or a submission.
+
+    `utf8` is for the contents of a file, which must not depend on the locale.
+    """
+    shown = printable(text)
+    click.echo(shown.encode(errors="replace") if utf8 else shown, err=err, nl=nl)
 
 
 def plain(value: Any) -> Any:
@@ -36,7 +46,7 @@ def _with_all_fields(value: Any) -> Any:
 
 def print_json(value: Any) -> None:
     """Print `value` as one indented JSON document."""
-    click.echo(json.dumps(plain(value), indent=2))
+    echo(json.dumps(plain(value), indent=2))
 
 
 def write_file(path: Path, text: str) -> None:
@@ -50,7 +60,7 @@ def write_file(path: Path, text: str) -> None:
 def warn_unless_csv(path: Path) -> None:
     """Warn if a CSV file is about to be written under the name of a workbook."""
     if path.suffix.lower() in (".xlsx", ".xlsm", ".ods", ".numbers"):
-        click.echo(
+        echo(
             f"Warning: {path} is written as CSV, which a spreadsheet may not open under that name. "
             f"Name it {path.with_suffix('.csv').name} instead.",
             err=True,

@@ -8,8 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import click
-
+from superlearner.cli.output import echo
 from superlearner.errors import SuperlearnerError, in_words
 
 if TYPE_CHECKING:
@@ -90,19 +89,17 @@ class RestoreReport:
         if self.restored:
             from superlearner.views.text import numbers as fmt
 
-            click.echo(
-                f"Restored {fmt.count(len(self.restored), 'sandbox', 'sandboxes')} from the previous run."
-            )
+            echo(f"Restored {fmt.count(len(self.restored), 'sandbox', 'sandboxes')} from the previous run.")
         for line in state_ages(self.before_crash):
-            click.echo(f"  {line}")
+            echo(f"  {line}")
         for id, why in self.state_lost.items():
-            click.echo(f"Lost state: {id} ({why}).", err=True)
+            echo(f"Lost state: {id} ({why}).", err=True)
         for name, why in self.not_restored.items():
-            click.echo(f"Not restored: {name} ({why}). Its other files are kept.", err=True)
+            echo(f"Not restored: {name} ({why}). Its other files are kept.", err=True)
         if self.starting:
-            click.echo(f"Still starting: {', '.join(self.starting)}. `superlearner ls` shows the outcome.")
+            echo(f"Still starting: {', '.join(self.starting)}. `superlearner ls` shows the outcome.")
         for path in self.damaged_journals:
-            click.echo(
+            echo(
                 f"The journal was corrupt, so a new one was started; the old one is kept as {path}. The end time of "
                 "the last run is unknown."
             )
@@ -119,7 +116,7 @@ def _settled(take_snapshot: Callable[[], ClusterSnapshot]) -> list[SandboxInfo]:
             return infos
         if waited >= _QUIET and not announced:
             announced = True
-            click.echo("Restoring sandboxes...", err=True)
+            echo("Restoring sandboxes...", err=True)
         time.sleep(0.05 + waited / 10)  # poll less often as the wait gets longer
 
 

@@ -12,13 +12,12 @@ import time
 from contextlib import closing, suppress
 from pathlib import Path
 
-import click
-
 from superlearner import __version__, setting
 from superlearner._util.os_compat.features import linux_features
 from superlearner._util.os_compat.process_trees import ProcessTree
 from superlearner._util.paths import state_dir, write_private
 from superlearner._util.simulated_mode import SIMULATED_VARIABLE
+from superlearner.cli.output import echo
 from superlearner.errors import SuperlearnerError
 from superlearner.sandbox.spawn.start_method import spawns
 
@@ -43,7 +42,7 @@ def result() -> str:
 
 def run() -> str:
     """Test a private cluster, showing each step; store and return `PASSED`, or what has failed."""
-    click.echo("Testing a real cluster on this machine:", err=True)
+    echo("Testing a real cluster on this machine:", err=True)
     try:
         with tempfile.TemporaryDirectory(prefix="sl-", ignore_cleanup_errors=True) as scratch:
             found = _run_in(Path(scratch))
@@ -81,7 +80,7 @@ def _run_in(scratch: Path) -> str:
             time.sleep(_POLL)
             code = tree.process.poll()
             for step in progress.read().splitlines():
-                click.echo(f"  {step}", err=True)
+                echo(f"  {step}", err=True)
     if code == 0:
         return PASSED
     last_line = errors.read_text("utf-8", "replace").strip().rpartition("\n")[2]

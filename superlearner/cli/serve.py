@@ -15,7 +15,7 @@ import click
 
 from superlearner.cli.cluster import nodes_option
 from superlearner.cli.lab import local_cluster
-from superlearner.cli.output import print_json
+from superlearner.cli.output import echo, print_json
 from superlearner.cli.remote import ask, remote, remote_options
 from superlearner.cli.signals import asked_to_stop, stops_cleanly
 from superlearner.errors import SuperlearnerError
@@ -97,7 +97,7 @@ def serve(
     cluster = local_cluster(nodes, quiet=as_json) if scheduler is None else nullcontext()
     with suppress(KeyboardInterrupt), stops_cleanly(), cluster:
         asyncio.run(_serve(host, port, token_file, names, as_json=as_json))
-    click.echo("The server has stopped.", err=True)
+    echo("The server has stopped.", err=True)
 
 
 def _token_commands(path: Path, *, is_default: bool) -> str:
@@ -136,7 +136,7 @@ async def _serve(
         if as_json:
             print_json(info)
         else:
-            click.echo(
+            echo(
                 f"Dashboard: {served.url}/dashboard\n"
                 f"Operations: {info['url']}/\n"
                 "When the browser asks you to log in, use any user name, and as the password\n"

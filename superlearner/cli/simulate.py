@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 import click
 
-from superlearner.cli.output import json_option, print_json
+from superlearner.cli.output import echo, json_option, print_json
 from superlearner.cli.page import page_options, write_page
 from superlearner.testing import Report, Schedule, shrink
 from superlearner.testing import simulate as play
@@ -76,7 +76,7 @@ def simulate(
 
             record = playback_from(inferred_snapshots(report.recorded))
             page = write_page(record, real=False, title=f"Simulated run {seed}", save=save, show=show)
-            click.echo(f"Wrote {page}", err=True)
+            echo(f"Wrote {page}", err=True)
         raise SystemExit(0 if report.ok else 1)
 
 
@@ -103,8 +103,8 @@ def _play_one(seed: int, size: Size, steps: tuple[int, ...] | None, *, trace: bo
         print_json(_as_json(report, size))
     else:
         for line in report.trace:
-            click.echo(line)
-        click.echo(str(report))
+            echo(line)
+        echo(str(report))
     return report
 
 
@@ -126,22 +126,20 @@ def _play_many(seeds: range, size: Size, *, as_json: bool) -> None:
         print_json({"ok": not reports, **numbers, "events": events, "shrunk": shrunk})
     else:
         for report in failed:
-            click.echo(f"{report}\nReplay: {_command(report.schedule, size)}\n")
+            echo(f"{report}\nReplay: {_command(report.schedule, size)}\n")
         verdict = (
             f"{fmt.count(len(reports), 'seed')} violated a guarantee" if reports else "all guarantees held"
         )
-        click.echo(f"{fmt.count(len(seeds), 'seed')}, {steps:,} steps (simulated): {verdict}.")
+        echo(f"{fmt.count(len(seeds), 'seed')}, {steps:,} steps (simulated): {verdict}.")
         common = ", ".join(f"{count:,} {kind}" for kind, count in events.most_common(8))
-        click.echo(f"Events included: {common}.")
+        echo(f"Events included: {common}.")
     raise SystemExit(0 if not reports else 1)
 
 
 def _shrunk(report: Report) -> Report:
     if len(report.schedule.steps) > MAX_SHOWN:
         return report  # each try would take long, and thousands would be needed
-    click.echo(
-        f"Seed {report.schedule.seed} violated a guarantee; looking for a shorter schedule ...", err=True
-    )
+    echo(f"Seed {report.schedule.seed} violated a guarantee; looking for a shorter schedule ...", err=True)
     return play(shrink(report.schedule))
 
 

@@ -9,7 +9,7 @@ import click
 
 from superlearner.arsenal.access import LEVELS, Token
 from superlearner.arsenal.http.tokens import TokenFile, new_token, read, token_path, write
-from superlearner.cli.output import json_option, print_json
+from superlearner.cli.output import echo, json_option, print_json
 from superlearner.errors import SuperlearnerError, did_you_mean
 from superlearner.views.text import numbers as fmt
 
@@ -48,7 +48,7 @@ def list_tokens(token_file: Path | None, *, as_json: bool) -> None:
         print_json([{"name": t.name, "access": t.access, "expires": t.expires} for t in tokens])
         return
     header = ("name", "access", "expires")
-    click.echo(fmt.table(header, [(t.name, t.access, _until(t.expires)) for t in tokens]))
+    echo(fmt.table(header, [(t.name, t.access, _until(t.expires)) for t in tokens]))
 
 
 def _until(expires: float | None) -> str:
@@ -63,7 +63,7 @@ def show(name: str, token_file: Path | None) -> None:
     _, tokens = _read(token_file)
     for one in tokens:
         if one.name == name:
-            click.echo(one.secret)
+            echo(one.secret)
             return
     raise NoToken(f"There is no token {name!r}. {did_you_mean(name, [one.name for one in tokens])}".rstrip())
 
@@ -84,7 +84,7 @@ def add(name: str, access: str, hours: float | None, token_file: Path | None) ->
         raise NoToken(f"A token {name!r} already exists; nothing was changed.")
     made = new_token(name, access, None if hours is None else time.time() + hours * 3600)
     write(where, [*tokens, made])
-    click.echo(made.secret)
+    echo(made.secret)
 
 
 @token.command()
@@ -97,4 +97,4 @@ def remove(name: str, token_file: Path | None) -> None:
     if len(kept) == len(tokens):
         raise NoToken(f"There is no token {name!r}; nothing was changed.")
     write(where, kept)
-    click.echo(f"The token {name} was removed.")
+    echo(f"The token {name} was removed.")

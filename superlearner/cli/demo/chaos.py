@@ -13,12 +13,12 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any, TypeVar
 
-import click
 import dask.config
 import psutil
 
 from superlearner.cli.demo.steps import STEP_TIMEOUT, DemoFailed, DemoLog
 from superlearner.cli.history import event_table
+from superlearner.cli.output import echo
 from superlearner.cluster.local.cluster import Cluster
 from superlearner.core.checking.operations import Operation
 from superlearner.core.checking.verdicts import NOTHING_LOST, ONCE, ONE_OWNER
@@ -378,10 +378,10 @@ async def _wait_exited(process: psutil.Process) -> bool:
 
 def show(log: DemoLog) -> None:
     """Print the story and the timings."""
-    click.echo(f"\n{log.story or event_table(log.events)}")
-    click.echo("\nMeasured by the clients:")
+    echo(f"\n{log.story or event_table(log.events)}")
+    echo("\nMeasured by the clients:")
     for name, meaning in TIMINGS.items():
-        click.echo(f"  {meaning:<58}{fmt.seconds(log.timings.get(name)):>8}")
+        echo(f"  {meaning:<58}{fmt.seconds(log.timings.get(name)):>8}")
 
 
 #: The label of each timing.

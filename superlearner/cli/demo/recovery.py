@@ -17,7 +17,7 @@ from superlearner._util.os_compat.signals import send_signal
 from superlearner._util.signal_numbers import SIGKILL
 from superlearner.cli.demo.steps import STEP_TIMEOUT, DemoLog
 from superlearner.cli.history import event_table
-from superlearner.cli.output import json_option
+from superlearner.cli.output import echo, json_option
 from superlearner.cli.signals import run_until_stopped, stops_cleanly
 from superlearner.errors import SuperlearnerError
 from superlearner.views.text import numbers as fmt
@@ -211,7 +211,7 @@ def demo(nodes: int, *, chaos: bool, as_json: bool) -> None:
     """
     from superlearner.cli.demo import chaos as demo_chaos
 
-    log = DemoLog(echo=(lambda line: click.echo(line, err=True)) if as_json else click.echo)
+    log = DemoLog(echo=(lambda line: echo(line, err=True)) if as_json else echo)
     failure: SuperlearnerError | None = None
     with stops_cleanly():
         try:
@@ -233,7 +233,7 @@ def demo(nodes: int, *, chaos: bool, as_json: bool) -> None:
 
 def show(log: DemoLog) -> None:
     """Print the story and the timings."""
-    click.echo(f"\n{log.story or event_table(log.events)}")
-    click.echo("\nMeasured by the client, from the kill to the first correct reply:")
+    echo(f"\n{log.story or event_table(log.events)}")
+    echo("\nMeasured by the client, from the kill to the first correct reply:")
     for name in ("process_restart", "os_process_restart", "node_failover"):
-        click.echo(f"  {name.replace('_', ' '):<20}{fmt.seconds(log.timings.get(name))}")
+        echo(f"  {name.replace('_', ' '):<20}{fmt.seconds(log.timings.get(name))}")

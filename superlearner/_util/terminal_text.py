@@ -1,0 +1,17 @@
+"""Makes an application's text safe to print on a terminal."""
+
+from __future__ import annotations
+
+import re
+
+#: Control characters that a terminal would obey, except for white space and the sequences that set a colour.
+_CONTROL = re.compile(r"(?!\x1b\[[0-9;]*m)[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]")
+
+
+def printable(text: str) -> str:
+    r"""Return `text` with its escape codes written out.
+
+    >>> print(printable("\x1b]0;another title\x07"))
+    \x1b]0;another title\x07
+    """
+    return _CONTROL.sub(lambda found: f"\\x{ord(found[0]):02x}", text)
