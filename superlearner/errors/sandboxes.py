@@ -31,7 +31,10 @@ class SandboxExists(SuperlearnerError):
     """The id is in use; nothing was created."""
 
     code = "sandbox_exists"
-    advice = "Choose another id, or destroy_sandbox() the old one first."
+    advice = (
+        'Pass if_exists="reload" to keep its state and update its code, or if_exists="replace" to delete its state '
+        "and start afresh. Or choose another id."
+    )
     plain_advice = "Choose another id, or destroy the old one first."
 
     #: The sandbox's id.

@@ -23,7 +23,7 @@ from superlearner.otp._classes.fingerprints import released_hash
 from superlearner.otp._classes.global_generators import GENERATOR_NAMES, holds_global_generator
 from superlearner.otp._classes.identity import Conflict
 from superlearner.otp._classes.pickle_cache import dump_reusing
-from superlearner.otp._classes.program_edits import edited_names, stored_code
+from superlearner.otp._classes.program_edits import CodeComparison, StoredCode, edited_names, stored_code
 from superlearner.otp._classes.read_only import is_read_only, read_only
 from superlearner.otp._classes.reloads import reloading
 from superlearner.otp._classes.successors import find_definition

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-import difflib
 import itertools
 import threading
 from collections.abc import Callable, Coroutine, Generator, Mapping
 from contextlib import suppress
-from dataclasses import fields
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, NoReturn, Self, TypeVar, cast, get_args, overload
 
@@ -16,15 +14,17 @@ from superlearner import setting
 from superlearner._util.call_mode import Async, Blocking, HasMode, Mode, awaitable_if_async
 from superlearner._util.durations import Duration, in_seconds, wait_seconds
 from superlearner._util.node_names import GREEK
-from superlearner._util.signatures import options_of, shows
-from superlearner.cluster.client import new_actor, validation
+from superlearner._util.signatures import shows
+from superlearner.cluster.client import new_actor, sandbox_options, validation
 from superlearner.cluster.client.actor import Actor
 from superlearner.cluster.client.chaos import Chaos
+from superlearner.cluster.client.declaration import Declaration
 from superlearner.cluster.client.live_snapshot import LiveSnapshot
 from superlearner.cluster.client.new_actor import NewActor
 from superlearner.cluster.client.offers import Offers
 from superlearner.cluster.client.sandbox_handle import SandboxHandle
-from superlearner.cluster.client.session import Session
+from superlearner.cluster.client.sandbox_options import if_exists_of, sandbox_spec, spec_options
+from superlearner.cluster.client.session import Session, Steps
 from superlearner.cluster.client.session_calls import SessionCalls
 from superlearner.cluster.client.validation import split_target
 from superlearner.cluster.wire.addresses import location, plain_address
@@ -48,7 +48,7 @@ from superlearner.core.info import (
 from superlearner.core.message_reports import TRACED
 from superlearner.core.scheduling.rebalance import Suggestion
 from superlearner.core.snapshot.cluster import ClusterSnapshot
-from superlearner.core.spec import GroupSpec, Resources, SandboxSpec, validate_id
+from superlearner.core.spec import GroupSpec, Resources, validate_id
 from superlearner.errors import (
     InvalidSpec,
     NoProcess,
@@ -69,7 +69,6 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 #: Seconds to wait for an actor to describe itself before falling back to its stored application.
 _DESCRIBED_WITHIN = 1.0
-_OPTIONS = tuple(field.name for field in fields(SandboxSpec) if field.name not in {"id", "application"})
 
 
 class Sandbox(SandboxHandle[Mode]):
@@ -279,7 +278,7 @@ class Manager(HasMode[Mode]):
             options["resources"] = what
         elif what is not None and not isinstance(what, str):
             as_application(what)  # raises the same error as create_sandbox
-        return self._session.ask("explain", spec=_spec("explained", b"", options))
+        return self._session.ask("explain", spec=sandbox_spec("explained", b"", spec_options(options)))
 
     @awaitable_if_async
     def events(
@@ -504,7 +503,7 @@ class Manager(HasMode[Mode]):
     # -- Sandboxes ---------------------------------------------------------------------------------------
 
     @awaitable_if_async
-    @shows(options_of(SandboxSpec, without=("id", "application")))
+    @shows(sandbox_options.OPTIONS)
     def create_sandbox(self, /, id: str, app: Any, **options: Any) -> Sandbox[Mode]:
         """Start an application in a new sandbox; return once it is running.
 
@@ -515,6 +514,12 @@ class Manager(HasMode[Mode]):
         app
             A supervisor spec, a behaviour class, or an import path ``"package.module:name"``. Code defined in a
             notebook cell, or in a module beside the notebook, is sent by value.
+        durable
+            Whether a reply waits until its effect is stored: short for ``Checkpoint(durability="reply")``.
+        if_exists
+            What to do if the id is in use, instead of raising `SandboxExists`. ``"replace"`` validates the new spec,
+            then deletes the old sandbox with its state. ``"reload"`` keeps the state and the options, and reloads the
+            code if it differs; it raises `InvalidSpec` if the durability differs.
         **options
             ``node="auto"``, ``placement="least_loaded"``, ``resources=Resources(...)``,
             ``checkpoint=Checkpoint(...)``, ``restart="permanent"``, ``max_restarts=3``, ``max_seconds=5.0``,
@@ -540,8 +545,11 @@ class Manager(HasMode[Mode]):
         1
         """
         validate_id(id, "sandbox id")
-        application = validation.serialized_application(to_send(app))
-        return self._session.run(self._create_sandbox(id, application, options))
+        application = to_send(app)
+        fields = spec_options(options)
+        spec = sandbox_spec(id, validation.serialized_application(application), fields)
+        declaration = Declaration(self._session, spec, application, options.keys(), if_exists_of(options))
+        return self._session.run_steps(self._declare_sandbox(declaration, fields))
 
     @awaitable_if_async
     def destroy_sandbox(self, id: str) -> None:
@@ -669,7 +677,12 @@ class Manager(HasMode[Mode]):
             How many calls may run concurrently. Above 1, async methods interleave at their ``await``, and checkpoints
             wait until none is running. It cannot be combined with `durable`.
         get_if_exists
-            Whether to return the actor called `name` if there is one, ignoring the other arguments.
+            Whether to return the actor called `name` as it is, if there is one. A warning names the code, options and
+            literal arguments that differ.
+        if_exists
+            ``"replace"`` deletes an actor of that name with its state, and starts afresh. ``"reload"`` keeps its
+            state, arguments and options, and reloads its code if that differs, without running ``__init__``; it raises
+            `InvalidSpec` if the durability differs. Reload only in the one program that owns the actor.
         **options
             The options of `create_sandbox`, such as ``checkpoint=``, ``resources=`` and ``node=``. ``__init__`` may
             take ``start_timeout`` seconds, 300 by default. As in Dask, ``workers=`` also takes addresses and host
@@ -695,7 +708,7 @@ class Manager(HasMode[Mode]):
         To reserve worker resources and also limit the actor with ``resources=Resources(...)``, pass the former as
         ``worker_resources``.
 
-        Without ``partial``, the keywords ``max_concurrency``, ``get_if_exists``, ``workers``,
+        Without ``partial``, the keywords ``max_concurrency``, ``get_if_exists``, ``if_exists``, ``workers``,
         ``allow_other_workers``, ``worker_resources`` and ``env`` go to the class if it accepts them, also through
         ``**kwargs``. Any other option that is a parameter of the class goes to neither: the call raises
         ``InvalidSpec``.
@@ -718,9 +731,7 @@ class Manager(HasMode[Mode]):
         if isinstance(what, str) and not args and not keywords:
             return self._session.run(self._find_actor(what))
         new = NewActor.of(what, args, keywords)
-        return self._session.run_prepared(
-            new.resolved(self._session.transport.ask), lambda new: self._make_actor(new, new.application())
-        )
+        return self._session.run_steps(self._declare_actor(new))
 
     # -- Groups ------------------------------------------------------------------------------------------
 
@@ -845,8 +856,23 @@ class Manager(HasMode[Mode]):
             name = next(free for free in itertools.chain(GREEK, numbered) if free not in taken)
         return await ask("add_node", node=name, labels=labels)
 
+    def _declare_sandbox(self, declaration: Declaration, options: dict[str, Any]) -> Steps[Sandbox[Mode]]:
+        spec = declaration.spec
+        yield from declaration.apply(lambda: self._create_sandbox(spec.id, spec.application, options))
+        return Sandbox(self._session, spec.id)
+
+    def _declare_actor(self, new: NewActor) -> Steps[Actor]:
+        new = yield new.resolved(self._session.transport.ask)
+        application = new.application()
+        spec = sandbox_spec(new.id, validation.serialized_application(application), new.options)
+        declaration = Declaration(self._session, spec, application, new.passed, new.if_exists)
+        actor = yield from declaration.apply(lambda: self._make_actor(new, spec.application))
+        if actor is None:
+            actor = yield self._find_actor(new.id)
+        return actor
+
     async def _create_sandbox(self, id: str, application: bytes, options: dict[str, Any]) -> Sandbox[Mode]:
-        spec = _spec(id, application, options)
+        spec = sandbox_spec(id, application, options)
         await self._session.state_warnings.check_state_dir(spec, self._session.transport.ask)
         await self._session.state_warnings.check_limits(spec, self._session.transport.ask)
         self._session.state_warnings.watch(id)
@@ -878,9 +904,7 @@ class Manager(HasMode[Mode]):
         try:
             await self._create_sandbox(new.id, application, options)
         except SandboxExists as error:
-            if new.get_if_exists:
-                return await self._find_actor(new.id)
-            error.advice = f"cluster.actor({new.id!r}) returns it, if it is an actor. {error.advice}"
+            error.advice = new.advice_if_taken()
             raise
         try:
             return await self._running_actor(new.id)
@@ -956,15 +980,3 @@ class Manager(HasMode[Mode]):
 
     async def _story(self, sandbox: str) -> Story:
         return Story(await self._session.transport.ask("story", sandbox=sandbox))
-
-
-def _spec(id: str, application: bytes, options: dict[str, Any]) -> SandboxSpec:
-    """Build a spec; for an unknown option, raise `InvalidSpec` with the nearest valid name."""
-    for option in options:
-        if option not in _OPTIONS:
-            near = difflib.get_close_matches(option, _OPTIONS, 1)
-            hint = f" Did you mean {near[0]!r}?" if near else f" Valid options: {', '.join(_OPTIONS)}."
-            if option == "durable":  # an option of actors
-                hint = ' Use checkpoint=Checkpoint(durability="reply").'
-            raise InvalidSpec(f"A sandbox has no option {option!r}; nothing was created.{hint}")
-    return SandboxSpec(id, application, **options)

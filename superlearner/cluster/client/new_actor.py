@@ -10,20 +10,22 @@ import re
 import uuid
 import warnings
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
 from dataclasses import replace
-from typing import Any
+from typing import Any, Literal
 from weakref import WeakSet
 
 from superlearner._util.durations import as_seconds
 from superlearner._util.immutable import immutable
 from superlearner._util.signatures import options_of, signature_of
+from superlearner.cluster.client import sandbox_options
 from superlearner.cluster.client.actor import ABOUT_PROXIES, Actor
 from superlearner.cluster.client.dask_arguments import find_futures, results_of, with_results
-from superlearner.cluster.client.validation import serialized_application
+from superlearner.cluster.client.sandbox_options import IfExists, if_exists_of, pop_flag, spec_options
 from superlearner.cluster.wire.addresses import location
 from superlearner.core.info import NodeInfo
-from superlearner.core.spec import Checkpoint, Resources, SandboxSpec, validate_id
-from superlearner.errors import InvalidSpec, did_you_mean, no_such_node
+from superlearner.core.spec import Checkpoint, Resources, validate_id
+from superlearner.errors import InvalidSpec, SandboxExists, did_you_mean, no_such_node
 from superlearner.otp.messages import safe_repr
 from superlearner.otp.supervisor import is_behaviour, is_subclass
 from superlearner.sandbox.host.actor import ActorClass, actor_application
@@ -31,21 +33,21 @@ from superlearner.sandbox.host.actor_class import why_code_change_is_unused
 
 logger = logging.getLogger(__name__)
 
-#: Options that go to the class if it accepts them, for compatibility with earlier releases.
-_YIELDING = {
-    "max_concurrency": 1,
-    "get_if_exists": False,
-    "allow_other_workers": False,
-    **dict.fromkeys(("workers", "worker_resources", "env")),
-}
 #: Actor options and their defaults. The start timeout is longer than a sandbox's, as ``__init__`` may load data.
 OPTIONS = {
     "name": None,
-    "durable": False,
-    **options_of(SandboxSpec, without=("id", "application")),
+    **sandbox_options.OPTIONS,
     "start_timeout": 300.0,
-    **_YIELDING,
+    "max_concurrency": 1,
+    "get_if_exists": False,
+    "allow_other_workers": False,
 }
+#: The options of the first release. Any other goes to a class that accepts it, so that a new option breaks no program.
+_RESERVED = frozenset({
+    "name", "durable", "node", "placement", "resources", "checkpoint", "restart", "max_restarts", "max_seconds",
+    "start_timeout", "shutdown", "labels", "node_selector", "anti_affinity", "group", "on_unresponsive",
+    "unresponsive_after",
+})  # fmt: skip
 #: What to write instead of an option of Dask or Ray.
 _FOREIGN = {
     "key": "Use name=.",
@@ -80,7 +82,11 @@ class NewActor:
     #: The options of its sandbox.
     options: Mapping[str, Any]
     max_concurrency: int = 1
-    get_if_exists: bool = False
+    #: ``"get"`` stands for ``get_if_exists=True``.
+    if_exists: IfExists | Literal["get"] | None = None
+    #: The names of the options that the caller has passed.
+    passed: frozenset[str] = frozenset()
+    is_partial: bool = False
     allow_other_workers: bool = False
 
     @classmethod
@@ -95,7 +101,8 @@ class NewActor:
         >>> new.kwargs, new.id, new.options
         ({'n': 41}, 'counter', {'node': 'beta'})
         """
-        if isinstance(factory, functools.partial):
+        is_partial = isinstance(factory, functools.partial)
+        if is_partial:
             _check_options(keywords)
             options = dict(keywords)
             kwargs = factory.keywords
@@ -108,26 +115,17 @@ class NewActor:
             options, kwargs = _sort_keywords(factory, args, keywords)
 
         name = options.pop("name", None)
-        durable = _pop_flag(options, "durable")
-        get_if_exists = _pop_flag(options, "get_if_exists")
-        if get_if_exists and name is None:
-            raise InvalidSpec("get_if_exists=True needs a name to look up; nothing was created. Pass name=.")
+        passed = set(options)
+        durable = options.get("durable", False)
+        if_exists = _pop_if_exists(options, name)
+        options = spec_options(options)
 
-        checkpoint = options.get("checkpoint", Checkpoint())
-        # A value of another type is refused later, with the sandbox's other options.
-        if durable and isinstance(checkpoint, Checkpoint):
-            if checkpoint.chosen_durability == "interval":
-                raise InvalidSpec(
-                    f"durable=True and checkpoint={checkpoint!r} conflict; nothing was created. Omit "
-                    'durable=True, or pass a Checkpoint without durability="interval".'
-                )
-            options["checkpoint"] = replace(checkpoint, durability="reply")
-
-        allow_other_workers = _pop_flag(options, "allow_other_workers")
+        allow_other_workers = pop_flag(options, "allow_other_workers")
         resources = options.get("resources")
         # A dict with the fields of `Resources` is rejected later, with a hint.
         if isinstance(resources, dict) and resources and not resources.keys() & options_of(Resources).keys():
             options["worker_resources"] = options.pop("resources") | (options.get("worker_resources") or {})
+            passed = passed - {"resources"} | {"worker_resources"}
         max_concurrency = options.pop("max_concurrency", 1)
         _check_concurrency(factory, max_concurrency, options.get("checkpoint"))
         if (unused := why_code_change_is_unused(factory)) is not None:
@@ -142,7 +140,9 @@ class NewActor:
             durable=durable,
             options=options,
             max_concurrency=max_concurrency,
-            get_if_exists=get_if_exists,
+            if_exists=if_exists,
+            passed=frozenset(passed),
+            is_partial=is_partial,
             allow_other_workers=allow_other_workers,
         )
 
@@ -151,9 +151,20 @@ class NewActor:
         """Seconds that ``__init__`` may take."""
         return as_seconds(self.options.get("start_timeout", OPTIONS["start_timeout"]))
 
-    def application(self) -> bytes:
-        """Return the serialised application of its sandbox."""
-        application = actor_application(
+    def advice_if_taken(self) -> str:
+        """Return what to write if its name is in use."""
+        advice = f"cluster.actor({self.id!r}) returns it, if it is an actor. {SandboxExists.advice}"
+        if not self.is_partial and _accepts(self.cls, self.args, "if_exists"):
+            name = self.cls.__name__
+            advice += (
+                f" {name} itself accepts the keyword if_exists, so bind its arguments first: "
+                f'actor(functools.partial({name}, ...), name={self.id!r}, if_exists="reload").'
+            )
+        return advice
+
+    def application(self) -> Any:
+        """Return the application of its sandbox."""
+        return actor_application(
             self.cls,
             self.args,
             self.kwargs,
@@ -161,7 +172,6 @@ class NewActor:
             start_timeout=self.start_timeout,
             max_concurrency=self.max_concurrency,
         )
-        return serialized_application(application)
 
     async def resolved(self, ask: Callable[[str], Awaitable[Any]]) -> NewActor:
         """Replace Dask futures with their results, and workers with node names; `ask` queries the control plane."""
@@ -200,11 +210,17 @@ def _node_names(worker: Any, nodes: list[NodeInfo]) -> list[str]:
     return found or [str(worker)]
 
 
-def _pop_flag(options: dict[str, Any], option: str) -> bool:
-    value = options.pop(option, False)
-    if not isinstance(value, bool):
-        raise InvalidSpec(f"{option}={value!r} must be True or False; nothing was created.")
-    return value
+def _pop_if_exists(options: dict[str, Any], name: Any) -> IfExists | Literal["get"] | None:
+    if_exists = if_exists_of(options)
+    get = pop_flag(options, "get_if_exists")
+    if get and if_exists:
+        raise InvalidSpec(
+            f"get_if_exists=True and if_exists={if_exists!r} conflict; nothing was changed. Omit one of them."
+        )
+    if name is None and (get or if_exists):
+        option = "get_if_exists=True" if get else f"if_exists={if_exists!r}"
+        raise InvalidSpec(f"{option} needs a name to look up; nothing was created. Pass name=.")
+    return "get" if get else if_exists
 
 
 def _check_options(keywords: Mapping[str, Any]) -> None:
@@ -267,10 +283,11 @@ def _sort_keywords(
     options = {
         key: value
         for key, value in keywords.items()
-        if key in OPTIONS and not (key in _YIELDING and _accepts(cls, args, key))
+        if key in OPTIONS and (key in _RESERVED or not _accepts(cls, args, key))
     }
     kwargs = {key: value for key, value in keywords.items() if key not in options}
     _check_arguments(cls, args, kwargs, options)
+    _warn_if_swallowed(cls, kwargs)
     if "name" in options and (details := _details_parameter(cls, args, kwargs)) is not None:
         passed = _keeps_details(*details)
         if passed:
@@ -286,6 +303,25 @@ def _sort_keywords(
             ", ".join(f"{key}=..." for key in options),
         )
     return options, kwargs
+
+
+def _warn_if_swallowed(cls: Any, kwargs: Mapping[str, Any]) -> None:
+    """Warn once if options go to the ``**kwargs`` of a class, which may well ignore them."""
+    swallowed = [key for key in kwargs if key in OPTIONS]
+    if swallowed:
+        with suppress(TypeError, ValueError):  # a class written in C
+            swallowed = [key for key in swallowed if key not in signature_of(cls).parameters]
+    if swallowed:
+        _warn_of_swallowed(cls.__name__, ", ".join(f"{key}=..." for key in swallowed))
+
+
+@functools.lru_cache  # so that a pool of actors warns once
+def _warn_of_swallowed(name: str, keywords: str) -> None:
+    logger.warning(
+        "superlearner: the **kwargs of %(name)s took %(keywords)s, so the actor has no such option. To set it, write "
+        "actor(functools.partial(%(name)s, ...), %(keywords)s). If it is meant for the class, pass it to partial.",
+        {"name": name, "keywords": keywords},
+    )
 
 
 def _accepts(cls: Any, args: tuple[Any, ...], keyword: str) -> bool:

@@ -6,9 +6,9 @@ import asyncio
 import copy
 import math
 import sys
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Generator
 from importlib import import_module
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol, TypeVar, cast
 from weakref import WeakValueDictionary
 
 from superlearner import setting
@@ -28,6 +28,8 @@ from superlearner.errors import ClusterClosed, ClusterNotFound, ClusterSilent, I
 from superlearner.sandbox.pickling.parcel import Payload
 
 T = TypeVar("T")
+#: A generator that yields coroutines, and receives the result or the exception of each.
+Steps = Generator[Coroutine[Any, Any, Any], Any, T]
 #: This process's open sessions, oldest first, in which an unpickled proxy finds its cluster.
 _open_sessions: WeakValueDictionary[int, Session] = WeakValueDictionary()
 
@@ -97,6 +99,20 @@ class Transport(Protocol):
 
     async def withdraw(self, name: str) -> None:
         """Withdraw an offer."""
+
+
+async def _await_steps(steps: Steps[T]) -> T:
+    try:
+        work = next(steps)
+        while True:
+            try:
+                result = await work
+            except Exception as error:
+                work = steps.throw(error)
+            else:
+                work = steps.send(result)
+    except StopIteration as stop:
+        return cast("T", stop.value)
 
 
 class Session:
@@ -253,18 +269,35 @@ class Session:
         """Return the result of `work`, or in asynchronous mode `work` itself."""
         return self.runner.run(work)
 
-    def run_prepared(
-        self, first: Coroutine[Any, Any, Any], then: Callable[[Any], Coroutine[Any, Any, T]]
-    ) -> T:
-        """Run ``then(await first)``, but call `then` in the caller's thread.
+    def run_steps(self, steps: Steps[T]) -> T:
+        """Run the coroutines that `steps` yields, and the code between them in the caller's thread.
 
         Pickling imports modules, so the connection's thread would wait forever for one that the caller is importing.
         """
+        if self.asynchronous:
+            return self.run(_await_steps(steps))
+        try:
+            work = next(steps)
+            while True:
+                try:
+                    result = self.run(work)
+                except Exception as error:
+                    work = steps.throw(error)
+                else:
+                    work = steps.send(result)
+        except StopIteration as stop:
+            return cast("T", stop.value)
 
-        async def both() -> T:
-            return await then(await first)
+    def run_prepared(
+        self, first: Coroutine[Any, Any, Any], then: Callable[[Any], Coroutine[Any, Any, T]]
+    ) -> T:
+        """Run ``then(await first)``, but call `then` in the caller's thread, as `run_steps` does."""
 
-        return self.run(both() if self.asynchronous else then(self.run(first)))
+        def both() -> Steps[T]:
+            prepared = yield first
+            return cast("T", (yield then(prepared)))
+
+        return self.run_steps(both())
 
     def time(self) -> float:
         """Return the time of the loop that serves the connection."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import warnings
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from typing import Any
 
 from superlearner._util.running_cell import CellLogger
@@ -41,11 +41,42 @@ class StateWarnings:
         #: Recently destroyed sandboxes, which may still report a skipped stop hook.
         self._destroyed: deque[str] = deque(maxlen=1000)
         self._checked_state_dir = False
+        #: By restored sandbox: the code that differs in this program, which may yet declare it and so reload it.
+        self._held_edits: dict[str, Collection[str]] = {}
 
     def watch(self, sandbox: str) -> None:
         """Warn about this sandbox from now on."""
         if sandbox not in self._watched:
             self._watched[sandbox] = set()
+
+    def warn_once(self, sandbox: str, message: str) -> None:
+        """Log a warning about the caller's own request, unless this sandbox has already caused it."""
+        logged = self._watched.setdefault(sandbox, set())
+        if message not in logged:
+            logged.add(message)
+            logger.warning("superlearner: %s", message)
+
+    def warn_of_edits(self, sandbox: str, names: Collection[str]) -> None:
+        """Warn that these classes, functions and constants, if any, differ between this program and a sandbox."""
+        if names:
+            self.warn_once(
+                sandbox,
+                f"sandbox {sandbox!r} has another version of {', '.join(sorted(names))} than this program, and keeps "
+                'running it. To run the current code with the same state, declare it with if_exists="reload". Do that '
+                "only in the one program that owns it, since an old client would undo an upgrade.",
+            )
+
+    def hold_edits(self, sandbox: str, names: Collection[str]) -> None:
+        """Keep a warning about edits until `release_edits`."""
+        self._held_edits[sandbox] = names
+
+    def forget_edits(self, sandbox: str) -> None:
+        """Drop the held warning of a sandbox whose code is compared again."""
+        self._held_edits.pop(sandbox, None)
+
+    def release_edits(self, sandbox: str) -> None:
+        """Log the held warning of a sandbox that the program uses without declaring it."""
+        self.warn_of_edits(sandbox, self._held_edits.pop(sandbox, ()))
 
     async def catch_up(self, sandbox: str, ask: Callable[[str], Awaitable[Any]]) -> None:
         """Watch a sandbox; if it is new to this session, log the state alerts that are already firing."""

@@ -3,44 +3,120 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from types import FunctionType
 from typing import Any
 
 from superlearner.otp._classes import identity, models
 from superlearner.otp._classes.class_state import Variable, content_hash, find_variables, is_code
-from superlearner.otp._classes.fingerprints import SCALARS, fingerprint, module_of
+from superlearner.otp._classes.cloudpickle_compat import extract_code_globals
+from superlearner.otp._classes.fingerprints import (
+    SCALARS,
+    cells,
+    fingerprint,
+    functions_in,
+    is_library_code,
+    module_of,
+)
 from superlearner.otp._classes.identity import ClassId, identify
 from superlearner.otp._classes.versions import COMPUTED, INITIAL, same_origin
 
-#: By the path of a variable: the content hashes that its value may have in the program that sent it.
+#: By the path of a variable: the content hashes that its value may have in the program that sent it. There are
+#: none if it cannot be compared.
 VariableHashes = dict[str, list[bytes]]
 StoredCode = dict[ClassId, VariableHashes]
+#: In place of a path: the defaults and validators of a model class.
+_DECLARATIONS = ""
 
 
 def stored_code() -> StoredCode:
-    """Describe the named classes of this sandbox."""
-    classes = list(identity.registry().classes.items())
-    return {id: _received_variables(cls) for id, cls in classes if not id.number}
+    """Describe the classes of this sandbox, without those that a reload has replaced."""
+    own = identity.registry()
+    return {
+        id: _received_variables(cls)
+        for id, cls in list(own.classes.items())
+        if id.number or own.current.get(id.name, cls) is cls
+    }
 
 
 def edited_names(stored: StoredCode) -> list[str]:
     """Return the classes, attributes, globals and helper functions that differ in this program, if it defines them."""
-    edited = set()
-    for name in {id.name for id in stored}:
-        cls = identity.defined(*name)
-        if cls is None:
-            continue
-        hashes = stored.get(identify(cls).id)
-        if hashes is None:
-            edited.add(cls.__qualname__)
-        else:
-            edited.update(_edited_variables(cls, hashes))
-    return sorted(edited)
+    comparison = CodeComparison()
+    comparison.compare_running(stored)
+    return sorted(comparison.edited)
+
+
+class CodeComparison:
+    """Compares this program's code with a stored application, and then with the sandbox that runs it.
+
+    Both are needed. Loading an application yields this program's own class if the definition is the same, so only the
+    sandbox knows the constants that the class uses there, and the classes that have arrived in calls.
+    """
+
+    def __init__(self) -> None:
+        #: The names of what differs.
+        self.edited: set[str] = set()
+        #: This program's classes, by the id of the same definition in the sandbox.
+        self._classes: dict[ClassId, type] = {}
+        self._entered: set[FunctionType] = set()
+
+    @staticmethod
+    def has_same_body(old: Any, new: Any) -> bool:
+        """Return whether two functions have the same code and defaults, whatever the globals that they use."""
+        return content_hash(old) == content_hash(new)
+
+    def compare(self, old: Any, new: Any, name: str | None = None) -> None:
+        """Compare a class, a function or a value that it uses with its counterpart in this program."""
+        name = name or getattr(new, "__name__", type(new).__name__)
+        if (
+            isinstance(old, type)
+            and isinstance(new, type)
+            and not (is_library_code(old) or is_library_code(new))
+        ):
+            stored = identify(old).id
+            if stored._replace(number=0) == identify(new).id._replace(number=0):
+                self._classes[stored] = new
+            else:
+                self.edited.add(name)
+        elif old is not new:
+            if content_hash(old) != content_hash(new) and not _holds_proxy(new):
+                self.edited.add(name)
+            for before, after in zip(functions_in(old), functions_in(new), strict=False):
+                self._compare_variables(before, after)
+
+    def _compare_variables(self, old: FunctionType, new: FunctionType) -> None:
+        if new not in self._entered:
+            self._entered.add(new)
+            before = _used_by(old)
+            for name, value in _used_by(new).items():
+                if name in before:
+                    self.compare(before[name], value, name)
+
+    def compare_running(self, stored: StoredCode) -> None:
+        """Compare the classes that a sandbox has described, as far as this program defines them."""
+        for name in {id.name for id in stored if not id.number}:
+            if (cls := identity.defined(*name)) is None:
+                continue
+            if identify(cls).id in stored:
+                self._classes.setdefault(identify(cls).id, cls)
+            else:
+                self.edited.add(cls.__qualname__)
+        for id, cls in self._classes.items():
+            if id in stored:
+                self.edited.update(_edited_variables(cls, stored[id]))
+
+
+def _used_by(function: FunctionType) -> dict[str, Any]:
+    """Return the globals and closure variables of a function."""
+    scope = function.__globals__
+    used = {name: scope[name] for name in extract_code_globals(function.__code__) if name in scope}
+    return used | {name: cell.cell_contents for name, cell in cells(function)}
 
 
 def _received_variables(cls: type) -> VariableHashes:
     """Hash the variables of a class, except those that the sandbox has changed: they are its state."""
-    hashes = {}
+    hashes = {_DECLARATIONS: _declarations(cls)}
     for path, variable in find_variables(cls).items():
+        hashes[path] = []
         if variable.key not in variable.versions or _is_generated(variable):
             continue
         origin, source, *_ = variable.version
@@ -55,17 +131,36 @@ def _received_variables(cls: type) -> VariableHashes:
     return hashes
 
 
+def _declarations(cls: type) -> list[bytes]:
+    return [content_hash(models.declarations(vars(cls)))] if models.is_resolved(vars(cls)) else []
+
+
 def _is_generated(variable: Variable) -> bool:
     return variable.name.startswith("__") or models.is_generated(variable.name, variable.value)
 
 
 def _edited_variables(cls: type, hashes: VariableHashes) -> Iterator[str]:
-    for path, variable in find_variables(cls).items():
-        if path not in hashes:
+    if len({*hashes.get(_DECLARATIONS, ()), *_declarations(cls)}) > 1:
+        yield cls.__qualname__
+    variables = find_variables(cls)
+    for path in hashes.keys() - variables.keys():
+        if path.isidentifier() and hashes[path]:  # a removed attribute
+            yield _display_name(cls, path)
+    for path, variable in variables.items():
+        if path not in hashes and _is_sent_attribute(cls, variable):
+            yield _display_name(cls, path)
+        if not hashes.get(path):
             continue
         own = content_hash(variable.value)
         if not any(same_origin(own, stored) for stored in hashes[path]) and not _holds_proxy(variable.value):
             yield _display_name(cls, path)
+
+
+def _is_sent_attribute(cls: type, variable: Variable) -> bool:
+    """Return whether a variable is an attribute that a copy would have; cloudpickle omits what a base has too."""
+    if variable.owner is not cls or _is_generated(variable):
+        return False
+    return not any(vars(base).get(variable.name, cls) is variable.value for base in cls.__mro__[1:])
 
 
 def _holds_proxy(value: Any) -> bool:

@@ -83,6 +83,7 @@ __all__ = [
     "Read",
     "actor_application",
     "described_by",
+    "setup_of",
     "stepped",
     "with_class",
 ]
@@ -623,7 +624,7 @@ def with_class(application: Any, cls: type) -> Any:
     >>> new.children[0].id, new.children[0].args[:4] == (Renamed, (41,), {}, False)
     ('Counter', True)
     """
-    if _setup_of(application) is None:
+    if setup_of(application) is None:
         return None
     (actor,) = application.children
     return replace(application, children=(replace(actor, args=(cls, *actor.args[1:])),))
@@ -636,11 +637,12 @@ def described_by(application: Any) -> ActorClass | None:
     >>> described_by(actor_application(Counter, (), {})).name
     'Counter'
     """
-    setup = _setup_of(application)
+    setup = setup_of(application)
     return setup.describe(setup.factory) if setup is not None and inspect.isclass(setup.factory) else None
 
 
-def _setup_of(application: Any) -> _Setup | None:
+def setup_of(application: Any) -> _Setup | None:
+    """Return the class, arguments and options of the actor that an application runs; None if it runs none."""
     match application:
         case SupervisorSpec(children=(ChildSpec(start=start, args=args),)) if start is ActorServer:
             return _Setup(*args)

@@ -1,0 +1,213 @@
+"""What `Manager.actor` and `Manager.create_sandbox` do if the name is taken: compare, reload or replace.
+
+Pickling and unpickling must happen in the caller's thread, so most methods here are steps for `Session.run_steps`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Coroutine
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import Any, Literal, TypeVar
+
+from superlearner.cluster.client.differences import Differences
+from superlearner.cluster.client.sandbox_handle import SandboxHandle
+from superlearner.cluster.client.sandbox_options import IfExists
+from superlearner.cluster.client.session import Session, Steps
+from superlearner.core.spec import Resources, SandboxSpec
+from superlearner.errors import (
+    InvalidSpec,
+    NoPlacement,
+    NoSandbox,
+    SandboxExists,
+    SuperlearnerError,
+    Unsupported,
+    no_such_node,
+)
+from superlearner.otp.lowlevel import StoredCode
+from superlearner.sandbox.host.actor import setup_of, with_class
+from superlearner.sandbox.pickling import payload
+
+T = TypeVar("T")
+#: Seconds that a sandbox has to describe its code: for a warning, and for the decision to reload.
+_WARNING_TIMEOUT = 2.0
+_RELOAD_TIMEOUT = 60.0
+_REPLACE = 'if_exists="replace" starts afresh as declared, but deletes the state.'
+
+
+@dataclass(frozen=True)
+class Declaration:
+    """A sandbox as a program asks for it."""
+
+    session: Session
+    spec: SandboxSpec
+    #: The application that `spec` has in serialised form.
+    application: Any
+    #: The names of the options that the caller has passed.
+    passed: Collection[str]
+    #: ``"get"`` stands for ``get_if_exists=True``.
+    if_exists: IfExists | Literal["get"] | None
+
+    def apply(self, create: Callable[[], Coroutine[Any, Any, T]]) -> Steps[T | None]:
+        """Return the result of `create`, or None if the existing sandbox stays."""
+        created: T
+        try:
+            created = yield create()
+        except SandboxExists as error:
+            if self.if_exists is None or error.id != self.spec.id:  # ``__init__`` may create other sandboxes
+                raise
+        else:
+            return created
+
+        self.session.state_warnings.forget_edits(self.spec.id)
+        if self.if_exists == "replace":
+            created = yield self._replace(create)
+            return created
+        if self.if_exists == "reload":
+            yield from self._reload()
+        else:
+            with suppress(Unsupported):  # the cluster runs an earlier release
+                yield from self._keep()
+        return None
+
+    # -- Replacing
+
+    async def _replace(self, create: Callable[[], Coroutine[Any, Any, T]]) -> T:
+        await self._check_placement()
+        with suppress(NoSandbox):  # another program was faster
+            await self.session.transport.ask("destroy", sandbox=self.spec.id)
+        try:
+            return await create()
+        except Exception as error:
+            gone = f'if_exists="replace" had already destroyed the previous {self.spec.id!r}, so the old state is gone.'
+            if isinstance(error, SuperlearnerError):
+                error.definite = False
+                error.advice = f"However, {gone} {error.advice}".rstrip()
+            if not isinstance(error, SuperlearnerError) or gone not in str(error):
+                error.add_note(gone)
+            raise
+
+    async def _check_placement(self) -> None:
+        """Raise if the cluster would refuse the spec even without the old sandbox."""
+        ask = self.session.transport.ask
+        spec = self.spec
+        if spec.group is not None:
+            await ask("group", group=spec.group)
+        if spec.node != "auto":
+            nodes = await ask("nodes")
+            up = [node.name for node in nodes if node.status == "up"]
+            if spec.node not in up:
+                raise no_such_node(spec.node, up, known=any(node.name == spec.node for node in nodes))
+        # The old sandbox may be all that violates the other rules.
+        relaxed = replace(
+            spec,
+            application=b"",
+            resources=Resources(cpu=0),
+            worker_resources=None,
+            labels={},
+            anti_affinity={},
+        )
+        rows = await ask("explain", spec=relaxed)
+        if not any(row.chosen for row in rows):
+            raise NoPlacement(spec.id, tuple((row.node, row.reason) for row in rows))
+
+    # -- Keeping the state
+
+    def _keep(self) -> Steps[None]:
+        stored = yield self.session.transport.ask("spec", sandbox=self.spec.id)
+        old = _loaded(stored)
+        if old is not None and setup_of(old) is None:
+            return  # the lookup reports that it is not an actor
+        found = self._compare(stored, old, (yield running_code(self.session, self.spec.id)))
+        self.session.state_warnings.warn_of_edits(self.spec.id, found.code.edited)
+        self._warn_of_ignored(found)
+
+    def _reload(self) -> Steps[None]:
+        id = self.spec.id
+        stored = yield self.session.transport.ask("spec", sandbox=id)
+        old = _loaded(stored)
+        self._check_reloadable(stored, old)
+        found = self._compare(stored, old, (yield _ask_for_code(self.session, id, _RELOAD_TIMEOUT)))
+        actor = setup_of(self.application)
+        if found.code.edited or old is None:
+            # An actor keeps its stored arguments, and the id of its process even if the class was renamed.
+            new = self.application if actor is None or old is None else with_class(old, actor.factory)
+            handle: SandboxHandle[Any] = SandboxHandle(self.session, id)
+            prepared = yield handle._prepare_reload(new)  # noqa: SLF001
+            yield handle._reload(*prepared)  # noqa: SLF001
+            if found.constructor is not None:
+                self._warn(
+                    f"was reloaded, but its edited {found.constructor} did not run, so the object keeps the attributes "
+                    f"that it had. Give new ones a default in the class, or set them in __setstate__. {_REPLACE}"
+                )
+            if actor is None and found.arguments:
+                self._warn(
+                    f"was reloaded, but its processes keep their states, so the new {', '.join(found.arguments)} "
+                    f"takes effect only when a process starts afresh. {_REPLACE}"
+                )
+                found.arguments.clear()
+        self._warn_of_ignored(found)
+
+    def _check_reloadable(self, stored: SandboxSpec, old: Any) -> None:
+        pairs = [(_durability(stored), _durability(self.spec))]
+        if old is not None:
+            pairs.insert(0, (_kind(old), _kind(self.application)))
+        for existing, declared in pairs:
+            if existing != declared:
+                raise InvalidSpec(
+                    f"{stored.id!r} is {existing}, but is now declared as {declared}, which a reload cannot change; "
+                    f"nothing was changed. Declare it as before to keep its state. {_REPLACE}"
+                )
+
+    def _compare(self, stored: SandboxSpec, old: Any, running: StoredCode) -> Differences:
+        found = Differences(self.passed)
+        found.compare_specs(stored, self.spec)
+        if old is None:
+            found.code.edited.add("the application")
+        else:
+            found.compare_applications(old, self.application)
+        found.code.compare_running(running)
+        return found
+
+    def _warn_of_ignored(self, found: Differences) -> None:
+        names = [*(f"option {name}" for name in sorted(found.options)), *found.arguments]
+        if names:
+            stays = "The stored value stays" if len(names) == 1 else "The stored values stay"
+            self._warn(f"already exists, and differs in {', '.join(names)}. {stays}. {_REPLACE}")
+
+    def _warn(self, text: str) -> None:
+        self.session.state_warnings.warn_once(self.spec.id, f"sandbox {self.spec.id!r} {text}")
+
+
+async def running_code(session: Session, sandbox: str) -> StoredCode:
+    """Describe the classes in a sandbox; none if it does not respond, which its calls will report."""
+    try:
+        return await _ask_for_code(session, sandbox, _WARNING_TIMEOUT)
+    except SuperlearnerError:
+        return {}
+
+
+async def _ask_for_code(session: Session, sandbox: str, timeout: float) -> StoredCode:
+    body = payload.dumps(((), {}))
+    code: StoredCode = await session.transport.request(
+        "command", sandbox, "stored_code", body, timeout=timeout
+    )
+    return code
+
+
+def _loaded(spec: SandboxSpec) -> Any:
+    """Return a stored application; None if this program cannot load it, as when it lacks a package."""
+    try:
+        return payload.loads(spec.application, "the application")
+    except Exception:
+        return None
+
+
+def _durability(spec: SandboxSpec) -> str:
+    if spec.checkpoint.fsync:
+        return "durable with fsync"
+    return "durable" if spec.checkpoint.durability == "reply" else "not durable"
+
+
+def _kind(application: Any) -> str:
+    return "an application" if setup_of(application) is None else "an actor"

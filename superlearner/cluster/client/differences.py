@@ -1,0 +1,157 @@
+"""Names the differences between a declaration and an existing sandbox. Values may be secrets, and are never shown."""
+
+from __future__ import annotations
+
+import datetime
+import decimal
+import inspect
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field, fields, replace
+from pathlib import PurePath
+from types import FunctionType, NoneType
+from typing import Any, NamedTuple
+
+from superlearner._util.signatures import signature_of
+from superlearner.core.childspec import ChildSpec, SupervisorSpec
+from superlearner.core.message_reports import TRACED
+from superlearner.core.spec import SandboxSpec
+from superlearner.otp.application import ByPath
+from superlearner.otp.lowlevel import CodeComparison
+from superlearner.sandbox.host.actor import setup_of
+
+_SCALARS = frozenset({bool, bytes, complex, float, int, str, NoneType})
+#: Objects that are written like literals, and are compared by value.
+_VALUES = (PurePath, datetime.date, datetime.timedelta, decimal.Decimal, range)
+_ABSENT = inspect.Parameter.empty
+
+
+class _Call(NamedTuple):
+    """How a process or an actor's object is made."""
+
+    code: Any
+    args: tuple[Any, ...]
+    kwargs: Mapping[str, Any]
+
+
+@dataclass
+class Differences:
+    """Collects what differs; each method takes the stored value first."""
+
+    #: The names of the options that the caller has passed. Others are not compared.
+    passed: Collection[str]
+    code: CodeComparison = field(default_factory=CodeComparison)
+    options: set[str] = field(default_factory=set)
+    arguments: list[str] = field(default_factory=list)
+    #: The edited code that builds an actor's first state, and so does not run again.
+    constructor: str | None = None
+
+    def compare_specs(self, old: SandboxSpec, new: SandboxSpec) -> None:
+        """Compare the options of the sandbox."""
+        if "durable" in self.passed and old.checkpoint.durability != new.checkpoint.durability:
+            self.options.add("durable")
+            old = replace(
+                old, checkpoint=replace(old.checkpoint, durability=new.checkpoint.durability, fsync=False)
+            )
+        names = [each.name for each in fields(SandboxSpec) if each.name in self.passed]
+        self.options.update(name for name in names if _option(old, name) != _option(new, name))
+
+    def compare_applications(self, old: Any, new: Any) -> None:
+        """Compare the code and the arguments of two applications, or of two of their children."""
+        if (before := setup_of(old)) and (after := setup_of(new)):
+            if "max_concurrency" in self.passed and before.max_concurrency != after.max_concurrency:
+                self.options.add("max_concurrency")
+            if "durable" in self.passed and before.durable != after.durable:
+                self.options.add("durable")
+            self._compare_constructors(before.factory, after.factory)
+            self.code.compare(before.factory, after.factory)
+            self._compare_arguments(
+                _Call(before.factory, before.args, before.kwargs),
+                _Call(after.factory, after.args, after.kwargs),
+            )
+        elif isinstance(old, SupervisorSpec) and isinstance(new, SupervisorSpec):
+            if _outline(old) != _outline(new):
+                self.code.edited.add("the supervision tree")
+            stored = {child.id: child for child in old.children}
+            for child in new.children:
+                if child.id in stored:
+                    self.compare_applications(stored[child.id], child)
+        elif isinstance(old, ChildSpec) and isinstance(new, ChildSpec):
+            if replace(old, start=new.start, args=()) != replace(new, args=()):
+                self.code.edited.add("the supervision tree")
+            self.code.compare(old.start, new.start)
+            self._compare_arguments(_Call(None, old.args, {}), _Call(None, new.args, {}), f" of {new.id!r}")
+        elif isinstance(old, ByPath) and isinstance(new, ByPath) and old.path == new.path:
+            self._compare_arguments(_Call(None, old.args, {}), _Call(None, new.args, {}))
+        elif old != new:
+            self.code.edited.add("the application")
+
+    def _compare_constructors(self, old: Any, new: Any) -> None:
+        before, after = (
+            inspect.getattr_static(made, "__init__") if inspect.isclass(made) else made for made in (old, new)
+        )
+        if not CodeComparison.has_same_body(before, after):
+            self.constructor = "__init__" if inspect.isclass(new) else new.__name__
+
+    def _compare_arguments(self, old: _Call, new: _Call, suffix: str = "") -> None:
+        # Both are bound to the new signature, so that renaming a parameter does not change its argument.
+        parameters = _parameters(new.code)
+        before = dict(_named_arguments(old, parameters))
+        after = dict(_named_arguments(new, parameters))
+        for name in before | after:
+            default = parameters[name].default if name in parameters else _ABSENT
+            one = before.get(name, default)
+            other = after.get(name, default)
+            is_code = isinstance(one, type | FunctionType) and isinstance(other, type | FunctionType)
+            if is_code and new.code is None and _ABSENT not in (one, other):  # such as the function of a Task
+                self.code.compare(one, other)
+            elif _is_other_literal(one, other):
+                self.arguments.append(f"argument {name}{suffix}")
+
+
+def _option(spec: SandboxSpec, name: str) -> Any:
+    """Return an option in a form in which equivalent values are equal."""
+    value = getattr(spec, name)
+    if name == "labels":
+        return {key: label for key, label in value.items() if key != TRACED}
+    if name == "workers":
+        return set(value or ())
+    return value or None
+
+
+def _outline(spec: SupervisorSpec) -> list[Any]:
+    options = [getattr(spec, each.name) for each in fields(spec) if each.name != "children"]
+    return [options, [child.id for child in spec.children]]
+
+
+def _parameters(code: Any) -> Mapping[str, inspect.Parameter]:
+    try:
+        return signature_of(code).parameters
+    except (TypeError, ValueError):
+        return {}
+
+
+def _named_arguments(call: _Call, parameters: Mapping[str, inspect.Parameter]) -> Iterator[tuple[str, Any]]:
+    """Yield each argument with the name of its parameter, or else its position."""
+    names = [name for name, each in parameters.items() if each.kind <= each.POSITIONAL_OR_KEYWORD]
+    for index, value in enumerate(call.args):
+        yield names[index] if index < len(names) else str(index + 1), value
+    yield from call.kwargs.items()
+
+
+def _is_other_literal(old: Any, new: Any) -> bool:
+    """Return whether two arguments certainly differ. Other objects' ``==`` may mean identity, or be costly."""
+    try:
+        literals = [_is_literal(old), _is_literal(new)]
+    except RecursionError:  # it contains itself
+        return False
+    if all(literals):
+        return bool(old != new) and repr(old) != repr(new)  # NaN is not equal to itself
+    return any(literals)
+
+
+def _is_literal(value: Any) -> bool:
+    if type(value) is dict:
+        return all(map(_is_literal, value.items()))
+    if type(value) in (list, tuple, set, frozenset):
+        return all(map(_is_literal, value))
+    return value is _ABSENT or type(value) in _SCALARS or issubclass(type(value), _VALUES)

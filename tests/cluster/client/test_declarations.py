@@ -1,0 +1,193 @@
+"""Declaring a sandbox whose name is taken: `if_exists`, and the comparison with what exists."""
+
+import sys
+import types
+from functools import partial
+
+import pytest
+
+import superlearner as sl
+from superlearner.testing import VirtualCluster
+
+SOURCE = """
+import dataclasses, enum
+import superlearner as sl
+
+RATE = 1
+
+def fee():
+    return 0
+
+@dataclasses.dataclass
+class Row:
+    tags: object = dataclasses.field(default_factory=list)
+
+class Bank:
+    unused = 0
+
+    def __init__(self, total=0, notes=None):
+        self.total = 0 + total
+        if notes is not None:
+            notes.append("opened")
+
+    def add(self, amount):
+        self.total += RATE * amount + fee() + getattr(self, "bonus", 0) + isinstance(Row().tags, set)
+        return self.total
+
+def open_bank():
+    return Bank()
+
+class Server(sl.GenServer):
+    def init(self, total=0):
+        return total
+
+    def handle_call(self, amount, sender, total):
+        return sl.Reply(total + RATE * amount, total + RATE * amount)
+"""
+#: After each of these edits, `add(1)` adds 2.
+EDITS = {
+    "Bank": ("+= RATE", "+= 2 * RATE"),
+    "RATE": ("RATE = 1", "RATE = 2"),
+    "fee": ("return 0", "return 1"),
+    "Bank.bonus": ("unused = 0", "unused = 0\n    bonus = 1"),
+    "Row": ("factory=list", "factory=set"),
+}
+
+
+@pytest.fixture
+def cluster():
+    with VirtualCluster(nodes=3) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def cell(monkeypatch):
+    """Run `SOURCE`, with an edit, as a notebook runs a cell."""
+    main = types.ModuleType("__main__")
+    monkeypatch.setitem(sys.modules, "__main__", main)
+
+    def run(old="", new=""):
+        exec(SOURCE.replace(old, new), vars(main))
+        return main
+
+    return run
+
+
+def reloads(cluster):
+    return len(cluster.sandbox("bank").versions()) - 1
+
+
+def test_replace_starts_afresh_every_time(cluster, cell):
+    for durable in (True, True, False):
+        bank = cluster.actor(cell().Bank, name="bank", durable=durable, if_exists="replace")
+        assert bank.add(5).result() == 5
+        box = cluster.create_sandbox("box", cell().Server, durable=durable, if_exists="replace")
+        assert box.call("Server", 5) == 5
+
+
+@pytest.mark.parametrize(
+    "mistake",
+    [
+        {"restart": "always"},
+        {"totl": 1},
+        {"total": (n for n in ())},
+        {"node": "alhpa"},
+        {"workers": ["alhpa"]},
+        {"node_selector": {"zone": "none"}},
+        {"group": "none"},
+        {"get_if_exists": True},
+        {"if_exists": "replaec"},
+    ],
+    ids=lambda mistake: next(iter(mistake)),
+)
+def test_replace_keeps_the_state_if_the_spec_is_invalid(cluster, cell, mistake):
+    bank = cluster.actor(cell().Bank, 5, name="bank")
+    with pytest.raises(sl.SuperlearnerError):
+        cluster.actor(cell().Bank, name="bank", **{"if_exists": "replace", **mistake})
+    assert bank.total == 5
+
+
+def test_a_failed_start_says_that_the_old_state_is_gone(cluster, cell):
+    cluster.actor(cell().Bank, name="bank")
+    with pytest.raises(TypeError, match="old state is gone"):
+        cluster.actor(cell().Bank, "five", name="bank", if_exists="replace")
+    cluster.create_sandbox("box", cell().Server)
+    with pytest.raises(sl.StartFailed, match="old state is gone"):
+        cluster.create_sandbox("box", cell("return total", "1 / 0").Server, if_exists="replace")
+
+
+@pytest.mark.parametrize("name", EDITS)
+def test_reload_keeps_the_state_and_reloads_only_after_an_edit(cluster, cell, name, caplog):
+    def run(*edit):
+        bank = cluster.actor(cell(*edit).Bank, name="bank", durable=True, if_exists="reload")
+        return bank.add(1).result(), reloads(cluster)
+
+    assert [run(), run()] == [(1, 0), (2, 0)]
+    assert [run(*EDITS[name]), run(*EDITS[name])] == [(4, 1), (6, 1)]
+    assert [run(), run()] == [(7, 2), (8, 2)]
+    assert not caplog.text
+
+
+def test_reload_of_an_application_follows_its_code_and_its_tree(cluster, cell):
+    def run(names, *edit):
+        server = cell(*edit).Server
+        app = sl.supervisor([sl.child(server, id=name, name=name) for name in names])
+        box = cluster.create_sandbox("bank", app, if_exists="reload")
+        return [box.call(name, 1) for name in names], reloads(cluster)
+
+    assert [run("a"), run("a"), run("ab")] == [([1], 0), ([2], 0), ([3, 1], 1)]
+    assert run("ab", *EDITS["RATE"]) == ([5, 3], 2)
+
+
+@pytest.mark.parametrize("durable", [True, False])
+def test_reload_refuses_another_durability_or_kind(cluster, cell, durable):
+    bank = cluster.actor(cell().Bank, name="bank", durable=durable)
+    with pytest.raises(sl.InvalidSpec, match=r"durable.*nothing was changed"):
+        cluster.actor(cell(*EDITS["Bank"]).Bank, name="bank", durable=not durable, if_exists="reload")
+    with pytest.raises(sl.InvalidSpec, match="is an actor"):
+        cluster.create_sandbox("bank", cell().Server, durable=durable, if_exists="reload")
+    assert bank.add(1).result() == 1
+
+
+def test_reload_says_that_an_edited_constructor_did_not_run(cluster, cell, caplog):
+    cluster.actor(cell().Bank, name="bank")
+    assert cluster.actor(cell("0 + total", "9 + total").Bank, name="bank", if_exists="reload").total == 0
+    assert "__init__ did not run" in caplog.text
+
+
+@pytest.mark.parametrize("name", EDITS)
+def test_get_if_exists_names_edited_code_once(cluster, cell, name, caplog):
+    cluster.actor(cell().Bank, name="bank")
+    for total in (1, 2):
+        assert (
+            cluster.actor(cell(*EDITS[name]).Bank, name="bank", get_if_exists=True).add(1).result() == total
+        )
+    (warning,) = caplog.messages
+    assert f"another version of {name} than" in warning
+    assert 'if_exists="reload"' in warning
+
+
+@pytest.mark.parametrize("mode", [{"get_if_exists": True}, {"if_exists": "reload"}], ids=str)
+def test_options_and_arguments_are_named_without_their_values(cluster, cell, mode, caplog):
+    bank = cell().Bank
+    cluster.actor(bank, 1234, [], name="bank", env={"KEY": "secret"}, shutdown=2, max_restarts=9)
+    cluster.actor(bank, total=1234, notes=[], name="bank", shutdown="2s", **mode)
+    assert not caplog.text
+    for _ in range(2):
+        cluster.actor(bank, 5678, [], name="bank", env={"KEY": "hidden"}, **mode)
+    (warning,) = caplog.messages
+    assert "differs in option env, argument total. The stored values stay" in warning
+    assert not any(value in warning for value in ("1234", "5678", "secret", "hidden"))
+
+
+def test_a_class_with_kwargs_takes_the_options_and_its_caller_is_told(cluster, caplog):
+    class Greedy:
+        def __init__(self, **settings):
+            self.settings = settings
+
+    options = {"if_exists": "replace", "workers": ["gamma"]}
+    assert cluster.actor(Greedy, name="greedy", **options).settings.items() >= options.items()
+    assert "took if_exists=..., workers=..." in caplog.text
+    with pytest.raises(sl.SandboxExists, match=r'"reload".*"replace".*partial\(Greedy'):
+        cluster.actor(Greedy, name="greedy", **options)
+    assert cluster.actor(partial(Greedy), name="greedy", **options).settings == {}
