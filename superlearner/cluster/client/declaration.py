@@ -21,7 +21,6 @@ from superlearner.errors import (
     NoSandbox,
     SandboxExists,
     SuperlearnerError,
-    Unsupported,
     no_such_node,
 )
 from superlearner.otp.lowlevel import StoredCode
@@ -66,7 +65,7 @@ class Declaration:
         if self.if_exists == "reload":
             yield from self._reload()
         else:
-            with suppress(Unsupported):  # the cluster runs an earlier release
+            with suppress(SuperlearnerError):  # a cluster of an earlier release cannot be compared
                 yield from self._keep()
         return None
 

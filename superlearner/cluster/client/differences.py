@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import datetime
+import datetime as dt
 import decimal
 import inspect
 from collections.abc import Collection, Iterator, Mapping
@@ -21,7 +21,7 @@ from superlearner.sandbox.host.actor import setup_of
 
 _SCALARS = frozenset({bool, bytes, complex, float, int, str, NoneType})
 #: Objects that are written like literals, and are compared by value.
-_VALUES = (PurePath, datetime.date, datetime.timedelta, decimal.Decimal, range)
+_VALUES = (PurePath, dt.date, dt.timedelta, decimal.Decimal, range)
 _ABSENT = inspect.Parameter.empty
 
 

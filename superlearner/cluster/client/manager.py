@@ -236,6 +236,7 @@ class Manager(HasMode[Mode]):
         if not isinstance(id, str):
             raise InvalidSpec(f"The sandbox id {id!r} is not valid: pass a string such as 'shop-1'.")
         self._session.state_warnings.watch(id)
+        self._session.state_warnings.release_edits(id)
         return Sandbox(self._session, id)
 
     @awaitable_if_async

@@ -74,9 +74,14 @@ class StateWarnings:
         """Drop the held warning of a sandbox whose code is compared again."""
         self._held_edits.pop(sandbox, None)
 
+    @property
+    def undeclared(self) -> list[str]:
+        """The restored sandboxes that the program has neither declared nor looked up."""
+        return list(self._held_edits)
+
     def release_edits(self, sandbox: str) -> None:
         """Log the held warning of a sandbox that the program uses without declaring it."""
-        self.warn_of_edits(sandbox, self._held_edits.pop(sandbox, ()))
+        self.warn_of_edits(sandbox, self._held_edits.get(sandbox, ()))
 
     async def catch_up(self, sandbox: str, ask: Callable[[str], Awaitable[Any]]) -> None:
         """Watch a sandbox; if it is new to this session, log the state alerts that are already firing."""

@@ -18,6 +18,7 @@ from pathlib import Path
 
 from superlearner import setting
 from superlearner._util.paths import local_path
+from superlearner.cluster.client.declaration import running_code
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.client.state_warnings import warn_dropped_at_close
 from superlearner.cluster.local.base_guardian import STOP_TIMEOUT
@@ -31,15 +32,12 @@ from superlearner.core.info import SandboxInfo
 from superlearner.errors import InvalidSpec, SuperlearnerError, in_words
 from superlearner.otp.lowlevel import edited_names
 from superlearner.sandbox.host.actor import UNNAMED_ACTOR
-from superlearner.sandbox.pickling import payload
 
 logger = logging.getLogger(__name__)
 _OWNER_LOCK = "owner.lock"
 #: Seconds between two checks during a wait, and after which the wait for sandboxes is announced.
 _POLL = 0.02
 _QUIET = 10.0
-#: Seconds that a sandbox has to describe its code.
-_CODE_TIMEOUT = 5.0
 #: The owner's lock of each directory. A cluster runs until it is closed, even if its session is garbage collected.
 _owned: dict[Path, ExitStack] = {}
 
@@ -60,9 +58,8 @@ class PersistentSession(Session):
             )
         self._path = local_path(state_dir, "state_dir").expanduser().resolve()
         self._start = start
-        #: The sandboxes that did not run after the start, and those in whose code it found no edits.
+        #: The sandboxes that did not run after the start.
         self._not_running: set[str] = set()
-        self._seem_unedited: set[str] = set()
         super().__init__(self._start_cluster, asynchronous=asynchronous, stop=self._stop_cluster)
 
     async def open(self) -> None:
@@ -150,36 +147,23 @@ class PersistentSession(Session):
             if info.status not in {"running", "stopped"}:
                 logger.warning("superlearner: sandbox %r is not running: %s", info.id, _explain(info))
         running = [info.id for info in sandboxes if info.status == "running"]
-        await asyncio.gather(*map(self._report_edits, running))
+        await asyncio.gather(*map(self._find_edits, running))
 
     async def check_again(self, sandbox: str) -> None:
-        """Repeat the start's search for edits, once: a notebook defines its classes after the start."""
-        if sandbox in self._seem_unedited:
-            await self._report_edits(sandbox)
-            self._seem_unedited.discard(sandbox)
+        """Warn of edits at the first lookup. The search is repeated: a notebook defines its classes after the start."""
+        if sandbox in self.state_warnings.undeclared:
+            await self._find_edits(sandbox)
+            self.state_warnings.release_edits(sandbox)
+            self.state_warnings.forget_edits(sandbox)
 
-    async def _report_edits(self, sandbox: str) -> None:
-        """Warn if this program's code differs from a sandbox's."""
-        try:
-            stored = await self.transport.request(
-                "command", sandbox, "stored_code", payload.dumps(((), {})), timeout=_CODE_TIMEOUT
-            )
-        except SuperlearnerError:  # its calls report why it does not respond
-            stored = {}
-        if edited := edited_names(stored):
-            logger.warning(
-                "superlearner: sandbox %r has another version of %s than this program. To run the current code, "
-                "call cluster.sandbox(%r).reload(...), which keeps its state.",
-                sandbox,
-                ", ".join(edited),
-                sandbox,
-            )
-        else:
-            self._seem_unedited.add(sandbox)
+    async def _find_edits(self, sandbox: str) -> None:
+        self.state_warnings.hold_edits(sandbox, edited_names(await running_code(self, sandbox)))
 
     # -- Stopping
 
     def _stop_cluster(self, connection: ConnectionInfo) -> None:
+        for sandbox in self.state_warnings.undeclared:
+            self.state_warnings.release_edits(sandbox)
         with _owned.pop(self._path):
             began = time.time()
             stop_daemon(connection, keep=True)
