@@ -78,6 +78,7 @@ _READ_VERBS = frozenset(
         "sandboxes",
         "sandbox",
         "application",
+        "spec",
         "events",
         "story",
         "snapshot",

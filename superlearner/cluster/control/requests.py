@@ -372,6 +372,11 @@ class Requests:
         await self.sandbox(sandbox)
         return self._plane.state.sandboxes[sandbox].spec.application
 
+    async def spec(self, sandbox: str) -> SandboxSpec:
+        """Return a sandbox's spec, with its current application."""
+        await self.sandbox(sandbox)
+        return self._plane.state.sandboxes[sandbox].spec
+
     async def versions(self, sandbox: str) -> list[ApplicationVersion]:
         """Return the versions of a sandbox's application, oldest first."""
         await self.sandbox(sandbox)
