@@ -189,14 +189,16 @@ ERRORS = [
         "sandbox_exists",
         True,
         "A sandbox 'shop' already exists on node 'alpha'; nothing was created.",
-        "Choose another id, or destroy_sandbox() the old one first.",
+        'Pass if_exists="reload" to keep its state and update its code, or if_exists="replace" to delete its state '
+        "and start afresh. Or choose another id.",
     ),
     (
         errors.SandboxExists("shop"),
         "sandbox_exists",
         True,
         "A sandbox 'shop' already exists; nothing was created.",
-        "Choose another id, or destroy_sandbox() the old one first.",
+        'Pass if_exists="reload" to keep its state and update its code, or if_exists="replace" to delete its state '
+        "and start afresh. Or choose another id.",
     ),
     (
         errors.StateLost("shop", "its state is lost: all its checkpoints are damaged"),

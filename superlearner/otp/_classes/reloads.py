@@ -18,6 +18,7 @@ from superlearner.otp._classes.class_state import (
     Variable,
     content_hash,
     find_variables,
+    is_received,
     record_versions,
     replace_attributes,
 )
@@ -55,6 +56,7 @@ class Reload:
             if cls not in self._before:
                 self._before[cls] = attributes(cls), identity.records[cls].versions
                 reloaded = _reloaded_versions(cls, values)
+                _delete_removed(cls, values)
                 replace_attributes(cls, state)
                 record_versions(cls, reloaded)
 
@@ -66,6 +68,15 @@ class Reload:
                 delattr(cls, name)
             replace_attributes(cls, (before, {}))
             identity.records[cls].versions = versions
+
+
+def _delete_removed(cls: type, values: Values) -> None:
+    """Delete the attributes that the new code lacks, unless the sandbox has set them."""
+    for name, value in attributes(cls).items():
+        is_generated = name.startswith("__") or models.is_generated(name, value)
+        # An application of the first releases has no values.
+        if values and name not in values and not is_generated and is_received(cls, cls, name):
+            delattr(cls, name)
 
 
 def _reloaded_versions(cls: type, values: Values) -> Values:
