@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
+from collections.abc import Coroutine
+from typing import Any
 
 from superlearner.cluster.client.actor_future import ActorFuture
+from superlearner.cluster.client.call_reports import SentMessage
 from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.wire.channel import Response
 from superlearner.errors import NotSerializable
-from superlearner.sandbox.host.actor import PROCESS
+from superlearner.sandbox.host.actor import PROCESS, Invoke
 from superlearner.sandbox.pickling import payload
 from superlearner.sandbox.pickling.parcel import Payload
 from superlearner.sandbox.protocol.statuses import OK
@@ -23,10 +26,15 @@ class CallPipeline:
         self._loop = loop
         self._queue: deque[_Call] = deque()
         self._scheduled = False
+        self._call_type = _Call
+
+    def set_reporting(self, *, enabled: bool) -> None:
+        """Set whether new calls are reported to recordings. Both kinds share the queue, so they stay in order."""
+        self._call_type = _ReportedCall if enabled else _Call
 
     def submit(self, future: ActorFuture[object], verb: str, sandbox: str, body: Payload) -> None:
         """Send a ``call``, or a ``once`` call, which has a request id; its outcome completes `future`."""
-        self._queue.append(_Call(self._transport, future, verb, sandbox, body))
+        self._queue.append(self._call_type(self._transport, future, verb, sandbox, body))
         if not self._scheduled:
             self._scheduled = True
             self._loop.call_soon_threadsafe(self._send_queued)
@@ -81,7 +89,12 @@ class _Call:
         if self._future.cancelled():  # a retry would execute it
             self._position.finish()
             return
-        work = self._transport.request(
+        # The task may be cancelled before it begins.
+        task = self._future._run(self._remaining_work(attempt))  # noqa: SLF001 - internal to this package
+        task.add_done_callback(self._position.finish)
+
+    def _remaining_work(self, attempt: Response | BaseException | None) -> Coroutine[Any, Any, Any]:
+        return self._transport.request(
             self._verb,
             self._sandbox,
             PROCESS,
@@ -91,5 +104,30 @@ class _Call:
             position=self._position,
             attempt=attempt,
         )
-        # The task may be cancelled before it begins.
-        self._future._run(work).add_done_callback(self._position.finish)  # noqa: SLF001 - internal to this package
+
+
+class _ReportedCall(_Call):
+    """A call during a recording."""
+
+    __slots__ = ("_message",)
+
+    def send(self) -> None:
+        self._message = SentMessage(self._transport, "call", f"{self._sandbox}/{PROCESS}", self._request())
+        super().send()
+
+    def _request(self) -> Any:
+        if type(self._body) is not bytes:  # large arguments are not read
+            return Invoke(self._future._method, self._body)  # noqa: SLF001
+        message = payload.loads(self._body)  # the arguments in it stay pickled
+        return message if self._verb == "call" else message[-1]
+
+    def set_result(self, response: Response, /) -> None:
+        self._hand_over(response)
+
+    def _hand_over(self, attempt: Response | BaseException | None) -> None:
+        if self._future.cancelled():
+            self._message.report("failed", "CancelledError")
+        super()._hand_over(attempt)
+
+    async def _remaining_work(self, attempt: Response | BaseException | None) -> Any:
+        return await self._message.outcome(super()._remaining_work(attempt))

@@ -3,17 +3,53 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from contextvars import ContextVar
 from typing import Any
 
 from superlearner._util.clocks import unix_time
-from superlearner.core.message_reports import MessageReport, Phase, message_text
+from superlearner.core.message_reports import MessageReport, Phase
+from superlearner.sandbox.host.call_texts import chosen_id, reply_text, request_text
 
 #: Each listener, with the transport whose messages it receives. It is called on that transport's event loop.
 listeners: dict[Callable[[MessageReport], None], object] = {}
+#: Likewise, what is awaited with a sandbox's id before this client creates that sandbox.
+creation_listeners: dict[Callable[[str], Awaitable[None]], object] = {}
 _numbers = itertools.count()
 _current: ContextVar[Callable[[Phase], None] | None] = ContextVar("superlearner_call_report", default=None)
+
+
+class SentMessage:
+    """Reports a message that is about to be sent, and later its outcome."""
+
+    def __init__(
+        self, transport: object, verb: str, target: str, message: Any, request_id: str | None = None
+    ) -> None:
+        self._transport = transport
+        self._type = type(message)
+        id = str(next(_numbers))
+        self._common = MessageReport("sent", 0.0, id, "", "", target, verb, chosen_id(message, request_id))
+        self.report("sent", request_text(message))
+
+    def report(self, phase: Phase, text: str = "") -> None:
+        """Pass an observation to the listeners."""
+        for listener, wanted in listeners.copy().items():
+            if wanted is self._transport:
+                listener(self._common._replace(phase=phase, at=unix_time(), text=text))
+
+    async def outcome(self, work: Coroutine[Any, Any, Any]) -> Any:
+        """Await `work`, which sends the message, and report how it ends."""
+        _current.set(self.report)
+        try:
+            value = await work
+        except BaseException as error:
+            self.report("failed", type(error).__name__)
+            raise
+        finally:
+            _current.set(None)
+        if self._common.verb == "call":
+            self.report("returned", reply_text(self._type, value))
+        return value
 
 
 async def reported(
@@ -25,25 +61,14 @@ async def reported(
     request_id: str | None = None,
 ) -> Any:
     """Await `work`, which sends a message, and report its start and its outcome."""
-    id = str(next(_numbers))
+    return await SentMessage(transport, verb, target, message, request_id).outcome(work)
 
-    def report(phase: Phase, text: str = "") -> None:
-        for listener, wanted in listeners.copy().items():
-            if wanted is transport:
-                listener(MessageReport(phase, unix_time(), id, text, "", target, verb, request_id))
 
-    report("sent", message_text(message))
-    _current.set(report)
-    try:
-        value = await work
-    except BaseException as error:
-        report("failed", type(error).__name__)
-        raise
-    finally:
-        _current.set(None)
-    if verb == "call":
-        report("returned", message_text(value))
-    return value
+async def report_creation(transport: object, sandbox: str) -> None:
+    """Let the recordings prepare for a new sandbox."""
+    for listener, wanted in creation_listeners.copy().items():
+        if wanted is transport:
+            await listener(sandbox)
 
 
 def report_retry() -> None:

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import atexit
+import threading
 from collections import defaultdict
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager
 from functools import partial
 from typing import Any, TypeVar, cast
 
-from superlearner.cluster.client import validation
+from superlearner.cluster.client import call_reports, validation
 from superlearner.cluster.client.actor_future import ActorFuture, blocking_calls, register_with_dask
 from superlearner.cluster.client.actor_owner import ActorOwner
 from superlearner.cluster.client.call_pipeline import CallPipeline
@@ -17,7 +19,7 @@ from superlearner.cluster.client.cancelled_calls import queued_in_client
 from superlearner.cluster.client.session import Session, open_sessions
 from superlearner.cluster.client.transport import ClusterTransport, cluster_replaced
 from superlearner.errors import SuperlearnerError, in_words
-from superlearner.sandbox.host.actor import PROCESS, Invoke, MethodResult
+from superlearner.sandbox.host.actor import PROCESS, Describe, Invoke, MethodResult
 
 T = TypeVar("T")
 
@@ -43,6 +45,8 @@ class SessionCalls:
             partial(asyncio.Semaphore, _MAX_DURABLE_CALLS)
         )
         self._pipeline: CallPipeline | None = None
+        self._recordings = 0
+        self._recordings_lock = threading.Lock()
         if session.real:
             register_with_dask()
             if type(self._transport) is ClusterTransport:
@@ -86,6 +90,34 @@ class SessionCalls:
             idempotent=request_id is not None or not isinstance(request, Invoke),
         )
         return send() if request_id is None else self._in_turn(sandbox, send)
+
+    @contextmanager
+    def reporting(self) -> Iterator[None]:
+        """Report the calls of actors to recordings during the block."""
+        self._count_recording(1)
+        try:
+            yield
+        finally:
+            self._count_recording(-1)
+
+    def _count_recording(self, change: int) -> None:
+        # The code that sends is replaced, so that other calls do not even test for a recording.
+        with self._recordings_lock:
+            self._recordings += change
+            if self._recordings:
+                self.call_actor = self._call_and_report  # type: ignore[method-assign]
+            else:
+                del self.call_actor
+            if (pipeline := self._pipeline) is not None:
+                pipeline.set_reporting(enabled=self._recordings > 0)
+
+    def _call_and_report(
+        self, sandbox: str, request: Any, request_id: str | None
+    ) -> Coroutine[Any, Any, MethodResult]:
+        work = SessionCalls.call_actor(self, sandbox, request, request_id)
+        if type(request) is Describe:
+            return work
+        return call_reports.reported(work, self._transport, "call", f"{sandbox}/{PROCESS}", request)
 
     def submit_call(self, future: ActorFuture[Any], sandbox: str, request: Invoke, id: str | None) -> bool:
         """Send a method call through the pipeline; return False if there is none, or the call must wait its turn."""

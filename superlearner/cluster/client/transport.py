@@ -11,6 +11,7 @@ import asyncio
 import math
 import os
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, NamedTuple, Protocol
 
 from superlearner import setting
@@ -168,6 +169,8 @@ class ClusterTransport:
         self._listed_body: Any = None
         self._instance_addresses: dict[str, InstanceAddress] = {}
         self._lanes: dict[str, Lane] = {}
+        #: The sandboxes that are being traced, once for each recording.
+        self._traced: list[str] = []
         self.stamps = Stamps(os.urandom(8))
         #: Addresses of lost nodes, which a stale lookup response may still name.
         self._lost: set[str] = set()
@@ -485,6 +488,21 @@ class ClusterTransport:
         assert self._output is not None  # nodes push only on request
         self._output.receive(*message)
 
+    def start_tracing(self, sandbox: str) -> None:
+        """Ask a sandbox to report its messages, ahead of this client's next one."""
+        self._traced.append(sandbox)
+        place = self._instance_addresses.get(sandbox)
+        if place is not None and (channel := self._nodes.ready(place.address)) is not None:
+            self._post_trace(sandbox, place, channel)
+
+    def stop_tracing(self, sandbox: str) -> None:
+        """Undo `start_tracing`; the sandbox stops when the request expires."""
+        self._traced.remove(sandbox)
+
+    def _post_trace(self, sandbox: str, place: InstanceAddress, channel: NodeChannel) -> None:
+        with suppress(ChannelClosed):  # the next connection repeats it
+            channel.post("instance", sandbox, place.epoch, "trace", b"", None)
+
     def _position(self, verb: str, sandbox: str, target: Any) -> Position:
         if verb == "once":
             return OncePosition(self._lanes, sandbox, target, self.stamps)
@@ -671,9 +689,13 @@ class ClusterTransport:
                 if self.cluster_id != cluster:
                     raise cluster_replaced(sandbox)
                 try:
-                    return place, await self._nodes.get(place.address)
+                    channel = await self._nodes.get(place.address)
                 except OSError:
                     stale = place
+                    continue
+                if sandbox in self._traced:
+                    self._post_trace(sandbox, place, channel)
+                return place, channel
 
     async def _locate(
         self, sandbox: str, stale: InstanceAddress | None, patience: float | None

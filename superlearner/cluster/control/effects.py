@@ -49,6 +49,7 @@ from superlearner.core.health.alert_rules import of_outdated, of_registry, of_st
 from superlearner.core.health.alerts import Condition
 from superlearner.core.history import Event
 from superlearner.core.info import CheckpointInfo, CheckpointListing
+from superlearner.core.snapshot.saved_values import WATCH_SECONDS
 from superlearner.errors import NotDurable, StaleEpoch, SuperlearnerError
 
 logger = logging.getLogger(__name__)
@@ -85,6 +86,8 @@ class Effects:
         self._held_checkpoints: dict[str, CheckpointVersion] = {}
         #: By sandbox: the (epoch, seq) of a migration's final checkpoint, and the output up to it.
         self._outputs: dict[str, tuple[tuple[int, int], bytes]] = {}
+        #: By sandbox: the timer at which the last request to trace it expires.
+        self._traced: dict[str, asyncio.TimerHandle] = {}
         #: Running effects, with the address of the node that each waits for.
         self._tasks: dict[asyncio.Task[None], str | None] = {}
         #: The last quiesce or resume order of each sandbox, and its last order to set peers.
@@ -156,6 +159,8 @@ class Effects:
         final, output = self._outputs.pop(i.spec.id, (None, b""))
         if output and i.exact == final:
             i = replace(i, output=output)
+        if (expiry := self._traced.get(i.spec.id)) is not None:
+            i = replace(i, traced_for=expiry.when() - self._loop.time())
         await self.send_start(i if i.seed is None else replace(i, seed=None))  # the node has stored its seed
 
     async def _prepare(self, i: StartInstance) -> str | None:
@@ -450,6 +455,20 @@ class Effects:
         if token in self._timers:
             self._timers[token].cancel()
         self._timers[token] = self._loop.call_later(delay, fire)
+
+    def trace(self, sandbox: str) -> None:
+        """Have a sandbox's instances report their messages for `WATCH_SECONDS`, including those that start later."""
+        if (expiry := self._traced.get(sandbox)) is not None:
+            expiry.cancel()
+        self._traced[sandbox] = self._loop.call_later(WATCH_SECONDS, self._traced.pop, sandbox)
+        record = self.state.sandboxes.get(sandbox)
+        if record is not None and record.address is not None:
+            self._spawn(self._renew_trace(record.address, sandbox, record.epoch), record.address)
+
+    async def _renew_trace(self, address: str, sandbox: str, epoch: int) -> None:
+        with suppress(OSError, InstanceGone):  # the client asks again
+            async with asyncio.timeout(PEER_TIMEOUT):
+                await self.on_instance(address, sandbox, epoch, "renew_trace")
 
     async def on_instance(self, address: str, sandbox: str, epoch: int, method: str, *args: Any) -> Any:
         """Call a method of an instance on its node; return its result or raise its error."""

@@ -137,6 +137,9 @@ class ServedPlane(CollectorHost, FaultTarget, Protocol):
     async def expect(self, address: str, sandbox: str) -> None:
         """Prepare a node for a sandbox that will migrate to it."""
 
+    def trace(self, sandbox: str) -> None:
+        """Have a sandbox report its messages for a while."""
+
     async def on_instance(self, address: str, sandbox: str, epoch: int, method: str, *args: Any) -> Any:
         """Call a method of an instance."""
 
@@ -307,6 +310,10 @@ class Requests:
         """Create a sandbox, optionally from a checkpoint; return once it runs."""
         await self._plane.wait_first_node()
         return self._info(await self._ask("create", CreateRequested, spec, checkpoint))
+
+    async def trace(self, sandbox: str) -> None:
+        """Have a sandbox report its messages for a while; it may be created afterwards."""
+        self._plane.trace(sandbox)
 
     async def destroy(self, sandbox: str) -> None:
         """Destroy a sandbox; return once nothing of it is left."""

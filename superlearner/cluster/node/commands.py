@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 NODE_OP = "superlearner_node"
 #: The methods of an instance that the `instance` command may call.
 INSTANCE_METHODS = frozenset(
-    {"stop", "restart", "quiesce", "resume", "set_peers", "checkpoint", "reload", "restore"}
+    {"stop", "restart", "quiesce", "resume", "set_peers", "checkpoint", "reload", "restore", "renew_trace"}
 )
 
 

@@ -36,7 +36,9 @@ if TYPE_CHECKING:
     from superlearner.cluster.node.sandbox_actor import SandboxActor
 
 #: Requests handled by the instance itself, not its host process.
-INSTANCE_QUERIES = frozenset({"info", "inspect", "logs", "output_after", "pin_checkpoints", "take_values"})
+INSTANCE_QUERIES = frozenset(
+    {"flush_reports", "info", "inspect", "logs", "output_after", "pin_checkpoints", "take_values", "trace"}
+)
 #: Same signature as `superlearner.cluster.node.telemetry.NodeMeter.sample`.
 Measure = Callable[[Iterable[int], Mapping[str, int]], Awaitable[dict[str, Any]]]
 
@@ -253,7 +255,10 @@ class Node(NodeServices):
             for refused in refusals(message):
                 answer(refused)
         elif verb == "instance" and target in INSTANCE_QUERIES:
-            spawn(self._on_instance(id, answer, instance, target, body))
+            if target == "trace":  # not in a task, since it must precede the next call; it has no response
+                instance.trace()
+            else:
+                spawn(self._on_instance(id, answer, instance, target, body))
         else:
             instance.request([verb, id, epoch, target, body, timeout], answer)
 

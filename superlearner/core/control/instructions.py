@@ -99,6 +99,8 @@ class StartInstance(Instruction):
     stored: tuple[str, tuple[int, int] | None] | None = field(default=None, repr=False)
     #: The tail of the sandbox's output before a migration; the driver adds it.
     output: bytes = b""
+    #: Seconds for which a recording still wants the sandbox's messages; the driver adds it.
+    traced_for: float = field(default=0.0, repr=False)
 
 
 @immutable

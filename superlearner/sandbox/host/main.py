@@ -18,6 +18,7 @@
  ``["in", number, status, payload]``: the response to an ``out`` | none |
  ``["save", number, settle]`` | ``["saved", number, payload, handled, next_serial, skipped]``, ``["not_saved", ...]`` |
  ``["take_values"]``: for a while, append `HostCheckpoint.values` to each ``saved`` | none |
+ ``["trace", seconds]``: report messages for that long, and take values | none |
  ``["stored"]``: the checkpoint for durable responses was stored, or has failed | none |
  ``["copied"]``: the last large checkpoint was stored, or has failed | none |
  ``["rewrite"]``: the node has lost a segment | none |
@@ -87,7 +88,7 @@ from superlearner.sandbox.host.deduplication import OnceCalls
 from superlearner.sandbox.host.event_sender import EventSender
 from superlearner.sandbox.host.held_actors import held_actors
 from superlearner.sandbox.host.inspector import Inspector
-from superlearner.sandbox.host.message_reporter import MessageReporter
+from superlearner.sandbox.host.message_reporter import MessageReporter, trace_for
 from superlearner.sandbox.host.response_encoder import ResponseEncoder
 from superlearner.sandbox.host.state_losses import actor_of, check_restore, report_dropped, report_reset
 from superlearner.sandbox.host.tree_reports import TreeReports
@@ -313,7 +314,7 @@ class Host:
         if (
             self._trees is not None
             and self._trees.state_timer is None
-            and frame[0] not in ("ping", "own", "pause_timers", "take_values", "inspect")
+            and frame[0] not in ("ping", "own", "pause_timers", "take_values", "trace", "inspect")
         ):
             self._trees.schedule_states()
         match frame:
@@ -371,6 +372,9 @@ class Host:
                 self._checkpointer.rewrite()
             case ["segment", id, content]:
                 self._segments[id] = content
+            case ["trace", seconds] if self._started:
+                trace_for(self._kernel, seconds)
+                self._checkpointer.take_values()
             case ["env", variables]:
                 self._environ.update(variables)
             case ["load", title, limits, application]:
@@ -458,7 +462,7 @@ class Host:
                 restore=restore,
                 on_event=self._event_sender.add,
                 gateway=self._gateway,
-                _tracer=MessageReporter if config.get("traced") else None,
+                _tracer=MessageReporter if config.get("traced") or config.get("traced_for") else None,
             )
             await self._rt.start()
             self._kernel = kernel = self._rt.kernel
@@ -490,6 +494,9 @@ class Host:
     def _attach(self, config: dict[str, Any], once_calls: OnceCalls, encoder: ResponseEncoder) -> None:
         kernel = self._kernel
         self._checkpointer = Checkpointer(kernel, once_calls, config, self._stream, self.write)
+        if config.get("traced_for") and not config["traced"]:
+            trace_for(kernel, config["traced_for"])
+            self._checkpointer.take_values()
         self._answers.after_handlers = self._checkpointer.save_if_due
         self._trees = TreeReports(lambda: self._rt.tree_now, lambda: len(kernel.processes), self.report_tree)
         kernel.on_change = self._trees.schedule

@@ -12,6 +12,8 @@ from superlearner.core.message_reports import MESSAGE, MessageReport, Phase, mes
 from superlearner.otp.lowlevel import CALL, CAST, INFO, Entry, Kernel, Pid, Process, Sender, label
 from superlearner.otp.messages import Down, ExitSignal
 from superlearner.otp.tracing import Tracer
+from superlearner.sandbox.host.actor_messages import Describe
+from superlearner.sandbox.host.call_texts import chosen_id, reply_text, request_text
 
 #: Maximum burst of messages, and messages per second after that. Each produces up to two reports, which count against
 #: the larger limit of the `EventSender`.
@@ -20,8 +22,17 @@ RATE = 100
 _VERBS = {CALL: "call", CAST: "cast", INFO: "send"}
 
 
+def trace_for(kernel: Kernel, seconds: float) -> None:
+    """Report a kernel's messages from now on, for that long."""
+    reporter = kernel.tracer
+    if not isinstance(reporter, MessageReporter):
+        reporter = MessageReporter(kernel)
+        reporter.take_over(kernel.tracer)
+    reporter.expire_in(seconds)
+
+
 class MessageReporter(Tracer):
-    """A tracer that stays installed, and passes each report to the kernel's event listener."""
+    """A tracer that stays installed until it expires, and passes each report to the kernel's event listener."""
 
     permanent = True
 
@@ -38,7 +49,19 @@ class MessageReporter(Tracer):
         self._sending_since: float | None = None
         #: The report ids of the newest pending calls.
         self._unanswered: dict[Sender, str] = {}
+        self._expiry: asyncio.TimerHandle | None = None
         self._report(MessageReport("started", unix_time(), "", target=f"{kernel.sandbox}/"))
+
+    def expire_in(self, seconds: float) -> None:
+        """Set or move the time at which the reports end."""
+        if self._expiry is not None:
+            self._expiry.cancel()
+        self._expiry = self._kernel.loop.call_later(seconds, self._expire)
+
+    def _expire(self) -> None:
+        self._kernel.tracer = None
+        if self.collectors:
+            Tracer(self._kernel).take_over(self)
 
     def sent(self, target: Process, entry: Entry) -> Entry:
         """Report a message that enters a worker's mailbox."""
@@ -74,12 +97,12 @@ class MessageReporter(Tracer):
     ) -> None:
         """Report a call by a process of this sandbox, and later its outcome."""
         if id := self._begin("sent", caller, address, request, request_id=request_id):
-            reply.add_done_callback(lambda _: self._call_ended(id, reply))
+            reply.add_done_callback(lambda _: self._call_ended(id, type(request), reply))
 
-    def _call_ended(self, id: str, reply: asyncio.Future[Any]) -> None:
+    def _call_ended(self, id: str, request_type: type, reply: asyncio.Future[Any]) -> None:
         error = asyncio.CancelledError() if reply.cancelled() else reply.exception()
         if error is None:
-            self._report(MessageReport("returned", unix_time(), id, message_text(reply.result())))
+            self._report(MessageReport("returned", unix_time(), id, reply_text(request_type, reply.result())))
         else:
             self._report(MessageReport("failed", unix_time(), id, type(error).__name__))
 
@@ -90,7 +113,7 @@ class MessageReporter(Tracer):
     def note_reply(self, callee: Pid, sender: Sender, value: Any) -> None:
         """Report a reply."""
         if id := self._unanswered.pop(sender, None):
-            self._report(MessageReport("replied", unix_time(), id, message_text(value)))
+            self._report(MessageReport("replied", unix_time(), id, reply_text(type(sender.request), value)))
         if self.collectors:
             super().note_reply(callee, sender, value)
 
@@ -103,20 +126,20 @@ class MessageReporter(Tracer):
         verb: str = "call",
         request_id: str | None = None,
     ) -> str | None:
-        """Emit a message's first report and return its id; None above the rate limit."""
+        """Emit a message's first report and return its id; None above the rate limit, and for a proxy's own request."""
         at = self._sending_since or unix_time()
         self._sending_since = None
-        if not self._admit():
+        if type(message) is Describe or not self._admit():
             return None
         id = f"{self._prefix} {next(self._numbers)}"
         process = self._kernel.processes.get(source) if isinstance(source, Pid) else None
         pid = "" if source == self._kernel.outside else str(source)
         name = "" if process is None else self._address(process)
-        text = message_text(message)
+        text = request_text(message)
         if isinstance(message, Down | ExitSignal):
             verb = "signal"
             text = f"{type(message).__name__}({message_text(message.reason)})"
-        report = MessageReport(phase, at, id, text, pid, target, verb, request_id, name)
+        report = MessageReport(phase, at, id, text, pid, target, verb, chosen_id(message, request_id), name)
         if verb == "call":
             self._report(report)
         else:  # no reply follows: let the handler run first, so that the new state is reported too

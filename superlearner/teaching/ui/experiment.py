@@ -23,7 +23,8 @@ from superlearner.teaching.grading.recorder import MAIN, ClusterRecorder
 from superlearner.teaching.housekeeping.forgotten_faults import forgotten_faults
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.teaching.ui.feedback import Shown, show
-from superlearner.teaching.ui.replay import LiveStage
+from superlearner.teaching.ui.replay import storyboard
+from superlearner.views.replay.live import LiveReplay
 from superlearner.views.stage.predictions import MARKS
 from superlearner.views.text.sentences import describe
 
@@ -71,7 +72,8 @@ class Experiment(Observer):
         with ExitStack() as cleanup:
             cleanup.enter_context(cell_output.hidden("traced"))  # the verdict shows what they print
             cleanup.enter_context(self._record)
-            self._stage = LiveStage(self._prediction.id, self._record.run, self._layers)
+            run = self._record.run
+            self._stage = LiveReplay(run.recording, storyboard(run, "your cell", self._layers))
             cleanup.callback(lambda: self._stage.finish(self._evidence()))
             cleanup.enter_context(observed_by(self))
             self._cleanup = cleanup.pop_all()
@@ -112,7 +114,8 @@ class Experiment(Observer):
             seen = self._seen() if complete else Observation()
             output = "\n".join(filter(None, [self._record.output, *map(printed_by_members, self._runs)]))
             show(self._compare(replace(seen, output=output, began=self._record.began)))
-            self._stage.mark(MARKS.get(self._record.run.id))
+            if marks := MARKS.get(self._record.run.id):
+                self._stage.annotate(predicted={MAIN: marks})
         return expected
 
     def simulating(self, run: Any) -> None:

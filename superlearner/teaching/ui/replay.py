@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
@@ -14,16 +13,14 @@ from superlearner.teaching.grading.kernel_history import Replayable
 from superlearner.teaching.grading.recorder import MAIN
 from superlearner.teaching.grading.verdicts import CRASHED
 from superlearner.teaching.ui.feedback import still_image
-from superlearner.views.display import current_cell, kernel_shell
+from superlearner.views.display import current_cell
 from superlearner.views.protocol import text as protocol_text
 from superlearner.views.protocol.controls import CheckControls
 from superlearner.views.protocol.display import saved
 from superlearner.views.replay import saved as saved_replay
+from superlearner.views.replay.live import replay_widget
 from superlearner.views.replay.storyboard import Storyboard, transcript
-from superlearner.views.threads import live
 
-#: The share of the kernel's time that updating a live stage may take.
-DRAW_SHARE = 0.2
 #: The widget in each cell's output, by cell and purpose. Running the cell again closes it.
 _widgets: dict[tuple[str | None, str], Any] = {}
 
@@ -139,15 +136,6 @@ def storyboard(run: RecordedRun, caller: str, layers: Sequence[str] | None = Non
     return Storyboard(run.recording, prefix=run.id, caller=caller, until=run.until, stage=stage, seats=True)
 
 
-def replay_widget(view: dict[str, Any]) -> Any | None:
-    """Return the widget for a view; None if the widget libraries are not installed."""
-    try:
-        from superlearner.views.replay.widget import ReplayWidget
-    except ImportError:
-        return None
-    return ReplayWidget(view=view)
-
-
 def replace_widget(purpose: str, widget: Any | None) -> Any | None:
     """Close the widget that the running cell last showed for this purpose; remember and return the new one."""
     key = (current_cell()[0], purpose)
@@ -165,56 +153,3 @@ def _close(widget: Any | None) -> None:
         ):
             _close(part)
         widget.close()
-
-
-class LiveStage:
-    """Displays a run in the current cell while it is being recorded. Does nothing outside a notebook."""
-
-    def __init__(self, about: str, run: RecordedRun, layers: Sequence[str] | None) -> None:
-        self._widget = None
-        self._next_draw = 0.0
-        if kernel_shell() is None:
-            return
-        from IPython.display import display
-
-        self._storyboard = storyboard(run, "your cell", layers)
-        self._widget = replace_widget(f"experiment {about}", replay_widget(self._live_view()))
-        if self._widget is None:
-            return
-        self._output = display(self._widget, display_id=True)
-        # If drawing fails, `finish` fails in the same way, on the cell's own thread.
-        self._updater = live(self._draw, lambda _error: None)
-        run.recording.on_change = self._updater.draw
-        self._updater.start()
-
-    def _live_view(self) -> dict[str, Any]:
-        return self._storyboard.view(live=True) | {"follow": True}
-
-    def _draw(self) -> None:
-        assert self._widget is not None
-        began = time.monotonic()
-        if began < self._next_draw:
-            self._updater.draw()
-            return
-        self._widget.view = self._live_view()
-        self._next_draw = began + (time.monotonic() - began) / DRAW_SHARE
-
-    def mark(self, predicted: dict[str, str] | None) -> None:
-        """Show the outcome of the prediction beside its process, from the resting step on."""
-        if self._widget is not None and predicted:
-            self._widget.view = self._widget.view | {"predicted": {MAIN: predicted}}
-
-    def remove(self) -> None:
-        """Take the stage out of the cell's output."""
-        if self._widget is not None:
-            self._updater.close()
-            self._output.update({"text/plain": ""}, raw=True)
-            _close(self._widget)
-            self._widget = None
-
-    def finish(self, evidence: Evidence) -> None:
-        """Stop the updates, and leave a replay in the output, which rests on what `evidence` shows."""
-        if self._widget is not None:
-            self._updater.close()
-            self._widget.view = _at_rest(self._storyboard, evidence, felt=True) | {"follow": True}
-            self._output.update(self._widget)

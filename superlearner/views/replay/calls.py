@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections import defaultdict, deque
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from math import inf
 from typing import NamedTuple
 
 from superlearner.core.message_reports import MessageReport
@@ -129,9 +130,9 @@ def _origin(candidates: Iterable[Call], delivery: Observation, reply: Observatio
 
 
 def call_steps(
-    calls: Iterable[Call], name: Callable[[str], str], traced: Container[str], *, live: bool
+    calls: Iterable[Call], name: Callable[[str], str], traced: Mapping[str, float], *, live: bool
 ) -> Iterator[ReplayStep]:
-    """Yield the steps of all calls; `traced` has the sandboxes that report every delivery."""
+    """Yield the steps of all calls; `traced` has the time from which each sandbox reports every delivery."""
     earlier: dict[tuple[object, ...], Call] = {}
     for call in calls:
         key = (call.source, call.target, call.request.text, call.request.request_id)
@@ -142,7 +143,8 @@ def call_steps(
             retried = attempt is not call.attempts[-1]
             unanswered = retried or _failed(call)
             over = unanswered if call.request.verb == "call" else not live
-            lost = over and attempt.delivery is None and sandbox_of(call.target) in traced
+            is_traced = attempt.sent.at >= traced.get(sandbox_of(call.target), inf)
+            lost = over and attempt.delivery is None and is_traced
             request = _request(call, attempt, name, again=again, lost=lost)
             yield from _with_wait(request, call, attempt, name)
             reply = attempt.delivery if _is_duplicate(attempt) else attempt.reply

@@ -2,23 +2,16 @@
 
 from __future__ import annotations
 
-import ast
 import math
-import pickle
-import re
 from typing import TYPE_CHECKING, Any
 
 from superlearner.core.history import Event
-from superlearner.core.message_reports import MessageReport, message_text
 from superlearner.views.replay import storyboard
 from superlearner.views.replay.recording import Recording
 
 if TYPE_CHECKING:
     from superlearner.testing.exploration.report import Counterexample
     from superlearner.views.replay.widget import ReplayWidget
-
-_ACTOR_REQUEST = re.compile(r"(Invoke|Read)\(\w+='(\w+)'\)")
-_ACTOR_REPLY = re.compile(r"\('(value|error)', b['\"].*")
 
 
 def replay(counterexample: Counterexample) -> ReplayWidget:
@@ -51,23 +44,8 @@ def displayed(text: str, counterexample: Counterexample, *, in_notebook: bool) -
 def view_of(counterexample: Counterexample) -> dict[str, Any]:
     """Run a counterexample again with its messages traced; return its replay as plain data."""
     recording, reproduced = counterexample.record(Recording)
-    described = {report.id for report in recording.messages if report.text == "Describe()"}
-    recording.messages = [_readable(report) for report in recording.messages if report.id not in described]
     view = storyboard.Storyboard(recording, title="Counterexample").view(Event("ended", at=math.inf))
     if reproduced:
         return view | {"violation": counterexample.summary}
     note = "This run did not fail in the same way: the scenario has changed since it was explored."
     return view | {"note": f"{note} {view['note']}".rstrip()}
-
-
-def _readable(report: MessageReport) -> MessageReport:
-    """Show the messages of an actor as method calls and results, not as they are on the wire."""
-    if request := _ACTOR_REQUEST.fullmatch(report.text):
-        return report._replace(text=f"{request[2]}(…)" if request[1] == "Invoke" else f".{request[2]}")
-    if reply := _ACTOR_REPLY.fullmatch(report.text):
-        try:
-            text = message_text(pickle.loads(ast.literal_eval(report.text)[1]))
-        except Exception:  # it was too long for the report
-            text = "a result" if reply[1] == "value" else "an exception"
-        return report._replace(text=text)
-    return report

@@ -8,6 +8,7 @@ from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING, Any, Self
 
 from superlearner.cluster.client import call_reports
+from superlearner.cluster.client.session_calls import SessionCalls
 from superlearner.core.history import Event
 from superlearner.core.message_reports import MessageReport
 from superlearner.core.snapshot.cluster import ClusterSnapshot
@@ -15,6 +16,7 @@ from superlearner.core.snapshot.rows import MEASURED, RECONNECTED, EventWithRows
 from superlearner.errors import InvalidSpec, SuperlearnerError
 
 if TYPE_CHECKING:
+    from superlearner.views.replay.storyboard import Storyboard
     from superlearner.views.replay.widget import ReplayWidget
 
 #: Maximum number of events, and of message reports; later ones are dropped, and the replay says so.
@@ -24,8 +26,9 @@ LIMIT = 20_000
 class Recording:
     """The events of one cluster and this client's calls to it, during a ``with`` block.
 
-    It starts no thread, and holds only data once the block has ended. Sandboxes created with
-    ``labels={"superlearner-traced": "yes"}`` add the messages of their processes.
+    ``cluster.record()`` returns one that also traces the block's sandboxes, and displays itself. Otherwise only
+    sandboxes with ``labels={"superlearner-traced": "yes"}`` add the messages of their processes, and no thread is
+    started. Once the block has ended, it holds only data; ``print(recording)`` lists its steps.
 
     Parameters
     ----------
@@ -77,8 +80,10 @@ class Recording:
             cleanup.callback(cluster.subscribe(self._add_event))
             cleanup.callback(cluster.subscribe(self._add_measured, MEASURED))
             cleanup.callback(cluster.subscribe(self._reconnected, RECONNECTED))
-            call_reports.listeners[self._add_message] = cluster._session.transport  # noqa: SLF001
-            cleanup.callback(call_reports.listeners.pop, self._add_message)
+            session = cluster._session  # noqa: SLF001
+            call_reports.listeners[self._add_own_message] = session.transport
+            cleanup.callback(call_reports.listeners.pop, self._add_own_message)
+            cleanup.enter_context(SessionCalls.of(session).reporting())
             self.first = cluster.snapshot()  # from now on, events carry the rows that they change
             self._cleanup = cleanup.pop_all()
         return self
@@ -89,13 +94,25 @@ class Recording:
 
     def replay(self, title: str = "") -> ReplayWidget:
         """Return a widget that steps through the recording; its ``close()`` releases it."""
-        from superlearner.views.replay.storyboard import Storyboard
         from superlearner.views.replay.widget import ReplayWidget
 
-        return ReplayWidget(view=Storyboard(self, title=title).view())
+        return ReplayWidget(view=self._storyboard(title).view())
+
+    def __str__(self) -> str:
+        from superlearner.views.replay.storyboard import transcript
+
+        return transcript(self._storyboard().view())
+
+    def _storyboard(self, title: str = "") -> Storyboard:
+        from superlearner.views.replay.storyboard import Storyboard
+
+        return Storyboard(self, title=title)
 
     def _add_event(self, event: Event | ClusterSnapshot) -> None:
         self._append(self.events, event)
+
+    def _add_own_message(self, report: MessageReport) -> None:
+        self._add_message(report)
 
     def _add_message(self, report: MessageReport) -> None:
         items = self.printed if report.phase == "printed" else self.messages

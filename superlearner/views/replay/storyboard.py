@@ -51,6 +51,8 @@ class Storyboard:
     existed before the recording are shown only if they take part. `caller` is the name shown for this client.
     Everything after the Unix time `until` is ignored. `stage` adds keys such as ``layers`` to the stage's state. With
     `seats`, replies such as ``'seat 4'`` are tickets, and fill a seat map.
+
+    Without a prefix, `only` may return the sandboxes to show, which can become more as the recording grows.
     """
 
     def __init__(
@@ -63,6 +65,7 @@ class Storyboard:
         until: float = inf,
         stage: Mapping[str, Any] | None = None,
         seats: bool = False,
+        only: Callable[[], frozenset[str] | None] = lambda: None,
     ) -> None:
         self._recording = recording
         self._title = title
@@ -71,6 +74,8 @@ class Storyboard:
         self._stage = dict(stage or {})
         self._seats = seats
         self._special = {CLIENT: caller, OUTSIDE: "another client", CLUSTER: "cluster"}
+        self._only = only
+        self._chosen = only()
         self._states = States(recording.first, self._wanted)
         #: When each idle sandbox from before the recording is replaced.
         self._hidden_until: dict[str, float] = {}
@@ -147,6 +152,9 @@ class Storyboard:
 
     def _steps(self, *, live: bool) -> tuple[list[ReplayStep], list[Call], list[str]]:
         """Return all steps in the order of time, their calls, and notes about what is missing."""
+        if (wanted := self._only()) != self._chosen:
+            self._chosen = wanted
+            self._states = States(self._recording.first, self._wanted)
         recorded = list(self._recording.events)
         orders = {id(event): Position(event.at, number) for number, event in enumerate(recorded)}
         events = [event for event in recorded if isinstance(event, Event) and event.kind != MEASURED]
@@ -177,7 +185,11 @@ class Storyboard:
             for one in reports
             if one.phase == "skipped" and self._shown(one.target, one.at)
         }
-        complete = set() if self._recording.truncated else traced - busy
+        complete = dict.fromkeys(() if self._recording.truncated else traced - busy, -inf)
+        if self._chosen is not None:  # their tracing began during the recording
+            for report in reversed(reports):
+                if report.phase in {"started", "delivered"} and sandbox_of(report.target) in complete:
+                    complete[sandbox_of(report.target)] = report.at
         steps = [event_step(event, restart, orders[id(event)], name) for event, restart in chosen]
         steps += [
             event_step(earlier, None, orders[id(event)]._replace(at=earlier.at), name)
@@ -194,6 +206,8 @@ class Storyboard:
     # -- Which sandboxes are shown
 
     def _wanted(self, id: str) -> bool:
+        if self._chosen is not None:
+            return id in self._chosen
         return not self._prefix or id == self._prefix or id.startswith(f"{self._prefix}-")
 
     def _shown(self, lane: str, at: float) -> bool:
@@ -201,10 +215,11 @@ class Storyboard:
         return lane in self._special or (self._wanted(id) and at >= self._hidden_until.get(id, -inf))
 
     def _hide_idle(self, events: Sequence[Event], calls: Iterable[Call]) -> None:
-        if not self._prefix:
+        if not self._prefix and self._chosen is None:
             return
         created = {event.sandbox: event.at for event in reversed(events) if event.kind == "sandbox_created"}
-        self._hidden_until = {id: created.get(id, inf) for id in self._states.first["sandboxes"]}
+        otherwise = inf if self._prefix else -inf  # a chosen sandbox is known to take part
+        self._hidden_until = {id: created.get(id, otherwise) for id in self._states.first["sandboxes"]}
 
         def takes_part(id: str, at: float) -> None:
             if not self._shown(id, at):

@@ -1,0 +1,78 @@
+"""Asks sandboxes to report their messages; see `superlearner.core.message_reports`.
+
+A request expires unless it is renewed, and is never stored, so a client that dies leaves nothing behind. It takes two
+routes. The control plane passes it to every new instance, which so reports from its start. And the transport sends it
+ahead of this client's next message, so that no call waits for the control plane.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Coroutine
+from contextlib import suppress
+from typing import Any
+
+from superlearner.cluster.client.session import Session
+from superlearner.cluster.client.transport import ClusterTransport
+from superlearner.core.snapshot.saved_values import WATCH_SECONDS
+from superlearner.errors import SuperlearnerError
+from superlearner.sandbox.pickling.payload import dumps
+
+#: Seconds between renewals, and the timeout of each.
+_RENEWAL = WATCH_SECONDS / 3
+
+
+class TraceRequests:
+    """One recording's interest in a growing set of sandboxes. All methods run on the session's event loop."""
+
+    def __init__(self, session: Session) -> None:
+        self._transport = session.transport
+        self._renewals: dict[str, asyncio.Task[None]] = {}
+
+    def add(self, sandbox: str) -> None:
+        """Trace a sandbox from this client's next message on."""
+        if sandbox not in self._renewals:
+            self._renewals[sandbox] = asyncio.create_task(self._keep_renewing(sandbox))
+            if isinstance(self._transport, ClusterTransport):
+                self._transport.start_tracing(sandbox)
+
+    async def renew(self, sandbox: str) -> None:
+        """Have the control plane trace a sandbox, which need not exist yet."""
+        await _attempt(self._transport.ask("trace", sandbox=sandbox), _RENEWAL)
+
+    async def _keep_renewing(self, sandbox: str) -> None:
+        while True:
+            await self.renew(sandbox)
+            await asyncio.sleep(_RENEWAL)
+
+    async def catch_up(self, timeout: float) -> None:
+        """Wait until what the sandboxes have reported so far has arrived; give up on each after `timeout` seconds."""
+        await asyncio.gather(
+            *(_attempt(self._flush(sandbox, timeout), timeout) for sandbox in self._renewals)
+        )
+        # The control plane pushes reports on the channel that carries this response.
+        await _attempt(self._transport.ask("hello"), timeout)
+
+    async def _flush(self, sandbox: str, timeout: float) -> None:
+        # In the order in which reports travel: from the host to its node, and from there to the control plane.
+        for verb, method, argument in (
+            ("command", "whereis", "root"),
+            ("instance", "flush_reports", timeout),
+        ):
+            body = dumps(((argument,), {}))
+            await self._transport.request(verb, sandbox, method, body, timeout=timeout, idempotent=True)
+
+    def close(self) -> None:
+        """Let the requests expire."""
+        for sandbox, renewal in self._renewals.items():
+            renewal.cancel()
+            if isinstance(self._transport, ClusterTransport):
+                self._transport.stop_tracing(sandbox)
+        self._renewals.clear()
+
+
+async def _attempt(request: Coroutine[Any, Any, Any], timeout: float) -> None:
+    # The recorded code may have broken any part of the cluster; the replay then lacks those reports.
+    with suppress(SuperlearnerError, TimeoutError):
+        async with asyncio.timeout(timeout):
+            await request
