@@ -28,13 +28,13 @@ def server(arrived, finished):
 
 
 CALM = {
-    "a waiting consumer": lambda at: server(1, 0),
+    "a waiting consumer": lambda _: server(1, 0),
     "queued steps of 15 s": lambda at: server(100, at / 15),
     "a full pipeline": lambda at: server(200 + 5 * at + at % 7, 5 * at),
     "one late burst": lambda at: server(at + (50 if at < 100 else 900), at),
     "1 % of rejected inputs": lambda at: {"answered": 100 * at, "errors": at},
     "one crash": lambda at: {"errors": 5 * (at > 10)},
-    "ignored messages": lambda at: {"queue": 3},
+    "ignored messages": lambda _: {"queue": 3},
 }
 
 

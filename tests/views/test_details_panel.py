@@ -90,7 +90,7 @@ def test_the_charts_follow_the_selection(cluster, dashboard):
 
 def test_a_lost_node_stays_listed_after_it_has_rejoined(cluster, dashboard):
     live = cluster.live_snapshot
-    playback = live_playback(live.snapshot)
+    playback = live_playback(live, live.snapshot)
     cluster.chaos.kill_node("gamma")
     cluster.sleep(20)
     view = playback.update(live, real=False, note="")
@@ -102,7 +102,7 @@ def test_a_lost_node_stays_listed_after_it_has_rejoined(cluster, dashboard):
 def test_the_page_follows_the_simulated_clock(cluster, dashboard):
     live = cluster.live_snapshot
     cluster.sleep(20)
-    view = live_playback(live.snapshot).update(live, real=False, note="")
+    view = live_playback(live, live.snapshot).update(live, real=False, note="")
     assert view["now"] == pytest.approx(live.samples["alpha"][-1]["at"], abs=1)
 
 

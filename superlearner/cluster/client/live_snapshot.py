@@ -6,6 +6,7 @@ import asyncio
 import time
 from collections import deque
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Literal
 
@@ -22,6 +23,8 @@ logger = CellLogger(__name__)
 EVENTS = 400
 #: The delay in seconds before the snapshot is fetched again after a gap in the events.
 _RELOAD = 0.1
+#: Seconds without a message after which the control plane is asked for a sign of life.
+_QUIET = 2.5
 
 
 class LiveSnapshot:
@@ -43,6 +46,22 @@ class LiveSnapshot:
         #: Events that arrived while the snapshot was being fetched.
         self._buffered: list[Event] = []
         self._loading: asyncio.Task[None] | None = None
+        self._is_loaded = False
+        self._probing: asyncio.Task[None] | None = None
+
+    @property
+    def silence(self) -> float:
+        """Seconds since the last message from the control plane; 0 in a simulation, whose clock may stand still."""
+        return time.monotonic() - self.heard_at if self._session.real else 0.0
+
+    @property
+    def is_closed(self) -> bool:
+        """Whether its connection was closed, so that it will never change again."""
+        return self._session.original.closed
+
+    def recent_history(self) -> tuple[ClusterSnapshot, list[Event]] | None:
+        """Fetch an earlier snapshot and the events since; None in a simulation, which the request would advance."""
+        return self._session.ask("recent_history") if self._session.real else None
 
     @property
     def events(self) -> deque[Event]:
@@ -72,19 +91,51 @@ class LiveSnapshot:
         kinds = (None, MEASURED, RECONNECTING, RECONNECTED, ENDED)
         self._subscriptions = [transport.subscribe(self._take, kind) for kind in kinds]
         self._loading = asyncio.create_task(self._load(0.0))
+        if self._session.real:
+            self._start_probing()
         await asyncio.shield(self._loading)
+
+    def _start_probing(self) -> None:
+        if self._probing is None:
+            self.heard_at = time.monotonic()
+            self._session.before_close.append(self._stop_probing)
+        if self._probing is None or self._probing.done():
+            self._probing = asyncio.create_task(self._probe(), name="superlearner-probe")
+
+    async def _stop_probing(self, _keeps_running: bool) -> None:
+        assert self._probing is not None
+        self._probing.cancel()
+        await asyncio.gather(self._probing, return_exceptions=True)
+
+    async def _probe(self) -> None:
+        """Tell a silent control plane from one that has no samples to send, and retry a failed fetch."""
+        while self._watchers and not self.snapshot.ended:
+            if not self._is_loaded:
+                self._reload()
+            elif self.silence > _QUIET:
+                with suppress(SuperlearnerError):
+                    await self._session.transport.ask("status")
+                    self.heard_at = time.monotonic()
+            await asyncio.sleep(1.0)
 
     async def _load(self, delay: float) -> None:
         """Fetch the snapshot, and apply the events that arrive meanwhile."""
         await asyncio.sleep(delay)
-        ask = self._session.transport.ask
+        self._is_loaded = False
         try:
+            ask = self._session.transport.ask
+            run = self.snapshot.run
             self.snapshot = await ask("snapshot")
+            if (
+                self.snapshot.seq < self._log.last_seq and self.snapshot.run != run
+            ):  # its events are numbered from 1 again
+                self._log = EventLog(EVENTS)
             for event in await ask("events", since=self._log.last_seq, newest=EVENTS):
                 self._log.keep(event)
             limit = setting.get("telemetry.samples")
             self.samples = {node: deque(kept, maxlen=limit) for node, kept in (await ask("metrics")).items()}
             self.heard_at = time.monotonic()
+            self._is_loaded = True
         except SuperlearnerError as error:
             logger.debug("superlearner: no snapshot of the cluster: %s", error)
         buffered = self._buffered

@@ -116,8 +116,14 @@ async def install(
     except (OSError, TimeoutError) as error:
         raise_if_expired(address, error, security)
         reason = str(error) or f"timed out after {timeout:g} s"
-        raise ClusterNotFound(f"No Dask scheduler is responding at {address} ({reason}).") from None
+        raise _no_scheduler(address, reason) from None
     return SchedulerAddress(address, security, dashboard)
+
+
+def _no_scheduler(address: str, reason: object) -> ClusterNotFound:
+    error = ClusterNotFound(f"No Dask scheduler is responding at {address} ({reason}).")
+    error.advice = "Check the address, and that the scheduler is running."
+    return error
 
 
 async def uninstall(address: str, security: Security) -> None:
@@ -130,7 +136,7 @@ async def uninstall(address: str, security: Security) -> None:
             refusal = await client.run_on_scheduler(_uninstall)
     except OSError as error:
         raise_if_expired(address, error, security)
-        raise ClusterNotFound(f"No Dask scheduler is responding at {address} ({error}).") from None
+        raise _no_scheduler(address, error) from None
     if refusal is not None:
         raise Unsupported(refusal)
 

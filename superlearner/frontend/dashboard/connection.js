@@ -34,6 +34,8 @@ export class Connection {
     /** @type {Map<string, (answer: object) => void>} The requests that await an answer. */
     this.pending = new Map();
     this.isSelecting = false;
+    /** When a view that seemed late made it ask for the record, by this machine's clock; 0 once that has come. */
+    this.askedAt = 0;
     this.ready = startSubshell(model).catch(console.warn);
     this.listeners = Object.entries({
       "change:view": this.onView,
@@ -77,7 +79,8 @@ export class Connection {
 
   /** A lost connection takes its answers with it. */
   onPast = () => {
-    if (this.model.get("past")) {
+    // A view with `stale` has come from the kernel or the server, which will therefore still answer.
+    if (this.model.get("past") && (this.playback.kernelEnded || !this.model.get("view").stale)) {
       const error = "The connection was lost, so the outcome is unknown. Check before you try again.";
       for (const resolve of this.pending.values()) resolve({ error });
       this.pending.clear();
@@ -96,15 +99,22 @@ export class Connection {
 
   onView = () => {
     if (!this.playback.extend(this.model.get("view"))) this.send({ record: true });
+    else if (this.playback.isBehind && !this.askedAt && !this.model.get("past")) {
+      this.askedAt = Date.now() / 1000;
+      this.send({ record: true });
+    }
   };
 
-  /** @param {{record?: object, page?: string, answer?: string, body?: string}} reply */
-  onReply = ({ record, page, answer = "", body = "" }) => {
+  /** @param {{record?: object, now?: number, page?: string, answer?: string, body?: string}} reply */
+  onReply = ({ record, now, page, answer = "", body = "" }) => {
     const { playback } = this;
     this.pending.get(answer)?.(JSON.parse(body));
     this.pending.delete(answer);
     if (page) save("run.html", "text/html", page);
     if (!record) return;
+    // Views also seem late after either clock was set. A reply cannot precede its request, which bounds the skew.
+    if (now && this.askedAt) playback.skew = Math.max(playback.skew, this.askedAt - now);
+    this.askedAt = 0;
     playback.replace(record);
     if (playback.isLive) playback.advance();
     else playback.go(playback.at);

@@ -1,5 +1,6 @@
 // The list of the selection's events up to the moment that is shown.
 import { button, closest, html, isOutdated } from "../shared/elements.js";
+import { shortNames } from "../shared/names.js";
 import { clock } from "./axis.js";
 import { concerning } from "./keys.js";
 
@@ -56,13 +57,13 @@ export class EventLog {
   /** Inside `draw`, the click handler would keep all the old lines alive. @param {Change[]} group */
   line([first, ...more]) {
     const go = () => this.playback.go(first.at, first.n);
-    const others = more.slice(-MAX_LINES).map(({ say }) => say);
+    const others = more.slice(-MAX_LINES).map(({ say }) => shortNames(say));
     const details = [folded("what it was doing", first.doing), folded(`and ${more.length} more`, others)];
     return html(
       "li",
       { "data-n": first.n, "data-of": more.length },
       button(clock(first.at, 0.001), go, { title: "Go to this event", tabindex: -1 }),
-      html("span", {}, first.say, ...details),
+      html("span", {}, shortNames(first.say), ...details),
     );
   }
 

@@ -6,6 +6,8 @@ import { render } from "./dashboard.js";
 
 const traits = { marks: {}, selected: "", saves: true }, listeners = {}, main = document.querySelector("main");
 const LOST = "The server is not responding. If this persists, restart it with superlearner lab or superlearner serve.";
+// The close code for a token that was removed or has expired, and the milliseconds after which a silent socket is replaced.
+const REFUSED = 1008, SILENT = 30_000;
 let socket, shown = false;
 const tell = (name, content) => { for (const listener of listeners[name] ?? []) listener(content); };
 const model = {
@@ -26,7 +28,7 @@ function hear({ record, now, error, page, ...news }) {
   take(news);
   if (error) lost(error);
   else if (page) tell("msg:custom", { page });
-  else if (record && shown) tell("msg:custom", { record });
+  else if (record && shown) tell("msg:custom", { record, now });
   else if (record) {
     traits.view = { ...traits.view, record, now };
     main.replaceChildren();
@@ -37,13 +39,37 @@ function hear({ record, now, error, page, ...news }) {
 function lost(why) {
   if (!shown) { main.replaceChildren(make("section", { class: "sl-viewer sl-stage" }, make("h2", {}, why))); return; }
   const note = traits.view.state.ended && why !== LOST ? "" : why; // the stage already shows that a cluster has stopped
-  take({ past: why, view: { ...traits.view, changes: [], note }, toolbar: { ...traits.toolbar, buttons: [], armed: null } });
+  take({ past: why, view: { ...traits.view, changes: [], note, stale: "" }, toolbar: { ...traits.toolbar, buttons: [], armed: null } });
 }
 function connect() {
   const address = new URL(`${location.pathname.replace(/\/$/, "")}/live?selected=${encodeURIComponent(traits.selected ?? "")}&shown=${shown || ""}`, location);
-  let told = false;
+  let told = "";
+  let watchdog = 0;
+  const closed = ({ code }) => {
+    clearTimeout(watchdog);
+    socket.onmessage = socket.onclose = null;
+    socket.close();
+    if (code === REFUSED && told) {
+      traits.refusal = told;
+      if (shown) lost("This is the last known state.");
+      return;
+    }
+    if (!told) lost(LOST);
+    setTimeout(connect, 1000);
+  };
+  // A connection that the network has dropped may never report that it is closed.
+  const watch = () => {
+    clearTimeout(watchdog);
+    watchdog = setTimeout(closed, SILENT, {});
+  };
   socket = new WebSocket(address.href.replace(/^http/, "ws"));
-  socket.onmessage = ({ data }) => { const news = JSON.parse(data); told ||= Boolean(news.error); hear(news); };
-  socket.onclose = () => { if (!told) lost(LOST); setTimeout(connect, 1000); };
+  socket.onmessage = ({ data }) => {
+    const news = JSON.parse(data);
+    told ||= news.error;
+    watch();
+    hear(news);
+  };
+  socket.onclose = closed;
+  watch();
 }
 connect();

@@ -1,5 +1,6 @@
 // The top of the dashboard: the headline, the totals, the search and the cluster's actions.
 import { button, html, setText } from "../shared/elements.js";
+import { shortNames } from "../shared/names.js";
 import { METRICS } from "./charts.js";
 import { refill } from "./refill.js";
 import { plural } from "./units.js";
@@ -61,11 +62,19 @@ export class Header {
     return (named.find(([, name]) => name.length === filter.length) ?? named[0])?.[0];
   }
 
+  /** What replaces the headline while the state is not live. */
+  get notice() {
+    const { kernelEnded, model } = this.playback;
+    if (kernelEnded) return "The kernel has stopped.";
+    if (!model.get("past")) return "This view is out of date.";
+    return model.get("refusal") || model.get("view").stale || "The connection is lost. Reconnecting …";
+  }
+
   draw() {
-    const { state, now, isLost, kernelEnded, model } = this.playback;
-    const notice = kernelEnded ? "The kernel has stopped." : "Reconnecting …";
-    const { text, tone, about, until } = isLost && !state.ended ? { text: notice } : state.glance;
-    const shown = text.replace("{left}", `${Math.max(1, Math.ceil((until ?? now) - now))} s`);
+    const { state, now, isLost, model } = this.playback;
+    const isReplaced = model.get("refusal") || (isLost && !state.ended);
+    const { text, tone, about, until } = isReplaced ? { text: this.notice, tone: "wrong" } : state.glance;
+    const shown = shortNames(text).replace("{left}", `${Math.max(1, Math.ceil((until ?? now) - now))} s`);
     refill(this.headline, [shown, about], () => [about ? this.selection.link(about, shown) : shown]);
     this.headline.classList.toggle("bad", tone === "wrong");
     setText(this.status, text.replace(" in {left}", ""));

@@ -12,6 +12,8 @@ const CLOSEST = 0.02;
 export const LONGEST_SPAN = 3600;
 /** Seconds by which the page may run ahead of a simulated clock, which can lag or stand still. */
 const MAX_LEAD = 2;
+/** The age in seconds from which the newest view is not live; one is sent at least every few seconds. */
+const BEHIND = 12;
 /** Milliseconds between two frames. */
 const FRAME = { playing: 50, countdown: 200, idle: 1000 };
 
@@ -69,7 +71,13 @@ export class Playback {
 
   /** Whether it follows a cluster from which no updates arrive. */
   get isLost() {
-    return this.isLive && Boolean(this.model.get("past"));
+    return this.isLive && (Boolean(this.model.get("past")) || this.isBehind);
+  }
+
+  /** Whether the updates from the kernel or the server have stopped, or arrive late. */
+  get isBehind() {
+    const view = this.model.get("view");
+    return view.live && view.now !== undefined && !view.state.ended && this.end - timeOf(view) > BEHIND;
   }
 
   get isCountingDown() {

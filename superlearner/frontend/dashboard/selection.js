@@ -1,5 +1,6 @@
 // What the panel shows: a node, a sandbox or a process of the stage, or one of its own pages.
 import { button, closest } from "../shared/elements.js";
+import { shortNames } from "../shared/names.js";
 import { nodeIn } from "./keys.js";
 
 /** @import { Connection } from "./connection.js" */
@@ -73,7 +74,7 @@ export class Selection {
   }
 
   /** A button that selects something. @param {string} key */
-  link(key, label = nodeIn(key) || key) {
+  link(key, label = nodeIn(key) || shortNames(key)) {
     return button(label, () => this.show(key), { class: "link", "data-focus": key });
   }
 

@@ -94,7 +94,12 @@ export class Toolbar {
   notice() {
     if (this.playback.hasEnded) return "Recorded.";
     if (!this.playback.isLive) return "You are viewing the past. Press Live to return to the present.";
-    return this.connection.model.get("view").note;
+    const { model } = this.connection;
+    if (this.playback.isBehind && !model.get("past")) {
+      const source = model.get("key") ? "kernel" : "server";
+      return `This is the last known state: updates from the ${source} are late. It catches up when they arrive.`;
+    }
+    return model.get("view").note;
   }
 
   /** @param {Action[]} actions */

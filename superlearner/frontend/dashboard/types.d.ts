@@ -39,6 +39,8 @@ export interface View {
   live: boolean;
   real: boolean;
   note: string;
+  /** Replaces the headline while the cluster sends no updates. */
+  stale?: string;
   state: State;
   n: number;
   now?: number;
@@ -105,6 +107,8 @@ export interface Traits {
   };
   selected: string;
   past: string;
+  /** Why the server no longer accepts this page's token. */
+  refusal?: string;
   marks?: StageView["marks"];
   only?: string;
   part?: string;

@@ -112,4 +112,6 @@ class ButtonController:
         )
         # A single sandbox's panel would not show their effect.
         shown = (one for one in offered if self._only is None or one.name not in {"add_node", "rebalance"})
+        if snapshot.cluster.external:  # these would need a local cluster, or start one
+            shown = (one for one in shown if one.name not in {"add_node", "connect"})
         return tuple(replace(one, reason=self._forbids(one) or one.reason) for one in shown)

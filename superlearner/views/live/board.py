@@ -124,7 +124,7 @@ class Board:
             self.resumed()
         snapshot = self._cluster.live_snapshot.snapshot
         self.draw(snapshot)
-        past = "" if snapshot.cluster.control_plane == "running" else self.note
+        past = stale_reason(self._cluster.live_snapshot)
         for view in self._views:
             view.past = past
 

@@ -18,12 +18,14 @@ from superlearner.core.health.samples import CompactSample, compact_sample
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.legacy_journal import rows_for
+from superlearner.core.snapshot.rows import EventWithRows
 from superlearner.errors import MissedEvents, SuperlearnerError
 from superlearner.views.stage.aftermath import Aftermath
 from superlearner.views.stage.layout import TABLES, RowCache, State, stage
 from superlearner.views.stage.lesson_look import with_lesson_look
 from superlearner.views.stage.recent import RecentEvents, lost_its_state, place_of
 from superlearner.views.text import sentences
+from superlearner.views.text.error_text import stale_headline
 from superlearner.views.text.placement import Scores, scores
 
 #: Seconds for which playback pauses on an event that would be too brief to see.
@@ -48,6 +50,8 @@ BURST = 40
 RECORDED = 10_000
 #: The number of past events with which a live record begins.
 BACKFILL = 500
+#: Seconds after which an unchanged view is sent again, so that a browser can tell quiet from silence.
+HEARTBEAT = 3.0
 Change = dict[str, Any]
 #: The time, sandbox and scores of a placement.
 Placed = tuple[float, str | None, Scores]
@@ -141,6 +145,7 @@ class Playback:
             "real": real,
             "live": True,
             "note": note,
+            "stale": stale_headline(live),
             "now": time.time() if real else snapshot.at,
             "state": self.state,
             "n": self.count,
@@ -241,28 +246,47 @@ def _relabel_line(line: dict[str, Any], labels: Mapping[str, str]) -> dict[str, 
 
 
 def has_changed(view: Mapping[str, Any], before: Mapping[str, Any]) -> bool:
-    """Return whether a result of `Playback.update` differs from the previous one.
+    """Return whether a result of `Playback.update` differs from the last one sent, or is due as a heartbeat.
 
     >>> has_changed({"n": 1, "now": 7.0, "changes": []}, {"n": 1, "now": 5.0, "changes": [{"n": 1}]})
     False
     """
     passing = {"changes": (), "samples": (), "placed": (), "now": 0.0}
     fresh = view.get("changes") or view.get("samples") or view.get("placed")
-    return bool(fresh) or {**view, **passing} != {**before, **passing}
+    is_due = abs(view.get("now", 0.0) - before.get("now", 0.0)) >= HEARTBEAT
+    return bool(fresh) or is_due or {**view, **passing} != {**before, **passing}
 
 
-def live_playback(snapshot: ClusterSnapshot, *, only: str | None = None) -> Playback:
-    """Return a record that leads to `snapshot`; for the local cluster, it begins with the journal's last events."""
+def live_playback(live: LiveSnapshot, snapshot: ClusterSnapshot, *, only: str | None = None) -> Playback:
+    """Return a record that leads to `snapshot`, from the local journal, or else from the scheduler's memory."""
     snapshots: list[tuple[Event, ClusterSnapshot]] = []
     with suppress(SuperlearnerError):  # there is no journal
         history = open_history()
         snapshots = list(recent_snapshots(history, BACKFILL))
     if not snapshots or snapshots[-1][1].run != snapshot.run:  # it is another cluster's
-        return Playback(snapshot, only=only)
+        return _remembered(live, snapshot, only)
     known = (one for one in snapshots if one[1].run != snapshot.run or one[1].seq <= snapshot.seq)
     playback = _recorded(known, only) or Playback(snapshot, only=only)
     playback.measure(history.metrics(snapshots[0][0].at))
     return playback
+
+
+def _remembered(live: LiveSnapshot, snapshot: ClusterSnapshot, only: str | None) -> Playback:
+    """Return the record of the events that the control plane remembers, up to `snapshot`."""
+    history = None
+    with suppress(SuperlearnerError):  # the present is still worth showing
+        history = live.recent_history()
+    start, events = history or (snapshot, [])
+
+    def snapshots() -> Iterator[tuple[Event, ClusterSnapshot]]:
+        after = start
+        for event in events:
+            if isinstance(event, EventWithRows) and event.seq <= snapshot.seq:
+                after = after.changed(event.rows, event.seq)
+                if after.run == snapshot.run:
+                    yield event, after
+
+    return _recorded(snapshots(), only) or Playback(snapshot, only=only)
 
 
 def playback_of(history: History) -> dict[str, Any]:

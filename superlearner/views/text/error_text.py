@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import time
-
 from superlearner.cluster.client.live_snapshot import LiveSnapshot
 from superlearner.errors import SuperlearnerError
 from superlearner.views.text.numbers import clock
+from superlearner.views.text.summary import stopped
 
 #: Seconds without an update after which a view is marked as stale; each node sends a sample every 2 s.
 SILENCE = 6.0
@@ -20,16 +19,28 @@ def explain(error: BaseException) -> str:
     return " ".join(filter(None, (error.what(), effect, error.next_step())))
 
 
+def stale_headline(live: LiveSnapshot) -> str:
+    """Return what replaces the headline of a snapshot that is no longer current; empty if nothing does."""
+    if live.snapshot.ended:
+        return ""  # its own headline says so
+    if live.is_closed:
+        return "The connection to the cluster is closed."
+    if live.snapshot.cluster.control_plane == "reconnecting":
+        return "The connection to the scheduler is lost. Reconnecting …"
+    return "The scheduler is not responding." if live.silence > SILENCE else ""
+
+
 def stale_reason(live: LiveSnapshot) -> str:
     """Return why a snapshot may be stale; empty if it is current."""
-    plane = live.snapshot.cluster.control_plane
-    if plane == "ended":
-        return (
-            f"The cluster stopped at {clock(live.snapshot.at)}. Run `superlearner start` to start a new one."
-        )
-    if plane == "reconnecting":
-        return f"This is the last known state: the control plane was lost at {clock(live.snapshot.at)}."
-    silent = time.monotonic() - live.heard_at
-    if live.snapshot.seq and silent > SILENCE:
-        return f"This is the last known state: no update from the control plane for {silent:.0f} s."
+    snapshot = live.snapshot
+    if snapshot.ended:
+        _, advice = stopped(external=snapshot.cluster.external)
+        what = "The connection ended" if snapshot.cluster.external else "The cluster stopped"
+        return f"{what} at {clock(snapshot.at)}. {advice}"
+    if live.is_closed:
+        return "This is the last known state. Connect again for a live view."
+    if snapshot.cluster.control_plane == "reconnecting":
+        return f"This is the last known state: the control plane was lost at {clock(snapshot.at)}."
+    if live.silence > SILENCE:
+        return f"This is the last known state: no update from the control plane for {live.silence:.0f} s."
     return ""

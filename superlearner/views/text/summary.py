@@ -31,9 +31,11 @@ def summarise(state: State, reachable: int, known: int) -> Headline:
         return {"tone": "busy", "text": "No node has joined yet."}
     if not has_quorum(reachable, known):
         remedy = "Restart the lost Dask workers" if state.get("external") else "Check the lost nodes"
+        if state.get("faults"):
+            remedy = "Heal the faults"
         return _wrong(
             f"Only {reachable} of {known} nodes are reachable: no sandbox can start or migrate.",
-            f"{'Heal the faults' if state.get('faults') else remedy}, or wait until more than half of the nodes are back.",
+            f"{remedy}, or wait until more than half of the nodes are back.",
         )
     found = (line for rule in _RULES for line in rule(state))
     again = " again" if state.get("recent", {}).get("trouble") else ""

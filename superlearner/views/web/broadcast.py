@@ -93,13 +93,13 @@ class Broadcast:
             self.cluster = self.cluster or await asyncio.to_thread(self.awaited.blocking)
             live = self.cluster.live_snapshot
             stop = await asyncio.to_thread(live.watch, self._changed.set)
-            self._playback = await asyncio.to_thread(live_playback, live.snapshot)
+            self._playback = await asyncio.to_thread(live_playback, live, live.snapshot)
             try:
                 while self._pages and not self.ended:
                     self._changed.clear()
                     self.update = await asyncio.to_thread(self._draw)
                     self._wake()
-                    if live.snapshot.ended:
+                    if live.snapshot.ended or live.is_closed:  # the pages then reconnect
                         self._end()
                     with suppress(TimeoutError):
                         async with asyncio.timeout(REDRAW_INTERVAL):
@@ -125,13 +125,12 @@ class Broadcast:
     def _draw(self) -> str:
         live = self.cluster.live_snapshot
         note = stale_reason(live)
-        past = "" if live.snapshot.cluster.control_plane == "running" else note
         with self._recording:
             view = self._playback.update(live, real=self.cluster.real, note=note)
-        before = self._traits
-        self._traits = {"view": view, "past": past}
-        same = self.update and past == before["past"] and not has_changed(view, before["view"])
-        return self.update if same else _json(self._traits)
+        if self.update and not has_changed(view, self._traits["view"]):
+            return self.update
+        self._traits = {"view": view, "past": note}
+        return _json(self._traits)
 
     def record(self) -> str:
         """Return the whole run so far as the JSON of a message."""

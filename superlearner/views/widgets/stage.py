@@ -96,10 +96,15 @@ class StageWidget(ViewWidget):
         state: dict[str, Any] = self.view["state"]
         return state
 
+    def _shown(self) -> dict[str, Any]:
+        state = self.state | {"selected": self.selected}
+        stale = self.view.get("stale")
+        return state | {"glance": {"tone": "wrong", "text": stale}} if stale else state
+
     def text(self) -> str:
         """Return the latest state as text."""
         lines = [
-            text(self.state | {"selected": self.selected}),
+            text(self._shown()),
             self.view.get("note"),
             predictions.describe(self.marks),
         ]
@@ -107,7 +112,7 @@ class StageWidget(ViewWidget):
 
     def svg(self) -> str:
         """Return the latest state as an SVG image."""
-        return still(self.state | {"selected": self.selected}, real=self.view["real"])
+        return still(self._shown(), real=self.view["real"])
 
 
 def _charts_of(stage: StageWidget, subject: Any, only: str | None = None) -> SeriesPanel:
@@ -295,7 +300,7 @@ class StageBoard(Board):
             self._cluster.live_snapshot, real=self.real, note=self._note(snapshot), burst=burst
         )
         if asked:
-            self.stage.send({"record": self._playback.as_dict()})
+            self.stage.send({"record": self._playback.as_dict(), "now": view["now"]})
         if first:
             view["record"] = self._playback.as_dict()
         if has_changed(view, self.stage.view):
@@ -318,7 +323,7 @@ class StageBoard(Board):
 
     def _load_history(self, first: ClusterSnapshot) -> None:
         """Load what led to the first snapshot that was drawn. `draw` then adds the events since."""
-        record = live_playback(first, only=self._only)
+        record = live_playback(self._cluster.live_snapshot, first, only=self._only)
         earlier = [] if self.stage.part else record.as_dict()["samples"]
         with self._lock:
             self._with_history = record
