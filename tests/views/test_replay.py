@@ -180,7 +180,7 @@ def test_partition_shows_the_old_owner_stopping_before_failover(cluster):
         cluster.sleep(2)
     view = Storyboard(recording).view()
     assert arrows(view)[2:4] == ["the client → Hall 'buy' lost", "the client → Hall 'buy' again"]
-    state = stage_at(view, "so it suspends its sandboxes")  # reported only after the partition
+    state = stage_at(view, "so its sandboxes are suspended")  # reported only after the partition
     assert state["sandboxes"]["hall"] == {"node": "alpha", "epoch": 1, "status": "suspended"}
     assert "scheduler" in state["nodes"]["alpha"]["cut"]
 

@@ -16,6 +16,8 @@ const FEW = 4;
 const COLUMN = 160;
 const RIFT = 40;
 const HEIGHT = 420;
+/** The pixels of a node that shows only its name and status. */
+const VACANT = 110;
 
 /** @type {(state: State, view: View) => Part} */
 export function clusterPicture(state, view) {
@@ -35,18 +37,28 @@ export function clusterPicture(state, view) {
   ]);
   const ends = sides.length === 1 && rows === 1 ? names : [];
   const wires = [...migrations(frame, ends), ...faultyLinks(frame, ends)];
-  return part("cluster", [
-    part(joined(["sides", sides.length > 1 && "split", isStacked && "stacked"], " "), drawn),
-    wires.length && part("columns wires", wires, { key: "wires", style: `--columns:${ends.length || 1}` }),
-    ...sharedStores(frame),
-    unplaced(
-      frame,
-      ids.filter((id) => !entry(state.nodes, state.sandboxes[id].node ?? "")),
-    ),
-    view.filter &&
-      !ids.some((id) => matches(frame, id)) &&
-      part("remark", `No sandbox or process matches “${view.filter}”.`),
-  ]);
+  return part(
+    "cluster",
+    [
+      part(joined(["sides", sides.length > 1 && "split", isStacked && "stacked"], " "), drawn),
+      wires.length && part("columns wires", wires, { key: "wires", style: `--columns:${ends.length || 1}` }),
+      ...sharedStores(frame),
+      unplaced(
+        frame,
+        ids.filter((id) => !entry(state.nodes, state.sandboxes[id].node ?? "")),
+      ),
+      view.filter &&
+        !ids.some((id) => matches(frame, id)) &&
+        part("remark", `No sandbox or process matches “${view.filter}”.`),
+    ],
+    { style: columnWidths(state, ends) },
+  );
+}
+
+/** In a single row of nodes, vacant ones leave their width to the others. @type {(state: State, row: string[]) => string | undefined} */
+function columnWidths({ vacant = [] }, row) {
+  const widths = row.map((name) => (vacant.includes(name) ? `${VACANT}px` : "minmax(0,1fr)"));
+  return new Set(widths).size > 1 ? `--widths:${widths.join(" ")}` : undefined;
 }
 
 /** @param {State} state */

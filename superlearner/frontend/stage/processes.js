@@ -1,6 +1,7 @@
 // A sandbox's supervision tree: a pill for each worker, and a box for each supervisor.
 import { caption, part, selectable } from "./patch.js";
 import { entry, processesOf, shows } from "./state.js";
+import { brackets } from "./ties.js";
 import { joined, NOTES, PREDICTIONS } from "./words.js";
 
 /** @import { Optional, Part } from "./patch.js" */
@@ -14,6 +15,8 @@ const MAX_CELLS = 800;
 /** @type {(frame: Frame, id: string) => Part[]} */
 export function processTree(frame, id) {
   const all = processesOf(frame.state, id);
+  const roots = all.filter(({ key }) => key === `${id}/`);
+  const tiesAt = brackets(frame.state.ties ?? [], all.length > MANY ? [] : roots.flatMap(keysFrom));
 
   /** @type {(branch: Branch) => Part[]} */
   function draw(branch) {
@@ -24,14 +27,21 @@ export function processTree(frame, id) {
         : branch.children.flatMap(draw);
     if (branch.row.type === "supervisor" && !shows(frame.state, "supervisors")) return below;
     return [
-      part("subtree", [process(frame, id, branch), below.length && part("children", below)], {
-        key: branch.key,
-      }),
+      part(
+        "subtree",
+        [process(frame, id, branch, tiesAt(branch.key)), below.length && part("children", below)],
+        {
+          key: branch.key,
+        },
+      ),
     ];
   }
 
-  return all.filter(({ key }) => key === `${id}/`).flatMap(draw);
+  return roots.flatMap(draw);
 }
+
+/** @type {(branch: Branch) => string[]} */
+const keysFrom = ({ key, children }) => [key, ...children.flatMap(keysFrom)];
 
 /** @type {(frame: Frame, branch: Branch, shape: string, content: Optional[] | string, prediction?: string) => Part} */
 function shaped({ chosen }, { key, row }, shape, content, prediction) {
@@ -64,8 +74,8 @@ function cells(frame, leaves) {
   ]);
 }
 
-/** @type {(frame: Frame, id: string, branch: Branch) => Part} */
-function process(frame, id, branch) {
+/** @type {(frame: Frame, id: string, branch: Branch, ties?: Optional) => Part} */
+function process(frame, id, branch, ties) {
   const { name, status, value, was, type, strategy, restarts, mailbox } = branch.row;
   const isAlive = status === "up" || status === "suspended";
   const prediction = PREDICTIONS[entry(entry(frame.marks, id), name) ?? ""];
@@ -82,6 +92,7 @@ function process(frame, id, branch) {
   const content = [part("name", name), caption("value", shown)];
   return part("process", [
     shaped(frame, branch, type === "supervisor" ? "supervisor" : "pill", content, prediction?.[1]),
+    ties,
     caption(status === "died" ? "remark alarm" : "remark", remark),
     caption("remark yours", prediction?.join(" ")),
   ]);

@@ -80,6 +80,15 @@ export interface Link {
   text: string;
 }
 
+/** A link between two processes, or a monitor that `source` has on `target`. */
+export interface Tie {
+  kind: "link" | "monitor";
+  source: string;
+  target: string;
+  /** One of them has exited. */
+  broken: boolean;
+}
+
 export interface Callers {
   waiting?: number;
   since?: number | null;
@@ -102,6 +111,9 @@ export interface State {
   reach?: [reachable: number, known: number];
   sides?: Side[];
   links?: Link[];
+  ties?: Tie[];
+  /** The nodes that stay empty throughout a replay. */
+  vacant?: string[];
   /** See `superlearner.views.stage.captions`. */
   layers?: string[];
   labels?: Record<string, string>;

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 _TREES = ("supervisors",)
 _FAILOVER = ("checkpoints", "callers", "registry", "epochs")
-#: By lesson, or by lesson and question. All other lessons show every layer.
+#: By lesson, or by lesson and question. All other lessons show every layer. ``seats`` keeps the seat map of a run in
+#: which no sale went wrong, because that is the answer.
 _LAYERS = {
     "01_a_process_that_dies": _TREES,
     "01_a_process_that_dies/program": (*_TREES, "checkpoints"),
@@ -15,11 +16,13 @@ _LAYERS = {
     "05_storm_and_alarm": _TREES,
     "06_memory_that_survives": ("checkpoints", "callers"),
     "06_memory_that_survives/crash": (*_TREES, "checkpoints", "callers"),
+    "06_memory_that_survives/twice": ("checkpoints", "callers", "seats"),
     "07_names_not_handles": _FAILOVER,
     "07_names_not_handles/note": _TREES,
     "07_names_not_handles/thanks": _TREES,
     "08_where_should_it_live": ("placement",),
     "09_moving_house": _FAILOVER,
+    "09_moving_house/drain": (*_FAILOVER, "seats"),
     "09_moving_house/file": ("callers", "registry"),
     "10_slow_is_not_dead": (*_FAILOVER, "leases"),
     "10_slow_is_not_dead/late": ("callers", "epochs", "leases"),

@@ -1,10 +1,10 @@
-"""Which customers hold which seat, judging only by the replies that they got."""
+"""Which customers hold which seat, judging by the replies that they got."""
 
 from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import groupby
 
@@ -32,6 +32,8 @@ class SeatMap:
     """
 
     tickets: Mapping[int, int]
+    #: The seats that the hall is known to have sold, but for which nobody has a ticket.
+    unconfirmed: Sequence[int] = ()
 
     @classmethod
     def of(cls, replies: Iterable[object]) -> SeatMap:
@@ -47,23 +49,28 @@ class SeatMap:
         """Return the numbers of tickets and seats."""
         if not self.tickets:
             return "No tickets yet"
-        return f"{count(sum(self.tickets.values()), 'ticket')} for {count(len(self.tickets), 'seat')}"
+        return f"{count(sum(self.tickets.values()), 'ticket')} for {count(len(self.tickets) + len(self.unconfirmed), 'seat')}"
 
     def verdict(self) -> str:
-        """Return a sentence that names the oversold seats."""
-        seats = self.oversold
-        if not seats:
-            return "No seat was sold twice."
-        how_often = "twice" if max(self.tickets.values()) == 2 else "more than once"
-        subject = f"Seat {seats[0]} was" if len(seats) == 1 else f"Seats {_ranges(seats)} were"
-        return f"{subject} sold {how_often}."
+        """Name the seats that are oversold or unconfirmed."""
+        sentences = []
+        if self.oversold:
+            how_often = "twice" if max(self.tickets.values()) == 2 else "more than once"
+            sentences.append(f"{_were(self.oversold)} sold {how_often}.")
+        if self.unconfirmed:
+            sentences.append(f"{_were(self.unconfirmed)} sold, but not confirmed to a customer.")
+        return " ".join(sentences) or "No seat was sold twice."
 
     def text(self) -> str:
         """Return the text version of a picture of the seats."""
         return f"{self.summary()}. {self.verdict()}"
 
 
-def _ranges(seats: list[int]) -> str:
+def _were(seats: Sequence[int]) -> str:
+    return f"Seat {seats[0]} was" if len(seats) == 1 else f"Seats {_ranges(seats)} were"
+
+
+def _ranges(seats: Sequence[int]) -> str:
     """Abbreviate sorted numbers.
 
     >>> _ranges([1, 2, 3, 4, 7, 8]), _ranges([5, 6, 7])

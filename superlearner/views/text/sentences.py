@@ -190,7 +190,7 @@ SENTENCES: dict[str, Row] = {
         "Node {node} resumed heartbeats before its lease expired.",
         "Heartbeats from {node} resume before its lease expires.",
     ),
-    "node_suspended": (NOTE, "The lease of {node} has expired, so it suspends its sandboxes."),
+    "node_suspended": (NOTE, "The lease of {node} has expired, so its sandboxes are suspended."),
     "node_resumed": (
         OK,
         "Node {node} resumed its sandboxes, which were suspended while its lease was expired.",
