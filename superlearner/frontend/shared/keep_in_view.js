@@ -9,7 +9,7 @@ const INTERVAL = 50;
 const GRACE = 1500;
 /** Milliseconds after a cell has finished in which its views may still be loading. */
 const LOADING = 15_000;
-const VIEWS = ".sl-viewer, .sl-panel, .sl-board, .sl-chart, .sl-choices";
+const VIEWS = ".sl-viewer, .sl-panel, .sl-board, .sl-chart, .sl-choices, .sl-verdict";
 const JUST_RUN = ".jp-mod-active, :has(+ .jp-mod-active)";
 /** Marks a cell whose reader has moved on since running it. It is in the DOM because several bundles read it. */
 const RELEASED = "data-sl-released";
@@ -35,7 +35,10 @@ function reveal(picture, last = picture) {
   const box = picture.getBoundingClientRect();
   const forPicture = Math.max(forCell, last.getBoundingClientRect().bottom + MARGIN - viewport.bottom);
   // Of a picture that is higher than the window, the top matters most.
-  const distance = box.height ? Math.min(forPicture, box.top - viewport.top) : forPicture;
+  let distance = box.height ? Math.min(forPicture, box.top - viewport.top) : forPicture;
+  // And a verdict matters more than the picture below it.
+  const verdict = cell.querySelector(".sl-verdict")?.getBoundingClientRect();
+  if (verdict?.height) distance = Math.min(distance, verdict.top - MARGIN - viewport.top);
   if (Math.abs(distance) > 1) scroller.scrollTop += distance;
 }
 
@@ -47,7 +50,7 @@ export function keepInView(picture, moving) {
   let until = performance.now() + GRACE;
   const timer = setInterval(() => {
     if (moving() && picture().isConnected) until = performance.now() + GRACE;
-    reveal(picture());
+    if (picture().clientHeight) reveal(picture()); // it may be folded
     if (performance.now() > until) stop();
   }, INTERVAL);
   const stop = () => {
@@ -110,11 +113,11 @@ export function followExecution(cell) {
 }
 
 /**
- * Scroll to a replay that the reader has just opened in a panel, unless they are adjusting its controls.
+ * Scroll to a replay that the reader has just unfolded, or opened in a panel, unless they are adjusting its controls.
  * @param {Element} picture
  */
 export function revealInPanel(picture) {
-  const panel = picture.closest(".sl-panel:is(:hover, :focus-within)");
+  const panel = picture.closest(":is(.sl-panel, .sl-folded):is(:hover, :focus-within)");
   if (panel && !panel.querySelector(":is(.widget-slider, .widget-dropdown, .widget-checkbox):focus-within")) {
     picture.scrollIntoView({ block: "nearest" });
   }

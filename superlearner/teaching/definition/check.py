@@ -428,6 +428,8 @@ class Verdict:
     label: str = ""
     #: See `Observation`. They are shown in place of `message` and `line`, which repeat the first one.
     findings: tuple[Finding, ...] = ()
+    #: The part of `message` that explains an experiment's outcome.
+    why: str = ""
 
 
 def title_of(question: Question) -> str:

@@ -253,18 +253,18 @@ def compare(
             f"What happened: {result} It is not judged without a prediction: "
             "next time, choose an answer above before you run this cell."
         )
-        return Verdict(prediction.id, "not tried", text, tuple(evidence), changed=changed)
+        return Verdict(prediction.id, "not tried", text, tuple(evidence), changed=changed, why=why)
     if predicted_at is not None and predicted_at > known_at(evidence):
         text = (
             f"What happened: {result} You chose afterwards, so it does not count as a prediction. Run this step "
             "again, and choose before anything breaks."
         )
-        return Verdict(prediction.id, "not tried", text, tuple(evidence), changed=changed)
+        return Verdict(prediction.id, "not tried", text, tuple(evidence), changed=changed, why=why)
     if choice == predicted:
         text = f"As you predicted. {result}"
-        return Verdict(prediction.id, "passed", text, tuple(evidence), changed=changed)
+        return Verdict(prediction.id, "passed", text, tuple(evidence), changed=changed, why=why)
     text = f"You predicted: {as_sentence(prediction.choices[predicted])} What happened: {result}"
-    return Verdict(prediction.id, "wrong", text, tuple(evidence), changed=changed)
+    return Verdict(prediction.id, "wrong", text, tuple(evidence), changed=changed, why=why)
 
 
 def as_sentence(text: str) -> str:

@@ -74,6 +74,18 @@ def choice_buttons(
     return widgets.VBox(rows, layout=widgets.Layout(margin="4px 0")).add_class("sl-choices")
 
 
+def as_outputs(data: Mapping[str, Any]) -> tuple[dict[str, Any], ...]:
+    """Return a MIME bundle as the ``outputs`` of an ``Output`` widget."""
+    return ({"output_type": "display_data", "data": data, "metadata": {}},)
+
+
+def output_widget(data: Mapping[str, Any] | None) -> Any:
+    """Return an ``Output`` that shows a MIME bundle from the start: an update while the cell runs can hang VS Code."""
+    import ipywidgets as widgets
+
+    return widgets.Output(outputs=() if data is None else as_outputs(data))
+
+
 def with_actions(html: str, actions: Mapping[str, Callable[[], Any]], first: Any = None) -> Any | None:
     """Return a widget with `html`, a button for each action, and the last action's result, initially `first`.
 
@@ -85,9 +97,7 @@ def with_actions(html: str, actions: Mapping[str, Callable[[], Any]], first: Any
         return None
     if not actions:
         return None
-    returned = widgets.Output()
-    if first is not None:
-        returned.append_display_data(first)
+    returned = output_widget(None if first is None else first._repr_mimebundle_())
 
     def pressed(action: Callable[[], Any]) -> None:
         returned.outputs = ()
@@ -122,7 +132,7 @@ def folded(title: str, content: Any) -> Any:
         button.description = f"{'Hide' if opens else 'Show'}: {title}"
 
     button.on_click(toggle)
-    return widgets.VBox([button, body])
+    return widgets.VBox([button, body]).add_class("sl-folded")
 
 
 def paged(questions: list[Any | None]) -> Any | None:

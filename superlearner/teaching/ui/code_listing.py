@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from superlearner.core.checking.protocol_trace import TracedCall, TracedSource
 from superlearner.teaching.grading.traced_run import TracedRun
-from superlearner.teaching.ui.feedback import Shown
+from superlearner.teaching.ui.feedback import THEME, Shown
 from superlearner.views.text.numbers import count
 
 #: The most calls that are listed, and the most characters of a value.
@@ -36,7 +36,7 @@ def with_listing(shown: Shown, run: TracedRun, written: Collection[str]) -> Show
     text = "\n".join([shown.text, _TITLE, indent("\n".join([legend, *lines]), "  ")])
     code = "".join(map(_html_line, lines))
     html = (
-        f"<div style='margin:.4em 1.2em'><b>{_TITLE}</b><div style='opacity:.85'>{legend}</div>"
+        f"<div style='padding:.4em 1.2em;{THEME}'><b>{_TITLE}</b><div style='opacity:.85'>{legend}</div>"
         f"<pre style='{_STYLE}'>{code}</pre></div>"
     )
     return Shown(text, shown.html + html)

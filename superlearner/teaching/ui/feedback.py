@@ -49,6 +49,10 @@ _PLAIN = "#3f6fb5"
 _PREDICTED = {"passed": WORDS["true"], "wrong": WORDS["false"], "not tried": "not judged"}
 _RECALLED = {"passed": "remembered", "wrong": "not remembered"}
 _SCROLLED = "max-height:14em;overflow:auto;margin:.2em 0"
+#: Always both: VS Code gives Jupyter's variables their light values, even where its own background is dark.
+THEME = "color:var(--jp-content-font-color1, inherit);background:var(--jp-layout-color0, transparent)"
+#: The class by which ``frontend/shared/keep_in_view.js`` keeps a verdict in the window.
+_VERDICT = "sl-verdict"
 _LINE = "Your line:"
 _COSTS = "Costs, lower is better"
 _MODULE = "superlearner.errors."
@@ -63,6 +67,9 @@ class Shown:
     verdict: Verdict | None = None
     #: Replaces the HTML where widgets are available.
     widget: Any = None
+    #: A verdict's HTML in two parts, so that buttons or a picture can follow its outcome and reason.
+    lead: str = ""
+    details: str = ""
 
     @property
     def outcome(self) -> str | None:
@@ -170,14 +177,35 @@ def show_verdict(
     )
     if costs:
         body += _html_lines(f"{_COSTS} ({origin(real)}):", [("", "yours", "worked solution"), *costs])
-    body += _html_lines(heading, recorded)
-    body += "".join(f"<div style='opacity:.85'>{escape(one.heading)} (see below).</div>" for one in debugged)
-    body += image
-    body += "".join(_html_lines(escape(about), steps) for about, steps in traces.items())
+    details = "".join(
+        f"<div style='opacity:.85'>{escape(one.heading)} (see below).</div>" for one in debugged
+    )
+    details += image
+    details += "".join(_html_lines(escape(about), steps) for about, steps in traces.items())
     if printed:
-        body += f"<div style='opacity:.85'>{in_run}</div><pre style='{_SCROLLED}'>{escape(printed)}</pre>"
-    body += "".join(f"<p style='margin:.4em 0;opacity:.85'>{escape(remark)}</p>" for remark in remarks)
-    return Shown("\n".join(lines), _box(colour, f"{badge} <b>{escape(title)}</b>", body), verdict)
+        details += f"<div style='opacity:.85'>{in_run}</div><pre style='{_SCROLLED}'>{escape(printed)}</pre>"
+    details += "".join(map(_remark, remarks))
+    if recorded:
+        details += folded_html(heading.removesuffix(":"), _html_lines("", recorded))
+
+    head = f"{badge} <b>{escape(title)}</b>"
+    whole = _box(colour, head, body + details, _VERDICT)
+    if verdict.why:  # the learner has just answered the question, so two lines suffice
+        happened, why, advice = verdict.message.rpartition(verdict.why)
+        head = f"{badge} <b>{escape(happened.strip())}</b>"
+        body = f"<div>{escape(why)}</div>"
+        details = _remark(advice.strip()) + details
+    lead = _box(colour, head, body, _VERDICT)
+    return Shown("\n".join(lines), whole, verdict, lead=lead, details=details and _box(colour, "", details))
+
+
+def _remark(text: str) -> str:
+    return text and f"<p style='margin:.4em 0;opacity:.85'>{escape(text)}</p>"
+
+
+def folded_html(title: str, html: str) -> str:
+    """Return HTML that is hidden until its title is selected."""
+    return f"<details><summary style='cursor:pointer;display:list-item'>{escape(title)}</summary>{html}</details>"
 
 
 def debugger_verdict(
@@ -300,7 +328,7 @@ def _asked(call: Operation, caller: str) -> str:
 
 def _inline(text: str) -> str:
     """Escape a lesson's text, and format backticks as code."""
-    return re.sub(r"`([^`]+)`", r"<code>\1</code>", escape(text))
+    return re.sub(r"`([^`]+)`", r"<code style='color:inherit'>\1</code>", escape(text))
 
 
 def _html_lines(heading: str, lines: list[tuple[str, str, str]]) -> str:
@@ -318,8 +346,6 @@ def _html_lines(heading: str, lines: list[tuple[str, str, str]]) -> str:
     )
 
 
-def _box(colour: str, head: str, body: str) -> str:
-    return (
-        f"<div style='border-left:4px solid {colour};padding:.4em .9em;margin:.4em 0;line-height:1.5;"
-        f"color:var(--jp-content-font-color1, inherit)'>{head}{body}</div>"
-    )
+def _box(colour: str, head: str, body: str, kind: str = "sl-note") -> str:
+    style = f"border-left:4px solid {colour};padding:.4em .9em;margin:.4em 0;line-height:1.5;{THEME}"
+    return f"<div class='{kind}' style='{style}'>{head}{body}</div>"

@@ -10,6 +10,7 @@ import ipywidgets
 import traitlets
 
 from superlearner._util.assets import asset
+from superlearner.teaching.ui.choices import as_outputs, output_widget
 from superlearner.teaching.ui.replay import replace_widget
 from superlearner.views.text.error_text import explain
 
@@ -32,14 +33,11 @@ def progress_buttons(
 ) -> Any:
     """Return the HTML `table` with the two buttons below it; an import refreshes the table."""
     # Unlike an HTML widget, an Output lets JupyterLab resolve the links to the lessons.
-    shown = ipywidgets.Output()
+    shown = output_widget({"text/html": table()})
     status = ipywidgets.Label()
     upload = ipywidgets.FileUpload(
         description="Import progress", accept=".csv,.json", layout={"width": "auto"}
     )
-
-    def refresh() -> None:
-        shown.outputs = ({"output_type": "display_data", "data": {"text/html": table()}, "metadata": {}},)
 
     def uploaded(change: Any) -> None:
         for file in change.new:
@@ -47,9 +45,8 @@ def progress_buttons(
                 status.value = f"Imported {file.name}: {load(bytes(file.content))} done."
             except Exception as error:  # a callback's exception would only reach the log console
                 status.value = explain(error)
-            refresh()
+            shown.outputs = as_outputs({"text/html": table()})
 
-    refresh()
     upload.observe(uploaded, "value")
     buttons = ipywidgets.HBox([DownloadButton("Download progress", "progress.csv", export), upload])
     return replace_widget("course map", ipywidgets.VBox([shown, buttons, status]))

@@ -14,6 +14,7 @@ from superlearner.errors import InvalidSpec
 from superlearner.teaching.definition.check import Puzzle
 from superlearner.teaching.definition.exercise_script import run_source
 from superlearner.teaching.learner.progress import Entry, Progress
+from superlearner.teaching.ui.choices import as_outputs, output_widget
 from superlearner.teaching.ui.feedback import Shown, show_note
 from superlearner.teaching.ui.replay import replace_widget
 from superlearner.testing.network.run import NetworkRun
@@ -57,8 +58,7 @@ class PuzzleControls(RunControls):
         self._hints = 0
         self._best = context.entries().get(puzzle.id, Entry()).best_steps
         #: The code and, once the puzzle is solved, the fix. An HTML widget would not highlight them.
-        self.text = ipywidgets.Output()
-        self._write_text()
+        self.text = output_widget(self._text())
 
     def offers(self) -> dict[str, Any]:
         """Return the puzzle's buttons and the lines above them."""
@@ -99,7 +99,7 @@ class PuzzleControls(RunControls):
             return remark
         steps = len(self.run.steps)
         self._best = min(steps, self._best or steps)
-        self._write_text()
+        self.text.outputs = as_outputs(self._text())
         return self._context.save(progress.solved, puzzle.id, steps) or remark
 
     def _banner(self) -> list[tuple[str, str]]:
@@ -123,7 +123,7 @@ class PuzzleControls(RunControls):
         shown = hints[: self._hints]
         return [goal, *(("earlier", hint) for hint in shown[:-1]), *(("hint", hint) for hint in shown[-1:])]
 
-    def _write_text(self) -> None:
+    def _text(self) -> dict[str, str]:
         puzzle = self._puzzle
         code = self._puzzle.source()
         text = f"<details><summary>The code</summary>\n\n```python\n{code}```\n\n</details>"
@@ -133,9 +133,7 @@ class PuzzleControls(RunControls):
             lines = difflib.unified_diff(code.splitlines(), puzzle.source(fixed=True).splitlines(), n=1)
             diff = "\n".join("..." if line.startswith("@@") else line for line in list(lines)[3:])
             text += f"\n\n{puzzle.incident}\n\n**The fix.** {puzzle.why}\n\n```diff\n{diff}\n```"
-        self.text.outputs = (
-            {"output_type": "display_data", "data": {"text/markdown": text}, "metadata": {}},
-        )
+        return {"text/markdown": text}
 
 
 def show_puzzle(puzzle: Puzzle, context: LessonProgress) -> Shown:

@@ -14,6 +14,7 @@ import ipywidgets
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.definition.notebook import render
 from superlearner.teaching.learner.notebook_copies import fresh_copy, notebook_folder, offer_names
+from superlearner.teaching.ui.choices import as_outputs, output_widget
 from superlearner.views.text.error_text import explain
 
 LABEL = "Get a fresh copy of this lesson"
@@ -33,6 +34,15 @@ def _newer_version(lesson: Lesson) -> Path | None:
     return offers[-1] if offers else None
 
 
+def _note(text: str, copy: Path | None = None) -> dict[str, str]:
+    """Return `text`, with a link that JupyterLab resolves from the place of this notebook and opens in a tab."""
+    link = f' <a href="{quote(copy.name)}" target="_blank">{escape(copy.name)}</a>' if copy else ""
+    return {
+        "text/html": f'<span style="opacity:.85">{escape(text)}{link}</span>',
+        "text/plain": f"{text} {copy}" if copy else text,
+    }
+
+
 class ResetButton(ipywidgets.VBox):  # type: ignore[misc]
     """A button that puts a fresh copy of a lesson next to this notebook, and links to it."""
 
@@ -41,12 +51,12 @@ class ResetButton(ipywidgets.VBox):  # type: ignore[misc]
         self._copy: Path | None = None
         self.button = ipywidgets.Button(description=LABEL, icon="refresh", layout={"width": "auto"})
         self.button.on_click(self._press)
-        self._outcome = ipywidgets.Output()
-        super().__init__([self.button, self._outcome], layout={"align_items": "flex-start"})
         if offer := _newer_version(lesson):
-            self._show("This lesson has been updated. Your work was kept, and the new version is in", offer)
+            note = _note("This lesson has been updated. Your work was kept, and the new version is in", offer)
         else:
-            self._show("The copy is saved next to this notebook, which is not changed.")
+            note = _note("The copy is saved next to this notebook, which is not changed.")
+        self._outcome = output_widget(note)
+        super().__init__([self.button, self._outcome], layout={"align_items": "flex-start"})
 
     def text(self) -> str:
         """Return what is shown as text."""
@@ -66,13 +76,7 @@ class ResetButton(ipywidgets.VBox):  # type: ignore[misc]
         self._show("Your fresh copy:", self._copy)
 
     def _show(self, text: str, copy: Path | None = None) -> None:
-        """Show `text`, with a link that JupyterLab resolves from the place of this notebook and opens in a tab."""
-        link = f' <a href="{quote(copy.name)}" target="_blank">{escape(copy.name)}</a>' if copy else ""
-        data = {
-            "text/html": f'<span style="opacity:.85">{escape(text)}{link}</span>',
-            "text/plain": f"{text} {copy}" if copy else text,
-        }
-        self._outcome.outputs = ({"output_type": "display_data", "data": data, "metadata": {}},)
+        self._outcome.outputs = as_outputs(_note(text, copy))
 
     def _repr_mimebundle_(self, **kwargs: Any) -> dict[str, Any]:
         return {**super()._repr_mimebundle_(**kwargs), "text/plain": self.text()}
