@@ -13,6 +13,7 @@ from superlearner._util.os_compat import shell
 from superlearner._util.os_compat.streams import prepare_output, raise_if_pipe_closed
 from superlearner._util.terminal_text import printable
 from superlearner.cli.output import echo, print_json
+from superlearner.cluster.client.sandbox_output import own_program
 from superlearner.errors import SuperlearnerError, did_you_mean
 from superlearner.setting import malformed_file
 
@@ -91,7 +92,8 @@ class Commands(click.Group):
         ``SUPERLEARNER_DEBUG=1`` shows the traceback instead.
         """
         try:
-            return super().invoke(ctx)
+            with own_program():
+                return super().invoke(ctx)
         except KeyboardInterrupt:
             raise SystemExit(130) from None
         except click.ClickException as error:

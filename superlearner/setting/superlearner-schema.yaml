@@ -93,6 +93,10 @@ properties:
         description: >-
           Whether a running notebook cell shows what is printed by the sandboxes that its kernel has created or called.
           A change takes effect immediately.
+      script-output:
+        type: boolean
+        description: >-
+          Whether a script's standard error shows what is printed by the sandboxes that it has declared.
       telemetry:
         type: object
         additionalProperties: false

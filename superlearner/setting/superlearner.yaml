@@ -23,6 +23,7 @@ superlearner:
   store-lease: 20
   dashboard: false
   notebook-output: true
+  script-output: true
   telemetry:
     interval: 2.0
     samples: 100

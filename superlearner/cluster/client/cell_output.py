@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
-import codecs
+import asyncio
 import re
 import threading
 import time
 from collections import Counter
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from typing import Literal, Protocol
+from collections.abc import Awaitable
+from contextlib import suppress
 from weakref import WeakKeyDictionary
 
 from superlearner import setting
 from superlearner._util.running_cell import Cell, cells, in_running_cell
+from superlearner.cluster.client.sandbox_output import Followed, SandboxOutput
+from superlearner.cluster.client.sandbox_output import hidden as hidden
 
 #: Maximum characters that one cell shows of one sandbox, and of all together.
 MAX_PER_SANDBOX = 20_000
@@ -24,19 +25,6 @@ MAX_OVERWRITTEN = 2_000_000
 GRACE = 1.0
 #: A line, or the beginning of one. Progress bars end theirs with a carriage return.
 _LINE = re.compile(r"[^\r\n]*(?:\r\n|\r|\n)|[^\r\n]+")
-
-#: The open `hidden` blocks. They apply to all threads, since output arrives on those of the connections.
-_hidden: list[str] = []
-
-
-@contextmanager
-def hidden(sandboxes: Literal["all", "traced"]) -> Iterator[None]:
-    """Show no output of these sandboxes during the block, because the caller presents it in its own way."""
-    _hidden.append(sandboxes)
-    try:
-        yield
-    finally:
-        _hidden.remove(sandboxes)
 
 
 class CellText:
@@ -68,6 +56,7 @@ class CellText:
         shown = []
         for match in _LINE.finditer(output):
             if (room := self.room(sandbox)) < 0:
+                self._omit(sandbox, output[match.start() :])
                 break
             if self._unfinished is not None and self._unfinished != sandbox:
                 # The progress bars of several sandboxes share one line, as in a terminal.
@@ -80,16 +69,23 @@ class CellText:
             self._total += size
             self._line_size += size
             if size > room:
-                whose = "all sandboxes" if self._total > MAX_PER_CELL else sandbox
-                line = (
-                    f"{line[:room]}...\nsuperlearner: this cell omits further output of {whose}. "
-                    f"For the latest, use print(cluster.sandbox({sandbox!r}).logs()).\n"
-                )
+                line = self._cut(sandbox, line, room)
             shown.append(line)
-            self._unfinished = sandbox
+            self._unfinished = sandbox if line else None
             if line.endswith(("\n", "\r")):
                 self._end_line(sandbox, line[-1])
         return "".join(shown)
+
+    def _cut(self, sandbox: str, line: str, room: int) -> str:
+        """Return what is shown for the first line that does not fit."""
+        whose = "all sandboxes" if self._total > MAX_PER_CELL else sandbox
+        return (
+            f"{line[:room]}...\nsuperlearner: this cell omits further output of {whose}. "
+            f"For the latest, use print(cluster.sandbox({sandbox!r}).logs()).\n"
+        )
+
+    def _omit(self, sandbox: str, output: str) -> None:
+        """Note output that follows that line."""
 
     def _end_line(self, sandbox: str, ending: str) -> None:
         self._is_redrawn = ending == "\r"
@@ -106,52 +102,16 @@ _texts: WeakKeyDictionary[Cell, CellText] = WeakKeyDictionary()
 _lock = threading.RLock()
 
 
-class _Followed:
-    def __init__(self, *, is_traced: bool) -> None:
-        self.since = time.monotonic()
-        self.is_traced = is_traced
-        self.decode = codecs.getincrementaldecoder("utf-8")(errors="replace").decode
+class CellOutput(SandboxOutput):
+    """Shows the output of the sandboxes that one session of a kernel follows."""
 
-
-class Streams(Protocol):
-    """Fetches output from nodes in other processes; see `OutputStreams`."""
-
-    def open_soon(self, sandbox: str) -> None:
-        """Begin with a sandbox that is now followed."""
-
-    async def catch_up(self, sandbox: str) -> None:
-        """Wait briefly for a new sandbox's first output."""
-
-
-class CellOutput:
-    """Shows the output of the sandboxes that one session follows. A `quiet` session belongs to a sweep or a search."""
-
-    def __init__(self, *, quiet: bool) -> None:
-        if not quiet:
-            cells.track()
-        self._quiet = quiet
-        self.is_enabled = cells.latest is not None and not quiet
-        #: None if the nodes are in this process: they call `show` themselves.
-        self.streams: Streams | None = None
-        self._followed: dict[str, _Followed] = {}
-
-    def __contains__(self, sandbox: object) -> bool:
-        return sandbox in self._followed
-
-    @property
-    def is_quiet(self) -> bool:
-        """Whether a check, a sweep or a search is using the session."""
-        return self._quiet or "all" in _hidden
-
-    def follow_new(self, sandbox: str, *, is_traced: bool) -> None:
-        """Follow a sandbox that is about to be created."""
-        if self.is_enabled and not self.is_quiet:
-            self._followed[sandbox] = _Followed(is_traced=is_traced)
+    is_enabled = True
+    in_notebook = True
 
     def follow(self, sandbox: str) -> None:
         """Follow a sandbox that is about to be called, from any thread."""
-        if self.is_enabled and sandbox not in self._followed and not self.is_quiet:
-            self._followed[sandbox] = _Followed(is_traced=False)
+        if sandbox not in self._followed and not self.is_quiet:
+            self._followed[sandbox] = Followed(is_traced=False)
             if self.streams is not None:
                 self.streams.open_soon(sandbox)
 
@@ -160,24 +120,30 @@ class CellOutput:
         if self.streams is not None:
             await self.streams.catch_up(sandbox)
 
-    def age(self, sandbox: str, cell: Cell) -> float:
-        """Return for how many seconds a followed sandbox's output has belonged in a cell."""
-        return time.monotonic() - max(cell.began, self._followed[sandbox].since)
+    def age(self, sandbox: str) -> float:
+        """Return for how many seconds a followed sandbox's output has belonged in the latest cell."""
+        assert cells.latest is not None
+        return min(super().age(sandbox), time.monotonic() - cells.latest.began)
 
-    def fits(self, sandbox: str, cell: Cell) -> bool:
+    def pause(self, sandbox: str) -> Awaitable[object] | None:
+        """Return the beginning of the next cell, if the latest takes no more of a sandbox's output."""
+        cell = cells.latest
+        assert cell is not None
+        return None if self._fits(sandbox, cell) else asyncio.wrap_future(cell.replaced)
+
+    def _fits(self, sandbox: str, cell: Cell) -> bool:
         """Return whether a cell still takes a sandbox's output; once false, that is final."""
         is_open = cell.ended is None or time.monotonic() < cell.ended + GRACE
         return is_open and (cell not in _texts or _texts[cell].room(sandbox) >= 0)
 
     def is_hidden(self, sandbox: str) -> bool:
         """Return whether a followed sandbox's output is discarded at the moment."""
-        is_recorded = self._followed[sandbox].is_traced and "traced" in _hidden
-        return is_recorded or self.is_quiet or not setting.get("notebook-output")
+        return super().is_hidden(sandbox) or not setting.get("notebook-output")
 
     def show(self, sandbox: str, data: bytes) -> None:
         """Show a piece of any sandbox's output, if it belongs in the cell."""
         cell = cells.latest
-        if cell is None or sandbox not in self or not self.fits(sandbox, cell) or self.is_hidden(sandbox):
+        if cell is None or sandbox not in self or not self._fits(sandbox, cell) or self.is_hidden(sandbox):
             return
         with _lock:
             if cell not in _texts:

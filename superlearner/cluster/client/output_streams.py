@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import threading
+import time
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from superlearner._util.running_cell import cells
-from superlearner.cluster.client.cell_output import CellOutput
+from superlearner.cluster.client.sandbox_output import SandboxOutput
 from superlearner.cluster.wire.channel import FOLLOW
 from superlearner.core.history import Event
 from superlearner.core.snapshot.rows import ENDED
@@ -27,6 +27,8 @@ _MOVES = _ARRIVALS | _DEPARTURES
 _CATCH_UP_TIMEOUT = 1.0
 #: Seconds between requests while a node is unreachable, or while the output is discarded.
 _PAUSE = 0.5
+#: Seconds between checks whether the last output has arrived.
+_POLL = 0.002
 
 #: By sandbox and address: the stamp of the last piece shown. A cell that connects may have been run twice, and then
 #: each connection receives every piece.
@@ -41,6 +43,8 @@ class _Stream:
     #: That of the last piece received.
     stamp: int = 0
     is_open: bool = False
+    #: Whether the node is pushing each new piece.
+    is_live: bool = False
     caught_up: asyncio.Event = field(default_factory=asyncio.Event)
 
 
@@ -53,7 +57,7 @@ class OutputStreams:
 
     def __init__(
         self,
-        output: CellOutput,
+        output: SandboxOutput,
         ask: Callable[[str], Awaitable[Any]],
         channel_to: Callable[[str], Awaitable[Any]],
         known: Mapping[str, tuple[str, int]],
@@ -69,6 +73,8 @@ class OutputStreams:
         self._current: dict[str, str] = {}
         #: By sandbox: the task that handles its latest event.
         self._moves: dict[str, asyncio.Task[None]] = {}
+        #: When the followed sandboxes whose last output may still arrive were destroyed.
+        self._destroyed: dict[str, float] = {}
         self._node_addresses: dict[str | None, str] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self._is_closed = False
@@ -92,9 +98,11 @@ class OutputStreams:
 
     def receive(self, sandbox: str, address: str, stamp: int, data: bytes) -> None:
         """Handle a node's push."""
-        stream = self._streams[sandbox, address]
+        if (stream := self._streams.get((sandbox, address))) is None:
+            return
         stream.stamp = stamp
         if not data:
+            stream.is_live = True
             stream.caught_up.set()
             return
         with _lock:  # held while showing, so that the other connection's reply cannot overtake the output
@@ -106,6 +114,23 @@ class OutputStreams:
         """Wait briefly for a new sandbox's first output. The event of its start precedes the control plane's reply."""
         if (move := self._moves.get(sandbox)) is not None:
             await asyncio.wait([move], timeout=_CATCH_UP_TIMEOUT)
+
+    async def flush(self) -> None:
+        """Wait for all output that the nodes have so far."""
+        if self._moves:
+            await asyncio.wait(self._moves.values())
+        addresses = {address for (_, address), stream in self._streams.items() if stream.is_open}
+        await asyncio.gather(*map(self._flush_node, addresses))
+
+    async def _flush_node(self, address: str) -> None:
+        with suppress(OSError):
+            # No instance has the epoch 0. The refusal arrives after all that the node has pushed before it.
+            channel = await self._channel_to(address)
+            await channel.request("command", "", 0, None, b"", None)
+            await asyncio.sleep(_POLL)  # a request that has just ended no longer counts as live
+            streams = [stream for (_, at), stream in self._streams.items() if at == address]
+            while any(stream.is_open and not stream.is_live for stream in streams):  # noqa: ASYNC110
+                await asyncio.sleep(_POLL)
 
     async def close(self) -> None:
         """Stop fetching."""
@@ -128,6 +153,10 @@ class OutputStreams:
         elif event.kind == "node_joined":
             self._node_addresses.pop(event.node, None)
         elif event.kind in _MOVES and sandbox is not None and sandbox in self._output and not self._is_closed:
+            if event.kind == "sandbox_destroyed":
+                self._destroyed[sandbox] = time.monotonic()
+            elif event.kind in _ARRIVALS:
+                self._destroyed.pop(sandbox, None)
             self._moves[sandbox] = self._spawn(self._move(sandbox, event, self._moves.get(sandbox)))
 
     async def _move(self, sandbox: str, event: Event, previous: asyncio.Task[None] | None) -> None:
@@ -135,7 +164,7 @@ class OutputStreams:
             await previous  # otherwise a slow lookup could undo a later event
         if event.kind in _ARRIVALS and (address := await self._address_of(event.node)) is not None:
             self.open(sandbox, address)
-            with suppress(TimeoutError):
+            with suppress(TimeoutError, KeyError):  # it may no longer be followed
                 async with asyncio.timeout(_CATCH_UP_TIMEOUT):
                     await self._streams[sandbox, address].caught_up.wait()
         if event.kind in _DEPARTURES:
@@ -151,22 +180,35 @@ class OutputStreams:
 
     async def _fetch(self, sandbox: str, address: str, stream: _Stream) -> None:
         try:
-            while self._current.get(sandbox) == address and (cell := cells.latest) is not None:
-                if not self._output.fits(sandbox, cell):
+            while self._current.get(sandbox) == address and sandbox in self._output:
+                if (pause := self._output.pause(sandbox)) is not None:
                     stream.caught_up.set()
-                    await asyncio.wrap_future(cell.replaced)
+                    await pause
                     continue
                 try:
                     channel = await self._channel_to(address)
-                    wanted = (address, stream.stamp, self._output.age(sandbox, cell))
+                    if sandbox not in self._output:
+                        return
+                    wanted = (address, stream.stamp, self._output.age(sandbox))
                     status, _ = await channel.request(FOLLOW, sandbox, 0, wanted, b"", None)
                 except OSError:
                     await asyncio.sleep(_PAUSE)
                     continue
+                finally:
+                    stream.is_live = False
                 if status != OK:  # an earlier release
                     return
-                if self._output.is_hidden(sandbox):
+                if sandbox in self._output and self._output.is_hidden(sandbox):
                     await asyncio.sleep(_PAUSE)
         finally:
             stream.is_open = False
             stream.caught_up.set()
+            if sandbox in self._destroyed:
+                self._forget(sandbox, address)
+
+    def _forget(self, sandbox: str, address: str) -> None:
+        """Drop the records of a destroyed sandbox: a service may create any number of them."""
+        self._output.forget(sandbox, self._destroyed.pop(sandbox))
+        if sandbox not in self._output:
+            del self._streams[sandbox, address]
+            _shown.pop((sandbox, address), None)

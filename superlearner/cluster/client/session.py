@@ -13,12 +13,15 @@ from weakref import WeakValueDictionary
 
 from superlearner import setting
 from superlearner._util.durations import in_seconds
+from superlearner._util.running_cell import cells
 from superlearner.cluster.client import validation
 from superlearner.cluster.client.cell_output import CellOutput
 from superlearner.cluster.client.event_handlers import EventHandler
 from superlearner.cluster.client.observer import current_observer, observed_by
 from superlearner.cluster.client.offer_handlers import OfferHandler
 from superlearner.cluster.client.runner import Runner
+from superlearner.cluster.client.sandbox_output import SandboxOutput, in_own_program
+from superlearner.cluster.client.script_output import ScriptOutput
 from superlearner.cluster.client.state_warnings import StateWarnings
 from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.dask_compat import tasks as dask_tasks
@@ -76,7 +79,7 @@ class Transport(Protocol):
     def subscribe(self, handler: EventHandler, kind: str | None) -> Callable[[], None]:
         """Call `handler` with every new event; return a function that unsubscribes it."""
 
-    def send_output_to(self, output: CellOutput) -> None:
+    def send_output_to(self, output: SandboxOutput) -> None:
         """Deliver what is printed by the sandboxes that `output` follows."""
 
     async def request(
@@ -152,12 +155,23 @@ class Session:
         self._transport: Transport | None = None
         self._connection_info: ConnectionInfo | SchedulerAddress | None = None
         self._closed = False
-        self.output = CellOutput(quiet=quiet or (self.observer is not None and self.observer.is_quiet))
+        self.output = self._new_output(quiet=quiet or (self.observer is not None and self.observer.is_quiet))
         self.state_warnings = StateWarnings(self.output, real=self.real)
         #: The adaptive scaling task.
         self.adapting: asyncio.Task[None] | asyncio.Future[None]
         #: The event loop that serves the connection.
         self.loop: asyncio.AbstractEventLoop
+
+    def _new_output(self, *, quiet: bool) -> SandboxOutput:
+        from superlearner.cluster.client.current_session import in_sandbox, this_worker
+
+        if quiet:
+            return SandboxOutput(quiet=True)
+        cells.track()
+        if cells.latest is not None:
+            return CellOutput()
+        is_script = not (in_own_program.get() or in_sandbox() or this_worker())
+        return ScriptOutput() if self.real and is_script else SandboxOutput()
 
     def __repr__(self) -> str:
         if self._closed:
@@ -246,8 +260,11 @@ class Session:
 
     async def _disconnect(self) -> None:
         self._closed = True
-        if self._transport is not None:
-            await self._transport.close()
+        try:
+            await self.output.close()  # first, since it needs the transport
+        finally:
+            if self._transport is not None:
+                await self._transport.close()
         if self._stop is not None and isinstance(self._connection_info, ConnectionInfo):
             await asyncio.to_thread(self._stop, self._connection_info)
 

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Collection
 from typing import Any
 
 from superlearner._util.running_cell import CellLogger
-from superlearner.cluster.client.cell_output import CellOutput
+from superlearner.cluster.client.sandbox_output import SandboxOutput
 from superlearner.core.health.state_loss import loss_of, risk_of
 from superlearner.core.history import Event
 from superlearner.core.spec import OPEN_FILES, Resources, SandboxSpec
@@ -33,7 +33,7 @@ def warn_dropped_at_close(sandbox: str, count: int) -> None:
 class StateWarnings:
     """Logs the events behind the alerts ``lost_state`` and ``unsaved_state``: every loss, and each risk once."""
 
-    def __init__(self, output: CellOutput, *, real: bool) -> None:
+    def __init__(self, output: SandboxOutput, *, real: bool) -> None:
         self._output = output
         self._real = real
         #: The sandboxes that the session uses, with the kinds of warning that were logged.
@@ -150,6 +150,6 @@ class StateWarnings:
 
     def _log(self, message: str) -> None:
         # In tests and searches, a simulated cluster loses state on purpose, often in thousands of runs.
-        is_interactive = self._output.is_enabled and not self._output.is_quiet
+        is_interactive = self._output.in_notebook and not self._output.is_quiet
         level = logging.WARNING if self._real or is_interactive else logging.INFO
         logger.log(level, "superlearner: %s", message)

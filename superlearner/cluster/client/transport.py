@@ -20,12 +20,12 @@ from superlearner._util.protocol_version import PROTOCOL_VERSION
 from superlearner._util.running_cell import CellLogger
 from superlearner.cluster.client.call_reports import report_retry
 from superlearner.cluster.client.cancelled_calls import is_cancelled, queued_in_client
-from superlearner.cluster.client.cell_output import CellOutput
 from superlearner.cluster.client.event_handlers import EventHandler, EventHandlers
 from superlearner.cluster.client.long_waits import LongWaits
 from superlearner.cluster.client.offer_handlers import OfferHandler, OfferHandlers
 from superlearner.cluster.client.output_streams import OutputStreams
 from superlearner.cluster.client.routes import NodeRoutes
+from superlearner.cluster.client.sandbox_output import SandboxOutput
 from superlearner.cluster.client.send_order import Lane, OncePosition, Position
 from superlearner.cluster.wire.addresses import EXEMPT, can_break
 from superlearner.cluster.wire.certificates import raise_if_expired, why_expired
@@ -477,7 +477,7 @@ class ClusterTransport:
 
     # -- Sandboxes -------------------------------------------------------------------------------------
 
-    def send_output_to(self, output: CellOutput) -> None:
+    def send_output_to(self, output: SandboxOutput) -> None:
         """Deliver what is printed by the sandboxes that `output` follows."""
         self._output = output.streams = OutputStreams(
             output, self.ask, self._nodes.get, self._instance_addresses

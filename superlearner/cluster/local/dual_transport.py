@@ -11,9 +11,9 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from typing import Any
 
-from superlearner.cluster.client.cell_output import CellOutput
 from superlearner.cluster.client.event_handlers import EventHandler
 from superlearner.cluster.client.offer_handlers import OfferHandler
+from superlearner.cluster.client.sandbox_output import SandboxOutput
 from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.local.node import LOCAL
 from superlearner.cluster.local.promotion import Promotion
@@ -76,7 +76,7 @@ class DualTransport:
         """Call `handler` with every new event of both; return a function that unsubscribes it."""
         return self._transports.handlers.add(handler, kind)
 
-    def send_output_to(self, output: CellOutput) -> None:
+    def send_output_to(self, output: SandboxOutput) -> None:
         """Deliver what is printed by the sandboxes that `output` follows."""
         self._transports.send_output_to(output)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from superlearner import setting
 from superlearner._util.call_mode import Async
+from superlearner.cluster.client.sandbox_output import own_program
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.local.cluster import Cluster
 from superlearner.cluster.local.not_found import not_found
@@ -25,7 +26,8 @@ async def connect(scheduler: SchedulerAddress | None = None) -> Cluster[Async]:
             raise not_found()
         return found
 
-    cluster: Cluster[Async] = Cluster.of(Session(find, asynchronous=True))
+    with own_program():
+        cluster: Cluster[Async] = Cluster.of(Session(find, asynchronous=True))
     try:
         await cluster
     except BaseException:

@@ -6,8 +6,8 @@ import asyncio
 from collections.abc import Coroutine
 from typing import Any
 
-from superlearner.cluster.client.cell_output import CellOutput
 from superlearner.cluster.client.offer_handlers import OfferHandler
+from superlearner.cluster.client.sandbox_output import SandboxOutput
 from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.local.node import LocalNode
 from superlearner.cluster.local.plane import LocalPlane
@@ -161,7 +161,7 @@ class LocalTransport(ClusterTransport):
         """Send a request to the local control plane; link faults cannot affect it."""
         return await self.ask(verb, **kwargs)
 
-    def send_output_to(self, output: CellOutput) -> None:
+    def send_output_to(self, output: SandboxOutput) -> None:
         """Deliver what is printed by the sandboxes that `output` follows."""
         self.plane.node.on_output = output.show
 

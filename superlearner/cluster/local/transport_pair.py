@@ -7,8 +7,8 @@ import contextlib
 from collections.abc import Awaitable, Callable
 
 from superlearner import setting
-from superlearner.cluster.client.cell_output import CellOutput
 from superlearner.cluster.client.event_handlers import EventHandlers
+from superlearner.cluster.client.sandbox_output import SandboxOutput
 from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.local.transport import LocalTransport
 from superlearner.cluster.storage.connection_file import ConnectionInfo, SchedulerAddress
@@ -37,7 +37,7 @@ class TransportPair:
         #: The events of both, with its own sequence numbers.
         self.log = EventLog(setting.get("events.limit"))
         self._find = find
-        self._output: CellOutput | None = None
+        self._output: SandboxOutput | None = None
         self._remote: ClusterTransport | None = None
         self._loop = asyncio.get_running_loop()
         self._connecting = asyncio.Lock()
@@ -65,7 +65,7 @@ class TransportPair:
             await self._remote.close()
         await self.local.close()
 
-    def send_output_to(self, output: CellOutput) -> None:
+    def send_output_to(self, output: SandboxOutput) -> None:
         """Deliver the output of sandboxes through both transports, and through any later one to the cluster."""
         self._output = output
         self.local.send_output_to(output)

@@ -7,7 +7,7 @@ from typing import Any
 from IPython import get_ipython
 from IPython.display import display
 
-from superlearner.cluster.client import cell_output
+from superlearner.cluster.client import sandbox_output
 from superlearner.cluster.client.observer import current_observer
 from superlearner.teaching.content.retry_storm import Scenario, shop
 from superlearner.teaching.grading.learner_traceback import blank_line
@@ -48,7 +48,7 @@ def simulate(scenario: Scenario, **classes: Any) -> None:
         if blank_line(given):
             print(f"{given.__name__} still has `...` in it. Replace that, and run this cell again.")  # noqa: T201
             return
-    with cell_output.hidden("all"), VirtualCluster(1) as cluster:
+    with sandbox_output.hidden("all"), VirtualCluster(1) as cluster:
         sandbox = cluster.create_sandbox("shop", shop(scenario, **classes))
         watch(sandbox)
         printed = sandbox.logs()

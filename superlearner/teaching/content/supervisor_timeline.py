@@ -10,7 +10,7 @@ from html import escape
 from itertools import accumulate
 from typing import Any
 
-from superlearner.cluster.client import cell_output
+from superlearner.cluster.client import sandbox_output
 from superlearner.errors import InvalidSpec
 from superlearner.otp import child
 from superlearner.teaching.content.supervisor_rig import SUPERVISOR, Exits, Life, Log, Rig, Start
@@ -54,7 +54,7 @@ def timeline(steps: Sequence[Start | Exits], supervise: Callable[..., Any] | Non
     if supervise is not None and blank_line(supervise):
         print(f"{supervise.__name__} still has `...` in it. Replace that, and run this cell again.")  # noqa: T201
         return None
-    with cell_output.hidden("all"), VirtualCluster(1) as cluster:
+    with sandbox_output.hidden("all"), VirtualCluster(1) as cluster:
         sandbox = cluster.create_sandbox("shop", child(Rig, supervise, name="Rig"))
         log = sandbox.call("Rig", (steps, None), timeout=2 * _MAX_SECONDS)
         printed = sandbox.logs()

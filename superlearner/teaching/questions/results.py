@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from superlearner.cluster.client import cell_output
+from superlearner.cluster.client import sandbox_output
 from superlearner.errors import SuperlearnerError
 from superlearner.teaching.definition.check import Exercise, Observation, Question, Verdict, title_of
 from superlearner.teaching.grading.kernel_history import interruptible
@@ -140,7 +140,7 @@ def _heal(cluster: Any) -> Shown:
     return show_note("Healed", "No fault is active now. Run this cell again.")
 
 
-@cell_output.hidden("all")
+@sandbox_output.hidden("all")
 def hint_with_listing(context: LessonContext, about: str | None = None) -> Shown:
     """Reveal the next hint. After a failed check, add what the learner's code did in that case."""
     about = context.resolve(about)

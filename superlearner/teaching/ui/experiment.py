@@ -12,7 +12,7 @@ from types import TracebackType
 from typing import Any, Self
 
 from superlearner._util.durations import Duration, in_seconds
-from superlearner.cluster.client import cell_output
+from superlearner.cluster.client import sandbox_output
 from superlearner.cluster.client.observer import Observer, observed_by
 from superlearner.errors import SuperlearnerError
 from superlearner.teaching.definition.check import Evidence, Observation, Prediction, read
@@ -70,7 +70,7 @@ class Experiment(Observer):
         self._other_nodes = None if self._faults else restore_nodes(self._cluster)
         self._record.left_over = {info.id for info in self._cluster.sandboxes()}
         with ExitStack() as cleanup:
-            cleanup.enter_context(cell_output.hidden("traced"))  # the verdict shows what they print
+            cleanup.enter_context(sandbox_output.hidden("traced"))  # the verdict shows what they print
             cleanup.enter_context(self._record)
             run = self._record.run
             self._stage = LiveReplay(run.recording, storyboard(run, "your cell", self._layers))

@@ -11,10 +11,10 @@ from typing import Any, TypeVar, cast
 
 from superlearner._util.call_mode import Mode
 from superlearner._util.cpython_compat.event_loops import running_loop
-from superlearner.cluster.client.cell_output import CellOutput
 from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.observer import current_observer
 from superlearner.cluster.client.runner import Runner
+from superlearner.cluster.client.sandbox_output import SandboxOutput
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.wire.names import NodesWanted, node_labels, node_names
@@ -168,7 +168,7 @@ class _Transport(ClusterTransport):
         self.runner = VirtualRunner(simulation, asynchronous=True)
         self._world = simulation.world
 
-    def send_output_to(self, output: CellOutput) -> None:
+    def send_output_to(self, output: SandboxOutput) -> None:
         """Deliver output directly: messages would draw delays, and a seed would give another run in a notebook."""
 
         def show(sandbox: str, data: bytes) -> None:

@@ -7,7 +7,7 @@ from unittest import mock
 
 import pytest
 
-from superlearner.cluster.client.cell_output import CellOutput
+from superlearner.cluster.client.sandbox_output import SandboxOutput
 from superlearner.cluster.client.state_warnings import StateWarnings
 from superlearner.cluster.local import persistent_session
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
@@ -51,7 +51,7 @@ def assert_warned(caplog, expected):
     ],
 )
 def test_events_are_logged(caplog, events, expected):
-    warnings = StateWarnings(CellOutput(quiet=True), real=True)
+    warnings = StateWarnings(SandboxOutput(quiet=True), real=True)
     warnings.watch("shop")
     for one in events:
         warnings.handle(one)
@@ -66,7 +66,7 @@ async def test_a_new_client_learns_of_earlier_losses_and_risks_once(caplog):
         for state in ("firing", "resolved")
         for rule in ("lost_state", "unsaved_state", "overload")
     ]
-    warnings = StateWarnings(CellOutput(quiet=True), real=True)
+    warnings = StateWarnings(SandboxOutput(quiet=True), real=True)
     for _ in range(2):
         await warnings.catch_up("shop", mock.AsyncMock(return_value=alerts))
     assert_warned(caplog, ["shop firing lost_state", "shop firing unsaved_state"])

@@ -1,0 +1,213 @@
+"""Writes to a script's standard error what is printed by the sandboxes that it has declared."""
+
+from __future__ import annotations
+
+import asyncio
+import atexit
+import os
+import sys
+import threading
+import time
+from collections import Counter
+from collections.abc import Awaitable
+from concurrent.futures import Future, wait
+from contextlib import suppress
+
+from superlearner import setting
+from superlearner._util.terminal_text import printable
+from superlearner.cluster.client.cell_output import MAX_PER_SANDBOX, CellText
+from superlearner.cluster.client.sandbox_output import SandboxOutput
+from superlearner.cluster.wire.output_gaps import lines_in_gap
+
+#: Seconds after which the allowance, which is that of a notebook's cell, is renewed.
+PERIOD = 1.0
+#: Maximum seconds that closing a session, or exiting, waits for the last lines.
+LAST_LINES_TIMEOUT = 1.0
+#: The part of that which may be spent on fetching them, so that a frozen node leaves time to write the others'.
+_FETCH_TIMEOUT = 0.5
+#: Seconds between two checks for room.
+_POLL = 0.05
+
+
+class ScriptText(CellText):
+    r"""Formats output under an allowance that renews, and counts the lines that do not fit.
+
+    >>> text = ScriptText()
+    >>> text.add("hall", "sold a seat.\n" * 1500).count("sold")
+    1000
+    >>> text.renew()[:48]
+    'superlearner: omitted 500 lines of hall, which p'
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.omitted: Counter[str] = Counter()
+
+    def _omit(self, sandbox: str, output: str) -> None:
+        self.omitted[sandbox] += output.count("\n")
+
+    def _cut(self, sandbox: str, line: str, room: int) -> str:
+        self._omit(sandbox, line)
+        is_oversized = room > MAX_PER_SANDBOX // 2  # it might not fit into a new allowance either
+        if is_oversized or self._unfinished == sandbox:
+            return f"{line[:room]}...\n"
+        return ""
+
+    def renew(self) -> str:
+        """Begin a new allowance; return the report of what the last one omitted."""
+        report = "".join(
+            f"superlearner: omitted {lines:,} {'line' if lines == 1 else 'lines'} of {sandbox}, which printed too "
+            f"much. For the latest, use print(cluster.sandbox({sandbox!r}).logs()).\n"
+            for sandbox, lines in self.omitted.items()
+            if lines
+        )
+        self.omitted.clear()
+        self._sizes.clear()
+        self._total = 0
+        self._overwritten = 0
+        self._line_size = 0
+        return self.finish_line() + report if report else ""
+
+    def finish_line(self) -> str:
+        """Return what ends the last line."""
+        if self._unfinished is None:
+            return ""
+        self._end_line(self._unfinished, "\n")
+        return "\n"
+
+
+class ScriptOutput(SandboxOutput):
+    """Shows the output of one session's sandboxes. A thread writes it, so a blocked stream never delays a call.
+
+    That thread also renews the allowance. While it is blocked, no more than one allowance can therefore pile up.
+    """
+
+    is_enabled = True
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._text = ScriptText()
+        self._pending: list[str] = []
+        #: Guards those two, and signals changes to them.
+        self._changed = threading.Condition()
+        self._writer: threading.Thread | None = None
+        self._declaring: set[str] = set()
+        self._is_closing = False
+        self._is_closed = False
+
+    def follow_new(self, sandbox: str, *, is_traced: bool) -> None:
+        """Follow a sandbox that is being declared; call `catch_up` afterwards."""
+        if setting.get("script-output"):
+            super().follow_new(sandbox, is_traced=is_traced)
+            self._declaring.add(sandbox)
+            _open[self] = (os.getpid(), asyncio.get_running_loop())
+            self._start_writer()  # now, since the first line may arrive while the interpreter exits
+
+    async def catch_up(self, sandbox: str) -> None:
+        """Fetch a declared sandbox's output, also if it existed before. `close` waits for it, so this need not."""
+        self._declaring.discard(sandbox)
+        if self.streams is not None:
+            self.streams.open_soon(sandbox)
+
+    def forget(self, sandbox: str, destroyed_at: float) -> None:
+        """Stop following a destroyed sandbox, unless its name was declared again."""
+        if (
+            sandbox in self
+            and sandbox not in self._declaring
+            and self._followed[sandbox].since < destroyed_at
+        ):
+            del self._followed[sandbox]
+
+    def pause(self, sandbox: str) -> Awaitable[object] | None:
+        """Return what to await while the allowance is used up; the node counts what it drops meanwhile."""
+        return None if self._is_closing or self._text.room(sandbox) >= 0 else asyncio.sleep(_POLL)
+
+    def is_hidden(self, sandbox: str) -> bool:
+        """Return whether a followed sandbox's output is discarded at the moment."""
+        return super().is_hidden(sandbox) or not setting.get("script-output")
+
+    def show(self, sandbox: str, data: bytes) -> None:
+        """Queue a piece of any sandbox's output for writing, if it is followed."""
+        if self._is_closed or sandbox not in self or self.is_hidden(sandbox):
+            return
+        with self._changed:
+            if lines := lines_in_gap(data):
+                self._text.omitted[sandbox] += lines
+            elif text := self._text.add(sandbox, self._followed[sandbox].decode(data)):
+                self._pending.append(text)
+            self._changed.notify()
+
+    async def close(self) -> None:
+        """Wait for the last lines, for at most `LAST_LINES_TIMEOUT`."""
+        if _open.pop(self, None) is None:
+            return
+        deadline = time.monotonic() + LAST_LINES_TIMEOUT
+        self._is_closing = True
+        try:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_FETCH_TIMEOUT):
+                    if self.streams is not None:
+                        await self.streams.flush()
+        finally:
+            with self._changed:
+                self._is_closed = True
+                self._changed.notify()
+        # It polls, since no thread can be started for a join while the interpreter exits.
+        while self._writer is not None and self._writer.is_alive() and time.monotonic() < deadline:  # noqa: ASYNC110
+            await asyncio.sleep(0.002)
+
+    def _start_writer(self) -> None:
+        if self._writer is None:
+            writer = threading.Thread(target=self._keep_writing, name="superlearner-output", daemon=True)
+            with suppress(RuntimeError):  # the interpreter is exiting
+                writer.start()
+                self._writer = writer
+
+    def _keep_writing(self) -> None:
+        renew_at = time.monotonic() + PERIOD
+        is_last = False
+        while not is_last:
+            with self._changed:
+                self._changed.wait_for(lambda: self._pending or self._is_closed, renew_at - time.monotonic())
+                is_last = self._is_closed
+                if is_last or time.monotonic() >= renew_at:
+                    renew_at = time.monotonic() + PERIOD
+                    self._pending.append(self._text.renew())
+                if is_last:
+                    self._pending.append(self._text.finish_line())
+                text = "".join(self._pending)
+                self._pending.clear()
+            if text:
+                _write(printable(text))
+
+
+def _write(text: str) -> None:
+    """Write to standard error, unless it is closed."""
+    stream = sys.stderr
+    with suppress(OSError, ValueError, AttributeError):  # without a console, it is None
+        if stream is not sys.__stderr__:
+            stream.write(text)
+            stream.flush()
+            return
+        # Not through its buffer: the interpreter could not exit while a blocked thread holds that buffer's lock.
+        with open(stream.fileno(), "wb", buffering=0, closefd=False) as raw:
+            data = text.encode(stream.encoding, "backslashreplace")
+            while data:
+                if (written := raw.write(data)) is None:  # it is non-blocking, and full
+                    time.sleep(_POLL)
+                data = data[written:]
+
+
+#: The outputs that follow a sandbox, with the process and the event loop of their sessions.
+_open: dict[ScriptOutput, tuple[int, asyncio.AbstractEventLoop]] = {}
+
+
+@atexit.register
+def _show_last_lines() -> None:
+    """Close the outputs of open sessions. It is registered before the handler that finishes calls, so it runs later."""
+    closing: list[Future[None]] = [
+        asyncio.run_coroutine_threadsafe(output.close(), loop)
+        for output, (pid, loop) in _open.copy().items()
+        if pid == os.getpid() and loop.is_running()
+    ]
+    wait(closing, LAST_LINES_TIMEOUT)
