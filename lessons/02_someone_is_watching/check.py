@@ -1,5 +1,7 @@
 """The questions of lesson 2: pure functions of what was recorded."""
 
+from seat_challenge import CHALLENGE
+
 from superlearner.otp import child, supervisor
 from superlearner.teaching import ChartQuestion, Exercise, Mismatch, Mistake, Prediction, Recall, finders
 from superlearner.teaching.content.shop import Session
@@ -225,4 +227,4 @@ CHART = ChartQuestion(
     "only delivers a message.",
 )
 
-QUESTIONS = (NOTICED, STATE, UNWATCHED, LINKED, LATE, HALL, CHART)
+QUESTIONS = (NOTICED, STATE, UNWATCHED, LINKED, LATE, HALL, CHALLENGE, CHART)

@@ -1,5 +1,7 @@
 """The questions of lesson 3: pure functions of what was recorded."""
 
+from restart_challenge import CHALLENGE
+
 from superlearner.core.supervision.restart import is_normal
 from superlearner.teaching import (
     ChartQuestion,
@@ -256,4 +258,4 @@ CHART = ChartQuestion(
     "and appears on a busy evening.",
 )
 
-QUESTIONS = (LINKED, TOLD, POISON, FINISHED, DONE, EXERCISE, CHART)
+QUESTIONS = (LINKED, TOLD, POISON, FINISHED, DONE, EXERCISE, CHALLENGE, CHART)

@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+from price_challenge import CHALLENGE
+
 from superlearner.teaching import ChartQuestion, Exercise, Mismatch, Mistake, Prediction, Recall, finders
 
 REMEMBERS = Recall(
@@ -254,4 +256,4 @@ CHART = ChartQuestion(
     "like one_for_one.",
 )
 
-QUESTIONS = (REMEMBERS, HELD, ALONE, EVERYBODY, FINISHED, SHOP, CHART)
+QUESTIONS = (REMEMBERS, HELD, ALONE, EVERYBODY, FINISHED, SHOP, CHALLENGE, CHART)

@@ -3,6 +3,8 @@
 from contextlib import ExitStack, nullcontext
 from itertools import combinations
 
+from order_challenge import CHALLENGE
+
 from superlearner.teaching import (
     ChartQuestion,
     Exercise,
@@ -374,4 +376,4 @@ CHART = ChartQuestion(
     "checkpoint for each of these sales.",
 )
 
-QUESTIONS = (FUSE, BOOK, NEXT, LOST, TWICE, EVENING, SURVIVOR, CHART)
+QUESTIONS = (FUSE, BOOK, NEXT, LOST, TWICE, EVENING, SURVIVOR, CHALLENGE, CHART)

@@ -4,6 +4,8 @@ from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from offer_challenge import CHALLENGE
+
 from superlearner import MoveFailed
 from superlearner.otp import child
 from superlearner.teaching import (
@@ -246,4 +248,4 @@ CHART = ChartQuestion(
     "and loaded, so keep it small.",
 )
 
-QUESTIONS = (EMPTY, ORDER, HAND, DRAIN, FILE, TRAVEL, CHART)
+QUESTIONS = (EMPTY, ORDER, HAND, DRAIN, FILE, TRAVEL, CHALLENGE, CHART)

@@ -3,6 +3,8 @@
 import random
 from typing import NamedTuple
 
+from fence_challenge import CHALLENGE
+
 from superlearner import Checkpoint
 from superlearner.otp import child
 from superlearner.teaching import ChartQuestion, Exercise, Explore, Mistake, Prediction, Recall, finders
@@ -345,4 +347,4 @@ CHART = ChartQuestion(
     "tell slow from dead, so you choose which cost to pay.",
 )
 
-QUESTIONS = (REFUSED, EPOCH, SHORT, LONG, LATE, BOARD, CHART)
+QUESTIONS = (REFUSED, EPOCH, SHORT, LONG, LATE, BOARD, CHALLENGE, CHART)

@@ -2,6 +2,8 @@
 
 import re
 
+from partition_challenge import CHALLENGE
+
 from superlearner import Checkpoint, NoQuorum
 from superlearner.otp import child
 from superlearner.teaching import (
@@ -251,4 +253,4 @@ CHART = ChartQuestion(
     "nodes takes 2f + 1.",
 )
 
-QUESTIONS = (WOKEN, LATE, CABLE, ALONE, FOUR, KIOSK, CHART)
+QUESTIONS = (WOKEN, LATE, CABLE, ALONE, FOUR, KIOSK, CHALLENGE, CHART)

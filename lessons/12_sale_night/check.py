@@ -1,5 +1,7 @@
 """The questions of lesson 12: pure functions of what was recorded."""
 
+from charge_challenge import CHALLENGE
+
 from superlearner.teaching import (
     ChartQuestion,
     Exercise,
@@ -359,4 +361,4 @@ CHART = ChartQuestion(
     "injects.",
 )
 
-QUESTIONS = (HALF, STORED, ANN, REPAIR, SHOP, CHART)
+QUESTIONS = (HALF, STORED, ANN, REPAIR, SHOP, CHALLENGE, CHART)

@@ -135,6 +135,23 @@ def sold_twice(sales: Sequence[tuple[Any, Operation]]) -> dict[Any, list[Operati
     return {seat: sold for seat, sold in by_seat.items() if len(sold) > 1}
 
 
+def shared_seat(seen: Observation) -> Evidence | None:
+    """Find two different requests that got the same ticket, such as ``'seat 4'``."""
+    tickets: dict[str, Operation] = {}
+    for call in seen.calls:
+        if isinstance(call.value, str) and call.value.startswith("seat "):
+            first = tickets.setdefault(call.value, call)
+            if first.argument != call.argument:
+                return [first, call]
+    return None
+
+
+def before(seen: Observation, call: Operation, events: Sequence[Event]) -> list[Event]:
+    """Return those of `events` that happened before a call ended. Within one simulated instant, their order decides."""
+    newest = seen.run.preceding.get(call.number, inf) if seen.run else inf
+    return [event for event in events if (event.at, event.seq) <= (call.completed or inf, newest)]
+
+
 def placed(seen: Observation, *sandboxes: str) -> list[Event]:
     """Return the starts, restarts and migrations of these sandboxes."""
     kinds = ("sandbox_started", "sandbox_restarted", "sandbox_moved")
