@@ -21,7 +21,7 @@ def held_twice(seen: Observation) -> list[Any] | None:
 
 
 CHALLENGE = Challenge(
-    id="break_it",
+    id="challenge",
     title="A change of mind",
     system="tidy_shop",
     calls=("ann", "bob", "cid"),

@@ -22,7 +22,7 @@ def closed_early(seen: Observation) -> list[Any] | None:
 
 
 CHALLENGE = Challenge(
-    id="break_it",
+    id="challenge",
     title="Closing time",
     system="busy_shop",
     calls=("till", "receipt", "prices", "gong"),
@@ -52,7 +52,6 @@ CHALLENGE = Challenge(
     hints=(
         "Whose restarts does max_restarts=3 count: those of each job, or those of all jobs together?",
         "Compare each job's restart type with its exit reason. Only two of the four ever come back.",
-        "You need four exits that call for a restart. Crash the till twice with a bad entry, and let the price "
-        "import finish twice.",
+        "You need four such exits. Crash the till twice with a bad entry, and let the price import finish twice.",
     ),
 )

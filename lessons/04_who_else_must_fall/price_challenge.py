@@ -20,7 +20,7 @@ def prices_differ(seen: Observation) -> list[Any] | None:
 
 
 CHALLENGE = Challenge(
-    id="break_it",
+    id="challenge",
     title="The price on the poster",
     system="poster_shop",
     calls=("prices", "poster", "till"),

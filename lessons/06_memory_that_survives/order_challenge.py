@@ -3,7 +3,7 @@
 from superlearner.teaching import Challenge, Mistake, finders
 
 CHALLENGE = Challenge(
-    id="break_it",
+    id="challenge",
     title="Numbered orders",
     system="numbered_shop",
     calls=("office",),
@@ -15,7 +15,7 @@ CHALLENGE = Challenge(
     "faithfully repeated its earlier reply.",
     fix={"order {office['orders']}": "order of {customer}"},
     why="The key now comes from the customer's request, so no crash can change it, or give it to someone else. A name "
-    "is enough here, where each buys one seat. In a real shop, the customer's browser makes a random key for each order.",
+    "is enough here, where each buys one seat. In a real shop, the browser makes a random key for each order.",
     mistakes=(
         Mistake(
             "restored",

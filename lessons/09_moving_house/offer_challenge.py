@@ -15,22 +15,22 @@ def offered_twice(seen: Observation) -> list[Any] | None:
 
 
 CHALLENGE = Challenge(
-    id="break_it",
+    id="challenge",
     title="An offer on the move",
     system="offering_shop",
     calls=("Hall",),
     faults=("migrate",),
     passed=finders.shared_seat,
     evidence="replies that give the same seat to two different customers who have paid",
-    praise="A migration carries the state, and self.offered is not part of it. The new hall began again at 0, and "
-    "offered a seat that was already on offer.",
+    praise="A migration carries the state, and OfferingHall.offered is not part of it. The new hall began "
+    "again at 0, and offered a seat that was already on offer.",
     fix={
         "    offered = 0  # the highest seat on offer\n": "",
-        'max(self.offered, hall["sold"])': 'max([hall["sold"], *hall["offers"].values()])',
-        "                self.offered = seat\n": "",
+        'max(OfferingHall.offered, hall["sold"])': 'max([hall["sold"], *hall["offers"].values()])',
+        "                OfferingHall.offered = seat\n": "",
     },
     why="The hall now works out the next seat from its state alone. An open file makes a migration fail, but a value "
-    "in self is simply left behind.",
+    "in a class, in self or in a global variable is simply left behind.",
     mistakes=(
         Mistake(
             "only-offered",
@@ -42,7 +42,7 @@ CHALLENGE = Challenge(
     ),
     hints=(
         "The hall remembers three things. Which of them travel with it?",
-        "Only the state travels, and self stays behind. When does that loss change the next offer?",
+        "Only the state travels, and a class attribute stays behind. When does that loss change the next offer?",
         "Migrate while one customer has an offer but has not paid. Let a second one ask, and then let both pay.",
     ),
 )

@@ -27,7 +27,7 @@ def went_back(seen: Observation) -> list[Any] | None:
 
 
 CHALLENGE = Challenge(
-    id="break_it",
+    id="challenge",
     title="Yesterday's news",
     system="fenced_shop",
     calls=("Hall", "board"),

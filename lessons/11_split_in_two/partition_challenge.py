@@ -7,7 +7,7 @@ from superlearner.teaching import Challenge, Mistake, Observation, finders
 
 def failed_over(seen: Observation) -> list[Any] | None:
     """Find a failover of the hall while the cable was still cut."""
-    healed = max(event.at for event in seen.of("fault_reverted"))
+    healed = max((event.at for event in seen.of("fault_reverted")), default=0)
     return [one for one in seen.of("sandbox_restarted") if one.sandbox == "hall" and one.at <= healed] or None
 
 
@@ -17,7 +17,7 @@ def seats_left(seen: Observation) -> list[Any] | None:
 
 
 CHALLENGE = Challenge(
-    id="break_it",
+    id="challenge",
     title="The back row",
     system="back_row_shop",
     calls=("kiosk", "Hall"),
@@ -46,7 +46,7 @@ CHALLENGE = Challenge(
         ),
     ),
     hints=(
-        "Which seats can the hall sell, and which the kiosk? What must happen before each sells one of the same?",
+        "Which seats can the hall sell, and which the kiosk? When would both sell the same one?",
         "The kiosk must keep its lease, while the hall can neither be reached nor fail over. See section 2.",
         "Sell all four seats. Then leave the scheduler alone with gamma, and send a fifth customer to the kiosk.",
     ),

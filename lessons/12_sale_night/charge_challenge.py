@@ -17,7 +17,7 @@ def charged_twice(seen: Observation) -> list[Any] | None:
 
 
 CHALLENGE = Challenge(
-    id="break_it",
+    id="challenge",
     title="Charged twice",
     system="rival_shop",
     calls=("kiosk",),

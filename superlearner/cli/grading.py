@@ -17,7 +17,7 @@ from superlearner.cli.signals import stops_cleanly
 
 if TYPE_CHECKING:
     from superlearner.teaching.definition.lesson import Lesson
-    from superlearner.teaching.submissions.grader import Grader
+    from superlearner.teaching.submissions.grader import Grade, Grader
 
 _OUTPUT = click.Path(dir_okay=False, writable=True, path_type=Path)
 _SECONDS = DurationRange(1, 86400)
@@ -27,7 +27,8 @@ _points_option = click.option(
     "--points",
     multiple=True,
     metavar="EXERCISE=N",
-    help="The points for passing an exercise. Repeat it for each one.  [default: 1]",
+    help="The points for passing an exercise. Repeat it for each one. A challenge counts only if it is named here.  "
+    "[default: 1]",
 )
 _seed_option = click.option(
     "--seed",
@@ -124,7 +125,8 @@ def grade(
         all_cores=not is_class
         and not gradescope,  # a class keeps them busy, and Gradescope has none to spare
     )
-    worth = _points(points, grader.exercises)
+    worth = _points(points, grader.lesson)
+    grader.include(worth)
     if is_class:
         from superlearner.cli.marking import Outputs, mark_class
 
@@ -158,10 +160,9 @@ def autograder(
     It contains the checks and the worked solutions, so keep it from your students.
     """
     from superlearner.teaching.submissions.autograder import seconds_per_exercise, write_autograder
-    from superlearner.teaching.submissions.starter import exercises
 
     found = _find(lesson)
-    worth = _points(points, exercises(found))
+    worth = _points(points, found)
     total = round(sum(worth.values()), 6)
     timeout = seconds_per_exercise(minutes, len(worth))
     path = local_path(output or f"{found.name}-autograder.zip", "--output")
@@ -195,14 +196,18 @@ def _is_plain_file(path: Path) -> bool:
     return path.is_file() and path.suffix.lower() != ".zip"
 
 
-def _points(given: Iterable[str], exercises: Iterable[str]) -> dict[str, float]:
-    """Return the points of each exercise, from the values of ``--points``."""
-    points: dict[str, float] = dict.fromkeys(exercises, 1)
+def _points(given: tuple[str, ...], lesson: Lesson) -> dict[str, float]:
+    """Return the points of each exercise and named challenge, from the values of ``--points``."""
+    from superlearner.teaching.submissions.starter import challenges, exercises
+
+    named = [text.partition("=")[0] for text in given]
+    points: dict[str, float] = dict.fromkeys(exercises(lesson, named), 1)
     for text in given:
         id, _, number = text.partition("=")
         if id not in points:
+            known = exercises(lesson, challenges(lesson))
             raise click.BadParameter(
-                f"there is no exercise {id!r}; there are: {', '.join(points)}.", param_hint="--points"
+                f"there is no exercise {id!r}; there are: {', '.join(known)}.", param_hint="--points"
             )
         try:
             value = float(number)
@@ -234,28 +239,40 @@ def _grade_one(
     as_json: bool,
 ) -> bool:
     """Show one submission's feedback, and return whether all exercises have passed."""
-    from superlearner.teaching.learner.progress import Progress
     from superlearner.teaching.submissions import reports
     from superlearner.teaching.submissions.credit import with_credit
     from superlearner.teaching.submissions.gradescope import grade_upload
 
     lesson = grader.lesson
     grades = []
+    challenges = []
     with stops_cleanly(), _writing_reports():
         graded = grade_upload(grader, path, gradescope, points) if gradescope else grader.grade(path)
         for one in with_credit(grader.exercises, graded):
             grades.append(one)
+            _report(lesson, path, one, quiet=as_json)
+        for one in () if gradescope else grader.attempted_challenges(path):
+            challenges.append(one)
             if not as_json:
-                echo(f"{one.feedback}\n".encode(errors="replace"))
-            try:
-                if one.judged and _is_plain_file(path):  # a folder or an archive is somebody else's work
-                    Progress().checked(lesson.name, one.id, one.outcome, mistake=one.mistake)
-            except OSError as error:
-                echo(f"Your progress could not be saved: {error}.", err=True)
+                echo("An optional challenge, which is not counted:")
+            _report(lesson, path, one, quiet=as_json)
     if html is not None:
-        write_file(html, reports.page(lesson.title, grades))
+        write_file(html, reports.page(lesson.title, grades, challenges=challenges))
     if as_json:
-        print_json(reports.document(lesson, grades))
+        print_json(reports.document(lesson, grades, challenges))
     else:
         echo(reports.summary(grades))
     return reports.score(grades) == len(grades)
+
+
+def _report(lesson: Lesson, path: Path, one: Grade, *, quiet: bool) -> None:
+    """Show a grade's feedback, and save it as progress."""
+    from superlearner.teaching.learner.progress import Progress
+
+    if not quiet:
+        echo(f"{one.feedback}\n".encode(errors="replace"))
+    try:
+        if one.judged and _is_plain_file(path):  # a folder or an archive is somebody else's work
+            Progress().checked(lesson.name, one.id, one.outcome, mistake=one.mistake)
+    except OSError as error:
+        echo(f"Your progress could not be saved: {error}.", err=True)

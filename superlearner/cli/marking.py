@@ -12,6 +12,7 @@ import click
 
 from superlearner._util.immutable import immutable
 from superlearner.cli.output import echo, print_json, warn_unless_csv
+from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.marking import own_table, roster_table
 from superlearner.teaching.marking.marks import Mark, Scheme
 from superlearner.teaching.marking.own_table import OwnTable
@@ -26,6 +27,7 @@ from superlearner.teaching.submissions.class_run import ClassRun, default_jobs
 from superlearner.teaching.submissions.collection import Collector
 from superlearner.teaching.submissions.files import Handout
 from superlearner.teaching.submissions.grader import Grader
+from superlearner.teaching.submissions.starter import challenges, exercises
 
 _announce = partial(echo, err=True)
 #: The most students that an error names.
@@ -69,9 +71,10 @@ def _mark(
     with _refusing(
         outputs.table, "fix that, choose a new --gradebook, or give a platform's export as --roster"
     ):
-        recorded = _recorded_scheme(scheme, roster, outputs.table)
+        recorded = _recorded_scheme(grader.lesson, scheme, roster, outputs.table)
         if not points and recorded != scheme:
             scheme = recorded
+            grader.include(scheme.points)
             _announce(f"Using the points of the earlier marks: {_as_options(scheme)}")
         gradebook = _open_gradebook(scheme, roster, outputs)
     with tempfile.TemporaryDirectory(prefix="class-", ignore_cleanup_errors=True) as spool:
@@ -139,15 +142,16 @@ def _read_roster(path: Path, outputs: Outputs) -> Roster:
     return roster
 
 
-def _recorded_scheme(scheme: Scheme, roster: Roster | None, table: Path | None) -> Scheme:
-    """Return `scheme` with the points of the lesson's earlier marks in `table`, if it has any."""
+def _recorded_scheme(lesson: Lesson, scheme: Scheme, roster: Roster | None, table: Path | None) -> Scheme:
+    """Return `scheme` with the points and challenges of the lesson's earlier marks in `table`, if it has any."""
     if table is None:
         return scheme
     if roster is None:
-        recorded = own_table.recorded_points(scheme, read_table(table))
+        recorded = own_table.recorded_points(scheme, read_table(table), challenges(lesson))
     else:
         recorded = roster_table.recorded_points(scheme, roster, read_record(table))
-    return Scheme(scheme.lesson, {id: recorded.get(id, points) for id, points in scheme.points.items()})
+    points = {**scheme.points, **recorded}
+    return Scheme(scheme.lesson, {id: points.get(id, 1) for id in exercises(lesson, recorded or points)})
 
 
 def _as_options(scheme: Scheme) -> str:

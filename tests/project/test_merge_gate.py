@@ -27,6 +27,7 @@ MODULES = [
     "sandbox/test_request_queue.py",
     "sandbox/test_state_files.py",
     "sandbox/test_state_losses.py",
+    "teaching/test_challenge_marks.py",
     "teaching/test_class_grading.py",
     "teaching/test_graded_notebooks.py",
     "teaching/test_handed_in_files.py",

@@ -13,6 +13,7 @@ import pytest
 
 import superlearner as sl
 from superlearner.teaching.authoring.selftest import cases
+from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.course import REAL_ONLY
 from superlearner.teaching.definition.lesson import find_lessons
 from superlearner.teaching.grading.kernel_history import NOTEBOOK
@@ -57,7 +58,7 @@ def test_solution_gets_expected_verdict(case, cluster):
     unshrunk = replace(case.exercise, simpler=lambda _steps: ())  # it takes longer; the corpus is shrunk
     seen = replace(case, exercise=unshrunk).observe(cluster)
     assert case.complaint(judge(case.exercise, seen)) is None
-    if case.mistake:
+    if case.mistake and not isinstance(case.exercise, Challenge):  # an attack breaks no requirement
         assert_explains_itself(case.exercise, seen)
 
 

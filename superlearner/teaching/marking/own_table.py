@@ -6,7 +6,7 @@ import hashlib
 import re
 import unicodedata
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from urllib.parse import quote
 
 from superlearner.teaching.export.gradebook import as_text
@@ -31,9 +31,16 @@ _RECORD = re.compile(
 )
 
 
-def recorded_points(scheme: Scheme, content: bytes) -> Mapping[str, float]:
-    """Return the points with which the lesson was marked into a table; nothing if it never was."""
-    earlier = _earlier_scheme(scheme, _read(content))
+def recorded_points(scheme: Scheme, content: bytes, optional: Iterable[str] = ()) -> Mapping[str, float]:
+    """Return the points with which the lesson was marked into a table; nothing if it never was.
+
+    `optional` are the ids of challenges, which the table may count although `scheme` does not.
+    """
+    sheet = _read(content)
+    earlier = _earlier_scheme(scheme, sheet)
+    if earlier is None or earlier.points.keys() != scheme.points.keys():
+        widened = Scheme(scheme.lesson, {**dict.fromkeys(optional, 1), **scheme.points})
+        earlier = _earlier_scheme(widened, sheet)
     return earlier.points if earlier else {}
 
 

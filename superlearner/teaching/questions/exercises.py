@@ -9,6 +9,7 @@ from types import FunctionType
 from typing import Any
 
 from superlearner.cluster.client import cell_output
+from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import Exercise, Observation, Verdict, read
 from superlearner.teaching.definition.exercise_script import plain, worked_solution
 from superlearner.teaching.grading.budget import budget_trace
@@ -21,7 +22,7 @@ from superlearner.teaching.grading.schedules import describe_steps, play, repeat
 from superlearner.teaching.grading.thorough import THOROUGH_FACTOR, effort
 from superlearner.teaching.housekeeping.forgotten_faults import forgotten_faults
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
-from superlearner.teaching.questions import results
+from superlearner.teaching.questions import challenges, results
 from superlearner.teaching.questions.context import LessonContext, NoQuestion
 from superlearner.teaching.ui import feedback
 from superlearner.teaching.ui.feedback import Shown, show_note
@@ -59,6 +60,8 @@ def check(
     if verdict.outcome != "passed" and (outdated := _outdated_base(context, given)):
         return show(context, Verdict(exercise.id, "not tried", outdated), exercise, [], real=context.real)
     saved = results.record(context, exercise.id, verdict)
+    if isinstance(exercise, Challenge):
+        return challenges.present(context, exercise, seen, verdict, saved, show)
     return _present(context, exercise, given, seen, verdict, saved, show)
 
 

@@ -47,7 +47,14 @@ class ClassRun:
         self._folder = state_dir() / "grading"
         self._folder.mkdir(exist_ok=True)
         lesson = _digest([], files_in(grader.lesson.folder))
-        self._settings = [superlearner.__version__, lesson, grader.seed, grader.timeout, grader.thorough]
+        self._settings = [
+            superlearner.__version__,
+            lesson,
+            grader.seed,
+            grader.timeout,
+            grader.thorough,
+            list(grader.exercises),
+        ]
         #: Computed before a submission runs, because its code may write into its folder.
         self._names: dict[Submission, str] = {}
 

@@ -11,7 +11,7 @@ from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.grading.kernel_history import undefined
 from superlearner.teaching.loader.source import read_cells, saved_passes
 from superlearner.teaching.submissions.platforms import Student
-from superlearner.teaching.submissions.starter import exercises, starter_file
+from superlearner.teaching.submissions.starter import challenges, exercises, starter_file
 
 #: The names of code files, also as a browser or an editor on Windows saves them.
 CODE = re.compile(r"\.(py|ipynb)(\.txt|\.json)?$", re.IGNORECASE)
@@ -29,13 +29,19 @@ class Handout:
     wanted: frozenset[str]
     #: The cells of the notebook, and the starter as a Python file.
     sources: frozenset[str]
+    #: The starters of the challenges. Leaving one as it is does not make a file less complete.
+    optional: frozenset[str] = frozenset()
 
     @classmethod
     def of(cls, lesson: Lesson) -> Handout:
         """Read a lesson."""
         sources = [starter_file(lesson), *(lesson.cut(cell, solution=False) for cell in lesson.cells())]
         wanted = frozenset(one.defines for one in exercises(lesson).values())
-        return cls(lesson.name, wanted, frozenset(map(str.strip, sources)))
+        ids = challenges(lesson)
+        optional = [
+            lesson.cut(cell, solution=False).strip() for cell in lesson.cells() if cell.exercise in ids
+        ]
+        return cls(lesson.name, wanted, frozenset(map(str.strip, sources)), frozenset(optional))
 
     def is_named(self, name: str) -> bool:
         """Return whether this is the lesson's name or its number."""
@@ -79,7 +85,7 @@ def outline(path: Path, handout: Handout) -> Outline:
         defines=defines,
         is_solution=bool(defines) or "q.check(" in code,
         imports=frozenset(_IMPORTED.findall(code)),
-        blanks=len(_BLANK.findall(code)),
+        blanks=sum(len(_BLANK.findall(cell)) for cell in cells if cell.strip() not in handout.optional),
         is_untouched=handout.sources.issuperset(filter(None, map(str.strip, cells))),
         other_lesson=opened[1] if opened and not handout.is_named(opened[1]) else "",
         passed=saved_passes(path),

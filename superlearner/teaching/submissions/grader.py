@@ -11,7 +11,7 @@ import subprocess
 import tempfile
 import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 from html import escape
@@ -30,7 +30,8 @@ from superlearner.teaching.definition.course import REAL_ONLY, needs_real_cluste
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.definition.lesson_files import prepare_scratch
 from superlearner.teaching.grading.printed import shortened
-from superlearner.teaching.submissions.starter import exercises
+from superlearner.teaching.loader.source import Unreadable, read_cells
+from superlearner.teaching.submissions.starter import challenges, exercises
 from superlearner.teaching.ui.feedback import Shown, show_verdict
 
 #: MiB of memory that each process may use, and of output that an exercise may print.
@@ -123,22 +124,38 @@ class Grader:
         self._all_cores = all_cores and can_be_real and all(linux_features().values())
         self._stopping = threading.Event()
 
+    def include(self, named: Collection[str]) -> None:
+        """Grade the challenges among these ids too. Call this before grading begins."""
+        self.exercises = exercises(self.lesson, named)
+
     def grade(self, file: Path, done: Sequence[Grade] = ()) -> Iterator[Grade]:
         """Yield the grade of each exercise after those that are `done`."""
         failed = [one.id for one in done if one.outcome != "passed"]
         for exercise in list(self.exercises.values())[len(done) :]:
-            for _ in range(_TRIES):
-                with tempfile.TemporaryDirectory(prefix="grade-", ignore_cleanup_errors=True) as scratch:
-                    one = self._grade_exercise(exercise, file, failed, Path(scratch))
-                if not one.died:
-                    break
+            one = self._grade_with_retry(exercise, file, failed)
             if one.outcome != "passed":
                 failed.append(one.id)
             yield one
 
+    def attempted_challenges(self, file: Path) -> Iterator[Grade]:
+        """Yield feedback on the challenges that a file has tried, and that do not count towards its mark."""
+        for challenge in challenges(self.lesson).values():
+            if challenge.id not in self.exercises and _mentions(file, challenge.defines):
+                one = self._grade_with_retry(challenge, file, [])
+                if one.outcome != "not tried":
+                    yield one
+
     def stop(self) -> None:
         """Kill the running checks. Their threads raise `Stopped`."""
         self._stopping.set()
+
+    def _grade_with_retry(self, exercise: Exercise, file: Path, failed: list[str]) -> Grade:
+        for _ in range(_TRIES):
+            with tempfile.TemporaryDirectory(prefix="grade-", ignore_cleanup_errors=True) as scratch:
+                one = self._grade_exercise(exercise, file, failed, Path(scratch))
+            if not one.died:
+                break
+        return one
 
     def _grade_exercise(self, exercise: Exercise, file: Path, failed: list[str], scratch: Path) -> Grade:
         work = scratch / "work"
@@ -206,6 +223,13 @@ class Grader:
             for process in started:  # a real cluster's are in other process groups
                 with suppress(psutil.Error):
                     process.kill()
+
+
+def _mentions(file: Path, name: str) -> bool:
+    try:
+        return any(name in cell for cell in read_cells(file).values())
+    except Unreadable:  # the grades of its exercises say so
+        return False
 
 
 def _unfinished(exercise: Exercise, limit: str | None, exit_code: int) -> Grade:

@@ -202,7 +202,7 @@ def main(
     seeds.private = seed
     random.seed(seed)
     lesson = Lesson(Path(folder))
-    exercise = exercises(lesson)[id]
+    exercise = exercises(lesson, [id])[id]
     with _effort(exercise, thorough=thorough, all_cores=all_cores):
         try:
             grade = check(lesson, exercise, Path(file), timeout, failed)

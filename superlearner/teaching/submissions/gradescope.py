@@ -58,6 +58,7 @@ def main(settings: Path, upload: Path | None = None, results: Path | None = None
     lesson = Lesson(settings.absolute().parent / "lessons" / options.pop("lesson"))
     points = options.pop("points")
     grader = Grader(lesson, **options)
+    grader.include(points)
     if upload is None or results is None:
         return
     for one in with_credit(grader.exercises, grade_upload(grader, upload, results, points)):

@@ -20,11 +20,20 @@ def summary(grades: Sequence[Grade]) -> str:
     return f"{score(grades)} of {len(grades)} passed."
 
 
-def document(lesson: Lesson, grades: Sequence[Grade]) -> dict[str, Any]:
-    """Return what ``--json`` prints."""
+def document(lesson: Lesson, grades: Sequence[Grade], challenges: Sequence[Grade] = ()) -> dict[str, Any]:
+    """Return what ``--json`` prints. The `challenges` do not count."""
+    counted = {
+        "lesson": lesson.name,
+        "passed": score(grades),
+        "total": len(grades),
+        "exercises": _rows(grades),
+    }
+    return {**counted, "challenges": _rows(challenges)} if challenges else counted
+
+
+def _rows(grades: Sequence[Grade]) -> list[dict[str, Any]]:
     fields = ("id", "title", "outcome", "message", "mistake", "feedback")
-    rows = [{name: getattr(one, name) for name in fields} for one in grades]
-    return {"lesson": lesson.name, "passed": score(grades), "total": len(grades), "exercises": rows}
+    return [{name: getattr(one, name) for name in fields} for one in grades]
 
 
 def earned(one: Grade, points: Mapping[str, float]) -> float:
@@ -59,10 +68,12 @@ def gradescope(
     }
 
 
-def page(lesson_title: str, grades: Sequence[Grade], about: Sequence[str] = ()) -> str:
+def page(
+    lesson_title: str, grades: Sequence[Grade], about: Sequence[str] = (), challenges: Sequence[Grade] = ()
+) -> str:
     """Return a page with the feedback and the replays, which loads nothing from elsewhere.
 
-    `about` are paragraphs of plain text that come first, such as the student's name.
+    `about` are paragraphs of plain text that come first, such as the student's name. The `challenges` do not count.
     """
     title = escape(lesson_title)
     texts = [*about, summary(grades)] if grades else about
@@ -71,5 +82,5 @@ def page(lesson_title: str, grades: Sequence[Grade], about: Sequence[str] = ()) 
         f'<!doctype html><html lang="en"><meta charset="utf-8"><title>{title}</title>'
         '<meta name="viewport" content="width=device-width, initial-scale=1">'
         "<style>body { font-family: system-ui, sans-serif; max-width: 70em; margin: 0 auto; padding: 1em; }</style>"
-        f"<h1>{title}</h1>{paragraphs}{''.join(one.html for one in grades)}</html>"
+        f"<h1>{title}</h1>{paragraphs}{''.join(one.html for one in (*grades, *challenges))}</html>"
     )

@@ -3,15 +3,25 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 
 from superlearner.errors import Unsupported
+from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import Exercise
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.loader.source import needed_by, statements
 
 
-def exercises(lesson: Lesson) -> dict[str, Exercise]:
-    """Return the exercises that can be done in a file, by id: those whose check runs a definition."""
+def challenges(lesson: Lesson) -> dict[str, Challenge]:
+    """Return a lesson's challenges, by id."""
+    return {id: one for id, one in lesson.questions().items() if isinstance(one, Challenge)}
+
+
+def exercises(lesson: Lesson, named: Collection[str] = ()) -> dict[str, Exercise]:
+    """Return the exercises that can be done in a file, by id: those whose check runs a definition.
+
+    A challenge is among them only if it is `named`, or if the lesson has nothing else to mark.
+    """
     found = {
         id: one
         for id, one in lesson.questions().items()
@@ -21,7 +31,7 @@ def exercises(lesson: Lesson) -> dict[str, Exercise]:
         error = Unsupported(f"{lesson.name} has no exercise that can be done in a file.")
         error.advice = "Open its notebook with `superlearner lab`."
         raise error
-    return found
+    return {id: one for id, one in found.items() if id in named or not isinstance(one, Challenge)} or found
 
 
 def starter_file(lesson: Lesson) -> str:

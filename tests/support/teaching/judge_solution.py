@@ -21,6 +21,7 @@ from operator import itemgetter
 from pathlib import Path
 
 from superlearner.teaching.authoring.selftest import Case
+from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import Exercise, Observation, Verdict
 from superlearner.teaching.definition.exercise_script import standalone
 from superlearner.teaching.definition.lesson import Lesson, find_lesson
@@ -38,8 +39,12 @@ FAILED = ("wrong", "crashed")
 
 @cache
 def exercises(lesson: Lesson) -> dict[str, Exercise]:
-    """Return the exercises that run a solution, loaded once: a finder knows only the classes loaded with it."""
-    return {id: one for id, one in lesson.questions().items() if isinstance(one, Exercise) and one.script}
+    """Return the exercises that run a solution, loaded once: a finder knows only the classes loaded with it.
+
+    Challenges are left out: ``test_challenges.py`` has their attacks.
+    """
+    scripted = (one for one in lesson.questions().values() if isinstance(one, Exercise) and one.script)
+    return {one.id: one for one in scripted if not isinstance(one, Challenge)}
 
 
 def corpus(lesson: str = "") -> list[Path]:
