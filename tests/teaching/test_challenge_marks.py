@@ -39,8 +39,8 @@ def test_a_finished_lesson_stays_finished_and_the_challenge_earns_a_star(tmp_pat
 @pytest.mark.parametrize(("points", "total"), [((), 1), (("--points", "challenge=2"), 3)])
 def test_late_work_is_marked_as_the_earlier_work_was(table, points, total):
     save(CANVAS, name="roster.csv")
-    mark({"ann_4711_91_work.py": RIGHT}, *table, *points, points=None, lesson="02")
-    mark({"bob_LATE_4712_92_work.py": RIGHT}, *table, points=None, lesson="02")
+    mark({"leeann_LATE_4711_94711_work.py": RIGHT}, *table, *points, points=None, lesson="02")
+    mark({"ngbob_LATE_4712_94712_work.py": RIGHT}, *table, points=None, lesson="02")
     rows = [row for row in load() if row[1].strip("'") in ("4711", "4712")]
     assert [float(row[5 if table else 2]) for row in rows] == [total, total]
 
@@ -48,9 +48,9 @@ def test_late_work_is_marked_as_the_earlier_work_was(table, points, total):
 @pytest.mark.usefixtures("checked")
 @pytest.mark.parametrize(("first", "late"), [("hall=1", "challenge=1"), ("challenge=1", "hall=1")])
 def test_a_challenge_cannot_count_for_only_some_students(first, late):
-    mark({"ann_4711_91_work.py": RIGHT}, "--points", first, points=None, lesson="02")
+    mark({"leeann_LATE_4711_94711_work.py": RIGHT}, "--points", first, points=None, lesson="02")
     before = load()
-    mark({"bob_4712_92_work.py": RIGHT}, "--points", late, points=None, lesson="02", exit_code=2)
+    mark({"ngbob_LATE_4712_94712_work.py": RIGHT}, "--points", late, points=None, lesson="02", exit_code=2)
     assert load() == before
 
 

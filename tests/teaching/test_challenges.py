@@ -1,4 +1,4 @@
-"""A challenge accepts any allowed attack on its flaw, and refuses all others with a reason, on both kinds of cluster."""
+"""A challenge accepts any allowed attack on its flaw, and refuses all others with a reason."""
 
 import re
 from functools import cache

@@ -1,4 +1,4 @@
-"""Attacks on the course's challenges, besides the worked ones and the examples of mistakes. Each is a function's body."""
+"""Attacks on the course's challenges, besides the worked ones and the examples of mistakes."""
 
 #: Correct, and by another route than the worked attack.
 OTHER = {
