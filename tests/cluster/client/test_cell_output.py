@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import os
+import signal
 import subprocess
 
+import ipykernel
+import psutil
 import pytest
 from jupyter_client.manager import start_new_async_kernel
 
@@ -288,3 +291,36 @@ with theirs, sl.connect(theirs.address, security=theirs.security) as ours:
     ours.sandbox("shared").logs()
 """
     assert kernel.run(code) == "[shared] got ours\n[shared] got after\n"
+
+
+@pytest.mark.skipif(ipykernel.version_info < (7,), reason="subshells need ipykernel 7")
+def test_a_subshell_does_not_take_the_output_of_a_running_cell(kernel):
+    client = kernel.client
+    kernel.run("import threading\nbegan = threading.Event()\nended = threading.Event()")
+    client.control_channel.send(client.session.msg("create_subshell_request", {}))
+    created = kernel.runner.run(client.get_control_msg(timeout=scaled(60)))
+    for code in ("began.wait()", "1", "ended.set()"):
+        aside = client.session.msg("execute_request", {"code": code, "silent": False})
+        aside["header"]["subshell_id"] = created["content"]["subshell_id"]
+        client.shell_channel.send(aside)
+    code = f"""
+with {SIMULATED} as simulated:
+    job = simulated.actor(Talker, name="job")
+    began.set()
+    ended.wait()
+    job.say("step").result()
+"""
+    assert kernel.run(code) == "[job] step\n"
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(os.name == "nt", reason="VS Code interrupts through an event on Windows")
+def test_a_cluster_survives_an_interrupt_of_all_descendants_of_its_kernel(kernel):
+    kernel.run("import os\nown = sl.Cluster(nodes=1)\nsurvivor = own.actor(Talker)")
+    host = kernel.run("print(survivor.run(os.getpid).result())")
+    process = psutil.Process(int(kernel.run("print(os.getpid())")))
+    for descendant in process.children(recursive=True):  # as VS Code does
+        descendant.send_signal(signal.SIGINT)
+    assert kernel.run("print(survivor.run(os.getpid).result())") == host
+    kernel.run("own.close()")
+    assert not psutil.pid_exists(int(host))

@@ -15,6 +15,7 @@ EXPECTED = (
     r"all tests skipped by \+SKIP option",
     r"the top-level package lazily exports names",
     r"needs the start method fork",
+    r"subshells need ipykernel 7",
     r"uvloop does not list its timers",
     r"a bucket holds no journal",
     r"was recorded without",
