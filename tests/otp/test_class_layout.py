@@ -91,11 +91,11 @@ def test_released_ids_still_match(source, change, restored_first):
     assert sandbox("tuple(map(type, state)) == got")
 
 
-#: What release 0.3.0 computes for ``Seat``, by version of Python.
+#: What release 0.3.0 computes for ``Seat``, by version of Python. Python 3.13.0 compiles it differently.
 RELEASED_DEFINITIONS = {
-    (3, 11): "a844a4d461c597c8abf7ebcc",
-    (3, 13): "9cd9d33dcad2ace3249fcf2a",
-    (3, 14): "03a9541fa70e3148d14d689d",
+    (3, 11): {"a844a4d461c597c8abf7ebcc"},
+    (3, 13): {"9cd9d33dcad2ace3249fcf2a", "c2a28949b61439efb8d61bba"},
+    (3, 14): {"03a9541fa70e3148d14d689d"},
 }
 
 
@@ -104,7 +104,7 @@ def test_released_id_is_reproduced():
     side = Side(ONE_LINE)
     with side.active():
         record = identity.identify(side("Seat"))
-    assert (record.released_id or record.id).definition == RELEASED_DEFINITIONS[sys.version_info[:2]]
+    assert (record.released_id or record.id).definition in RELEASED_DEFINITIONS[sys.version_info[:2]]
 
 
 TILL = """

@@ -431,3 +431,11 @@ def test_each_wrapper_is_tested(module):
     tested = re.findall(r"\b(?:event_loops|stdlib)\.(\w+)", Path(__file__).read_text(encoding="utf-8"))
     assert wrappers
     assert set(wrappers) <= set(tested)
+
+
+def test_referents_reach_an_instances_dict_and_each_attribute_once():
+    row = type("Row", (), {})()
+    row.tags = []
+    attributes = vars(row)
+    found = list(map(id, stdlib.referents(row) + stdlib.referents(attributes)))
+    assert found.count(id(attributes)) == found.count(id(row.tags)) == 1

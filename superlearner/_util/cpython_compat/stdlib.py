@@ -7,6 +7,7 @@ import _signal  # type: ignore[import-not-found]
 import _thread
 import abc
 import dataclasses
+import gc
 import sys
 import threading
 from collections.abc import Callable
@@ -127,3 +128,25 @@ def registered_subclasses(base: type) -> list[type]:
 def factory_placeholder() -> object:
     """Return the default that the signature of a dataclass shows for a field with a ``default_factory``."""
     return dataclasses._HAS_DEFAULT_FACTORY  # type: ignore[attr-defined]
+
+
+#: The flag of a class whose instances store their attributes inline, from Python 3.13 on.
+_INLINE_VALUES = 1 << 2
+
+
+def _hides_dicts() -> bool:
+    """Return whether the garbage collector skips an instance's ``__dict__``, as in early releases of Python 3.13."""
+    instance = type("Probe", (), {})()
+    attributes = vars(instance)
+    return all(one is not attributes for one in gc.get_referents(instance))
+
+
+def _referents_with_dict(obj: Any) -> list[Any]:
+    if not type(obj).__flags__ & _INLINE_VALUES:
+        return gc.get_referents(obj)
+    attributes = object.__getattribute__(obj, "__dict__")
+    return [attributes, *(one for one in gc.get_referents(obj) if one is not attributes)]
+
+
+#: `gc.get_referents` for one object, including its ``__dict__`` if anything else could refer to that.
+referents: Callable[[Any], list[Any]] = _referents_with_dict if _hides_dicts() else gc.get_referents

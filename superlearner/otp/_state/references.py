@@ -15,7 +15,7 @@ from collections.abc import Iterable
 from types import FunctionType, ModuleType
 from typing import Any
 
-from superlearner._util.cpython_compat.stdlib import DATACLASS_OPTIONS
+from superlearner._util.cpython_compat.stdlib import DATACLASS_OPTIONS, referents
 from superlearner.otp._classes.fingerprints import SCALARS
 
 #: These are pickled by name, or once for all values.
@@ -89,7 +89,7 @@ class SharingCheck:
                 objects[key] = obj
                 inner[key] = 1
                 if kind is not self._opaque:
-                    pending += gc.get_referents(obj)
+                    pending += referents(obj)
                 if issubclass(kind, arrays):
                     # An array, or a row of a structured one, hides its references from the garbage collector.
                     if obj.dtype.hasobject:
