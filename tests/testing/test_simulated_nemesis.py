@@ -20,7 +20,7 @@ from superlearner.core.durability.stamps import Horizon
 from superlearner.core.fault_kinds import Step
 from superlearner.errors import InvalidSpec
 from superlearner.otp._state.references import SharingCheck
-from superlearner.testing.nemesis import runner
+from superlearner.testing.nemesis import relay, runner
 from superlearner.testing.nemesis.fault_schedule import FaultSchedule, supported
 from superlearner.testing.nemesis.feed import ONCE_IN_ORDER, FeedClient
 from superlearner.testing.nemesis.invariants import REPLICAS_EXIST, STARTS
@@ -64,6 +64,23 @@ def test_each_supported_fault_is_drawn_and_only_one_node_is_ever_killed():
 def test_the_command_refuses_what_a_simulation_cannot_run(words: str, said: str):
     done = nemesis("--simulated", *words.split())
     assert (done.exit_code, said in done.stderr) == (2, True), done.output
+
+
+@pytest.mark.parametrize(
+    ("bug", "said"), [(None, "calls acknowledged"), ("repeats", "took effect 2 times"), ("loses", "was lost")]
+)
+def test_the_relay_checks_messages_between_sandboxes(monkeypatch, bug, said):
+    cast = relay.cast
+    if bug == "repeats":
+        monkeypatch.setattr(relay, "cast", lambda *message: [cast(*message), cast(*message)])
+    elif bug == "loses":
+        monkeypatch.setattr(relay, "call", lambda *_, **__: asyncio.sleep(0))
+    monkeypatch.setattr(runner, "WORKLOADS", (relay.RelayClient,))
+    steps = (Step(0.5, "migrate_sandbox", ("actor", "auto")),)
+    report = simulate_nemesis(FaultSchedule(1, seconds=1.5, steps=steps, simulated=True))
+    (verdict,) = (one for one in report.verdicts if one.promise == relay.RELAYED)
+    assert verdict.holds is (bug is None)
+    assert said in verdict.why
 
 
 def test_an_interrupt_reports_the_seeds_so_far(monkeypatch):

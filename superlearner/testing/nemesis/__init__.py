@@ -7,6 +7,7 @@ Its workloads, and what each checks:
 - reminders, a durable actor with timers and a read-only method: each timer takes effect once;
 - a table in a `DurableDict`: it matches a plain `dict` that gets the same changes;
 - a feed, whose client pipelines calls with request ids: they take effect once and in order;
+- a relay of two sandboxes that call and cast to each other: no message is repeated, and no acknowledged one is lost;
 - with ``--state``, a large state that keeps changing: it is intact after every restore.
 
 Some calls to the first actor and the ledger carry messages of 2 MiB.

@@ -48,6 +48,7 @@ from superlearner.testing.nemesis.fault_schedule import REQUEST_AGE, FaultSchedu
 from superlearner.testing.nemesis.feed import FeedClient
 from superlearner.testing.nemesis.invariants import replicas_exist, starts_succeed
 from superlearner.testing.nemesis.ledger import LedgerClient
+from superlearner.testing.nemesis.relay import RelayClient
 from superlearner.testing.nemesis.reminders import RemindersClient
 from superlearner.testing.nemesis.report import NemesisReport
 from superlearner.testing.nemesis.state_faults import StateFaults
@@ -67,7 +68,13 @@ CLIENTS = ("ann", "bob", "cleo", "dan")
 SETTLE = 60.0
 _POLL = 0.1
 #: Additional workloads of each run with the durable actor. They also get the `SHARED_FAULTS` aimed at it.
-WORKLOADS: tuple[Callable[[Any], Workload], ...] = (LedgerClient, RemindersClient, TableClient, FeedClient)
+WORKLOADS: tuple[Callable[[Any], Workload], ...] = (
+    LedgerClient,
+    RemindersClient,
+    TableClient,
+    FeedClient,
+    RelayClient,
+)
 SHARED_FAULTS = frozenset({"kill_sandbox", "pause_sandbox", "migrate_sandbox", "restart_sandbox"})
 T = TypeVar("T")
 
