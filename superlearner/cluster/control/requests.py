@@ -579,19 +579,21 @@ class Requests:
         self._plane.alert_monitor.planned.expect(node)
         self._plane.alert_monitor.losses.dismiss(node)
         await launcher.remove(node)
-        while self._plane.node_facts[node]["up"]:
-            await self._plane.wait_change()
-        self._plane.forget(node)
+        await self._forget_when_down(node)
 
     async def drain(self, node: str) -> list[str]:
         """Migrate all sandboxes off a node, then stop its worker; return once it has exited."""
         moved = await self._ask("drain", DrainRequested, node)
         address = self._address(node)
         await self._plane.retire(node, address)
+        await self._forget_when_down(node)
+        return list(moved)
+
+    async def _forget_when_down(self, node: str) -> None:
+        # A simultaneous removal may already have forgotten it.
         while self._plane.node_facts.get(node, {}).get("up"):
             await self._plane.wait_change()
         self._plane.forget(node)
-        return list(moved)
 
     async def rebalance(self, *, dry_run: bool) -> list[Suggestion]:
         """Return the suggested migrations; unless `dry_run`, execute them and raise the first failure."""
