@@ -11,7 +11,6 @@ import asyncio
 import logging
 import os
 import time
-from collections import Counter
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -20,13 +19,13 @@ from superlearner import setting
 from superlearner._util.paths import local_path
 from superlearner.cluster.client.declaration import running_code
 from superlearner.cluster.client.session import Session
-from superlearner.cluster.client.state_warnings import warn_dropped_at_close
 from superlearner.cluster.local.base_guardian import STOP_TIMEOUT
 from superlearner.cluster.local.launch import stop_daemon
 from superlearner.cluster.local.locks import LockHeld, holder_name, lock_holder, locked
 from superlearner.cluster.storage.connection_file import JOURNAL, ConnectionInfo
 from superlearner.cluster.storage.journal import read_newest_run
 from superlearner.cluster.storage.state_dir import LOCK, StateDirectory
+from superlearner.core.health.close_losses import LOSS_KINDS, losses_at_close
 from superlearner.core.health.state_loss import risk_of
 from superlearner.core.info import SandboxInfo
 from superlearner.errors import InvalidSpec, SuperlearnerError, in_words
@@ -172,37 +171,28 @@ class PersistentSession(Session):
 
     def _report_losses(self, since: float) -> None:
         """Warn about the sandboxes whose last checkpoint is missing, or lacks a state or the effects of messages."""
-        unsaved = set()
-        dropped: Counter[str | None] = Counter()
-        kinds = ["checkpoint_failed", "checkpoint_incomplete", "messages_dropped"]
-        risks = {}
+        events = []
         with suppress(SuperlearnerError):  # the next start reports a damaged journal
-            for event in read_newest_run(self._path / JOURNAL, kinds):
-                if event.at >= since:
-                    dropped[event.sandbox] += event.detail.get("dropped", 0)
-                    if event.detail.get("final"):
-                        unsaved.add(event.sandbox)
-                    if (risk := risk_of(event)) is not None:
-                        risks[event.sandbox] = risk
+            journal = read_newest_run(self._path / JOURNAL, [*LOSS_KINDS, "checkpoint_incomplete"])
+            events = [event for event in journal if event.at >= since]
+        risks = {event.sandbox: risk for event in events if (risk := risk_of(event)) is not None}
 
         directory = StateDirectory(self._path)
-        for saved in directory.load_sandboxes():
-            spec = saved.spec
-            if UNNAMED_ACTOR in spec.labels:
-                continue
-            if spec.id in risks:
-                logger.warning("superlearner: %s", risks[spec.id].summary)
-            # A node that has died reports nothing, so also check the time of the newest file.
-            was_running = saved.down is None and spec.id not in self._not_running
-            needs_checkpoint = was_running and spec.checkpoint.durability != "reply"
-            if spec.id in unsaved or (needs_checkpoint and (directory.stored_at(spec.id) or 0.0) < since):
-                logger.warning(
-                    "superlearner: sandbox %r was not saved when the cluster closed, so it loses any changes since its "
-                    "last checkpoint, and any queued casts and sends. Let it finish its work before closing.",
-                    spec.id,
-                )
-            elif dropped[spec.id]:
-                warn_dropped_at_close(spec.id, dropped[spec.id])
+        kept = [saved for saved in directory.load_sandboxes() if UNNAMED_ACTOR not in saved.spec.labels]
+        running = [
+            saved.spec for saved in kept if saved.down is None and saved.spec.id not in self._not_running
+        ]
+        unsaved = [
+            spec.id
+            for spec in running
+            if spec.checkpoint.durability != "reply" and (directory.stored_at(spec.id) or 0.0) < since
+        ]
+        losses = losses_at_close(events, unsaved)
+        for id in (saved.spec.id for saved in kept):
+            if id in risks:
+                logger.warning("superlearner: %s", risks[id].summary)
+            if id in losses:
+                logger.warning("superlearner: %s", losses[id])
 
 
 def _starting(sandboxes: list[SandboxInfo]) -> list[str]:

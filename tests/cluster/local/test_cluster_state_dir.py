@@ -261,7 +261,7 @@ def test_closing_reports_an_actor_that_could_not_be_saved(tmp_path, caplog, monk
             await call
 
     asyncio.run(program())
-    assert "'busy' was not saved when the cluster closed" in caplog.text
+    assert "'busy' was not saved when it was closed" in caplog.text
 
 
 @pytest.mark.slow
@@ -314,7 +314,7 @@ def test_closing_warns_about_a_durable_sandbox_that_is_busy_with_casts(tmp_path,
         cluster.create_sandbox("busy", Blocks, checkpoint=durable, shutdown=0.1).cast("Blocks", entered)
         while not entered.exists():
             cluster.sleep(0.01)
-    assert re.findall(r"'(\w+)' was not saved when the cluster closed", caplog.text) == ["busy"]
+    assert re.findall(r"'(\w+)' was not saved when it was closed", caplog.text) == ["busy"]
 
 
 @pytest.mark.slow

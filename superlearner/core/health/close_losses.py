@@ -1,0 +1,46 @@
+"""What a user is told after closing with the state kept; by then, no session receives events."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+
+from superlearner.core.history import Event
+
+#: The kinds of event that `losses_at_close` reads.
+LOSS_KINDS = ("checkpoint_failed", "messages_dropped")
+
+
+def losses_at_close(events: Iterable[Event], unsaved: Iterable[str] = ()) -> dict[str, str]:
+    """Return a warning for each sandbox that has lost something, given the events since closing began.
+
+    `unsaved` are sandboxes known to lack a final checkpoint, since a node that has died reports nothing.
+
+    >>> dropped = Event("messages_dropped", sandbox="shop", detail={"dropped": 2})
+    >>> losses_at_close([dropped, dropped, Event("checkpoint_failed", sandbox="hall")])  # doctest: +ELLIPSIS
+    {'shop': "sandbox 'shop' was closed before it had handled 4 of its casts, ..."}
+    >>> failed = Event("checkpoint_failed", sandbox="shop", reason="the disk is full", detail={"final": True})
+    >>> losses_at_close([dropped, failed])  # doctest: +ELLIPSIS
+    {'shop': "sandbox 'shop' was not saved when it was closed: the disk is full. ..."}
+    """
+    dropped: Counter[str] = Counter()
+    failures = dict.fromkeys(unsaved, "it took no final checkpoint")
+    for event in events:
+        if event.kind == "messages_dropped":
+            dropped[str(event.sandbox)] += event.detail["dropped"]
+        elif event.kind == "checkpoint_failed" and event.detail.get("final"):
+            failures[str(event.sandbox)] = str(event.reason)
+
+    warnings = {}
+    for sandbox, count in dropped.items():
+        warnings[sandbox] = (
+            f"sandbox {sandbox!r} was closed before it had handled {count} of its casts, sends and timer messages. "
+            "Unhandled messages are dropped. If they matter, stop their senders and timers before closing, then call "
+            "the receiving process to wait for it."
+        )
+    for sandbox, reason in failures.items():  # replaces the count, which would be too low
+        warnings[sandbox] = (
+            f"sandbox {sandbox!r} was not saved when it was closed: {reason}. It resumes from its last checkpoint, "
+            "without any queued casts and sends. If it was busy, let it finish its work before closing."
+        )
+    return warnings
