@@ -23,6 +23,7 @@ from superlearner.teaching.grading.verdicts import judge
 from superlearner.testing import VirtualCluster
 from tests.support.teaching.failure_standard import assert_explains_itself
 from tests.support.teaching.judge_solution import LESSONS, cell_in, corpus
+from tests.support.teaching.lesson_kit import replay_view
 
 INCREMENT = "Reply(state + 1, state + 1)"
 
@@ -223,7 +224,7 @@ def test_wrong_totals_are_shrunk_to_two_calls_which_the_replay_shows(notebook):
 @pytest.mark.full
 def test_the_replay_of_a_runbook_opens_at_its_request_and_has_no_purchases(notebook):
     cell = notebook("18", "runbook")
-    view = cell.check({"hosted <= failing": "hosted & failing"}).widget.children[-1].view
+    view = replay_view(cell.check({"hosted <= failing": "hosted & failing"}))
     assert "your runbook" in view["steps"][view["opened"]]["text"].lower()
     assert "drains" in str(view["steps"][: view["opened"] + 1])
     assert "'buy'" not in str(view["steps"])

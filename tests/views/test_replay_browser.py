@@ -60,7 +60,7 @@ def test_experiment_is_shown_live_then_replayed(tmp_path, request):
         cells.nth(1).get_by_text("[2]:").wait_for()
         page.locator(".sl-replay[data-mode=pause]").wait_for()
         expect(replay).to_be_in_viewport(ratio=0.99)
-        expect(cells.nth(1).locator(".jp-InputArea")).to_be_in_viewport(ratio=0.99)
+        expect(cells.nth(1).locator(".sl-verdict")).to_be_in_viewport(ratio=0.99)
 
         replay.get_by_role("button", name="Text").click()
         sentences, sentence = replay.get_by_role("listitem").all_inner_texts(), replay.locator(".sentence")

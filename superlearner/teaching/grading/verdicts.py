@@ -66,6 +66,7 @@ _SLIPS = (
 )
 
 #: Replaces the explanation of a result that the lesson's original code does not produce.
+AS_PREDICTED = "As you predicted."
 _CHANGED = "The lesson's original code gives a different result. Did you change a cell?"
 _NOT_YET = "It runs, but does not yet do what was asked."
 _REPAIRED = "Repaired: with this code the outage does not happen."
@@ -261,7 +262,7 @@ def compare(
         )
         return Verdict(prediction.id, "not tried", text, tuple(evidence), changed=changed, why=why)
     if choice == predicted:
-        text = f"As you predicted. {result}"
+        text = f"{AS_PREDICTED} {result}"
         return Verdict(prediction.id, "passed", text, tuple(evidence), changed=changed, why=why)
     text = f"You predicted: {as_sentence(prediction.choices[predicted])} What happened: {result}"
     return Verdict(prediction.id, "wrong", text, tuple(evidence), changed=changed, why=why)

@@ -9,15 +9,16 @@ from typing import Any
 
 from superlearner.cluster.client import sandbox_output
 from superlearner.errors import SuperlearnerError
+from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import Exercise, Observation, Question, Verdict, title_of
 from superlearner.teaching.grading.kernel_history import interruptible
 from superlearner.teaching.grading.verdicts import not_judged
 from superlearner.teaching.learner.progress import is_done
 from superlearner.teaching.questions import hints
 from superlearner.teaching.questions.context import LessonContext
-from superlearner.teaching.ui.choices import stacked, with_actions
-from superlearner.teaching.ui.feedback import Shown, debugger_verdict, show_note, show_verdict
-from superlearner.teaching.ui.replay import ProtocolReplay, replace_widget, replay_of
+from superlearner.teaching.ui.choices import folded, stacked, with_actions
+from superlearner.teaching.ui.feedback import Shown, debugger_verdict, folded_html, show_note, show_verdict
+from superlearner.teaching.ui.replay import ProtocolReplay, Replay, replace_widget, replay_of
 from superlearner.teaching.ui.stage_layers import layers_of
 from superlearner.teaching.ui.written_code import written_for
 from superlearner.views.stage.predictions import MARKS
@@ -25,6 +26,7 @@ from superlearner.views.text.error_text import explain
 
 HINT = "q.hint() gives a hint."
 REPLAY = "q.replay() shows it."
+_FAILED_CASE = "Replay of the failed case"
 _HEAL = "cluster.chaos.heal() ends all faults, including those of other notebooks. Then run this cell again."
 
 
@@ -103,15 +105,22 @@ def show(
             return replace(shown, html=html, widget=replace_widget(f"verdict {question.id}", debugger))
         del actions["Replay"]
         image, stage = found.drawn()
+        # A beginner needs the reason and the hint first. But the replay of their own attack is its result.
+        is_failed_check = verdict.outcome != "passed" and not isinstance(question, Challenge)
+        if context.lesson.part == 1 and is_failed_check and isinstance(found, Replay):
+            image = folded_html(_FAILED_CASE, image)
+            stage = stage and folded(_FAILED_CASE, stage)
     clicked = show_verdict(verdict, question, notes=others, real=real)
     shown = show_verdict(verdict, question, notes=[*earlier, *remarks], real=real, image=image)
     widget = with_actions(
-        clicked.html, actions, show_note("Hints so far", "", items=earlier) if earlier else None
+        clicked.lead, actions, show_note("Hints so far", "", items=earlier) if earlier else None
     )
-    if stage is not None:
+    if stage is not None or (widget is not None and clicked.details):
         from ipywidgets import HTML
 
-        widget = stacked([widget or HTML(clicked.html), stage])
+        widget = stacked(
+            [widget or HTML(clicked.lead), HTML(clicked.details) if clicked.details else None, stage]
+        )
     return replace(shown, widget=replace_widget(f"verdict {question.id}", widget))
 
 

@@ -24,9 +24,22 @@ from superlearner.teaching.housekeeping.forgotten_faults import forgotten_faults
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.teaching.ui.feedback import Shown, show
 from superlearner.teaching.ui.replay import storyboard
+from superlearner.views.display import kernel_shell
 from superlearner.views.replay.live import LiveReplay
 from superlearner.views.stage.predictions import MARKS
 from superlearner.views.text.sentences import describe
+
+#: Some front ends show the plain text instead of empty HTML.
+_NOTHING = "<div></div>"
+
+
+def _reserve_output() -> Any | None:
+    """Add an empty output to the cell, and return its handle; None outside a notebook."""
+    if kernel_shell() is None:
+        return None
+    from IPython.display import display
+
+    return display({"text/plain": "", "text/html": _NOTHING}, raw=True, display_id=True)
 
 
 class Experiment(Observer):
@@ -72,6 +85,7 @@ class Experiment(Observer):
         with ExitStack() as cleanup:
             cleanup.enter_context(sandbox_output.hidden("traced"))  # the verdict shows what they print
             cleanup.enter_context(self._record)
+            self._above = _reserve_output()
             run = self._record.run
             self._stage = LiveReplay(run.recording, storyboard(run, "your cell", self._layers))
             cleanup.callback(lambda: self._stage.finish(self._evidence()))
@@ -113,10 +127,17 @@ class Experiment(Observer):
             # An incomplete record could suggest a different outcome.
             seen = self._seen() if complete else Observation()
             output = "\n".join(filter(None, [self._record.output, *map(printed_by_members, self._runs)]))
-            show(self._compare(replace(seen, output=output, began=self._record.began)))
+            self._show(self._compare(replace(seen, output=output, began=self._record.began)))
             if marks := MARKS.get(self._record.run.id):
                 self._stage.annotate(predicted={MAIN: marks})
         return expected
+
+    def _show(self, verdict: Shown) -> None:
+        """Put the outcome and its reason above the picture. As text, the whole verdict follows the block's output."""
+        if self._above is not None and verdict.lead:
+            self._above.update({"text/plain": "", "text/html": verdict.lead}, raw=True)
+            verdict = replace(verdict, html=verdict.details or _NOTHING)
+        show(verdict)
 
     def simulating(self, run: Any) -> None:
         """Record the run of a protocol, which has no sandboxes to show."""

@@ -31,6 +31,7 @@ from superlearner.teaching.definition.check import (
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.grading.comparable import reply_text, short
 from superlearner.teaching.grading.printed import shortened
+from superlearner.teaching.grading.verdicts import AS_PREDICTED
 from superlearner.teaching.ui.choices import arranged
 from superlearner.teaching.ui.written_code import written_for
 from superlearner.views.display import exportable, ipython_shell
@@ -192,7 +193,7 @@ def show_verdict(
     whole = _box(colour, head, body + details, _VERDICT)
     if verdict.why:  # the learner has just answered the question, so two lines suffice
         happened, why, advice = verdict.message.rpartition(verdict.why)
-        head = f"{badge} <b>{escape(happened.strip())}</b>"
+        head = f"{badge} <b>{escape(happened.removeprefix(AS_PREDICTED).strip())}</b>"
         body = f"<div>{escape(why)}</div>"
         details = _remark(advice.strip()) + details
     lead = _box(colour, head, body, _VERDICT)

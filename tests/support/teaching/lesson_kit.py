@@ -28,6 +28,14 @@ def verdicts(played: list[tuple[str, str]]) -> list[tuple[str, str]]:
     ]
 
 
+def replay_view(shown) -> dict:
+    """Return the view of a verdict's replay, which may be folded."""
+    widget = shown.widget
+    while hasattr(widget, "children"):
+        widget = widget.children[-1]
+    return widget.view
+
+
 def to_try(lesson) -> list[str]:
     """Return the questions that require running code."""
     return [id for id, question in lesson.questions().items() if isinstance(question, Exercise | Prediction)]
