@@ -89,7 +89,7 @@ async def test_a_checkpoint_and_a_cancellation_behind_a_method_that_turns_slow(n
     seen = asyncio.ensure_future(results(box, *(invoke(*call) for call in calls)))
     await until((tmp_path / "reached").exists)
 
-    checkpoint = asyncio.ensure_future(box.instance.checkpoint(settle=0))
+    checkpoint = asyncio.ensure_future(box.instance.checkpoint())
     assert not await box.command("cancel_call", (PROCESS, 2))
     assert await box.command("cancel_call", (PROCESS, 3))
     (tmp_path / "open").touch()
@@ -105,7 +105,7 @@ async def test_a_durable_method_that_turns_slow_is_saved_with_its_request_id(nod
     request = None, "order", invoke("add", 1, "now", tmp_path)
     answer = box.ask("once", first_attempt(PROCESS), request)
     await until((tmp_path / "reached").exists)
-    checkpoint = asyncio.ensure_future(box.instance.checkpoint(settle=0))
+    checkpoint = asyncio.ensure_future(box.instance.checkpoint())
     for _ in range(2):  # the second one follows the request for the checkpoint
         await box.command("tree")
     (tmp_path / "open").touch()

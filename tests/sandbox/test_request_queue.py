@@ -177,7 +177,7 @@ async def test_a_read_of_an_unstored_change_needs_a_checkpoint_of_its_own():
         1: [REFUSED, not_durable("the disk is full", "till", succeeded=True)],
         2: [REFUSED, not_durable("the disk is full", "till", succeeded=False)],
     }
-    assert line.frames[-1] == ["save", 0, 0]
+    assert line.frames[-1] == ["save", 0]
     queue.settle(queue.mark(), None)
     queue.hold_covered(line.host, 4, OK, b"read")
     assert line.responses[3] == line.responses[4] == [OK, b"read"]

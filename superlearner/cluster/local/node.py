@@ -16,10 +16,10 @@ from superlearner.cluster.node.commands import Commands
 from superlearner.cluster.node.locators import LocalLocator, Lookup
 from superlearner.cluster.node.message_router import MessageRouter
 from superlearner.cluster.node.node import Node
-from superlearner.cluster.node.sandbox_actor import SandboxActor
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion
 from superlearner.core.durability.replies import Replication
+from superlearner.core.history import Event
 from superlearner.core.spec import SandboxSpec, validate_labels
 from superlearner.errors import CheckpointFailed
 from superlearner.sandbox.instance.services import Peer
@@ -28,8 +28,6 @@ from superlearner.sandbox.spawn.spawnserver import new_server
 logger = CellLogger(__name__)
 #: The name and address of the node.
 LOCAL = "local"
-#: Seconds for processes to handle waiting messages before the last checkpoint.
-SETTLE = 1.0
 #: Receives a report: its kind, its fields, and the node's address.
 Reporter = Callable[[str, dict[str, Any], str], None]
 
@@ -51,8 +49,8 @@ class LocalNode(Node):
             self.writer = CheckpointWriter(self, CheckpointFiles(state), setting.get("telemetry.interval"))
         self.fork_server = new_server()
         self._telemetry: asyncio.Task[None] | None = None
-        #: For each sandbox whose last checkpoint was requested: whether another one has sent it a message since.
-        self._reached_since_save: dict[str, bool] = {}
+        #: The events of closing, which the control plane no longer passes on; None before.
+        self._last_events: list[Event] | None = None
 
     def output_log(self, sandbox: str) -> Callable[[bytes], None]:
         """Return a function that passes a host's output to `on_output`, even if that is set later."""
@@ -62,55 +60,30 @@ class LocalNode(Node):
         """Start the fork server, and report that the node is ready."""
         self.prepare()
         self.message_router = MessageRouter(
-            self._find_receiver, lambda: True, lambda _: LocalLocator(self._lookup), backlog=self.backlog
+            self.find,
+            lambda: True,
+            lambda _: LocalLocator(self._lookup),
+            backlog=self.backlog,
+            dropped=self.undelivered,
         )
         await self.fork_server.start()
         self.ready(LOCAL, validate_labels(setting.get("labels"), "superlearner.labels"))
         # Measure only the sandboxes: this process runs the user's code too.
         self._telemetry = asyncio.create_task(self.sample((), setting.get("telemetry.interval")))
 
-    def _find_receiver(self, sandbox: str, epoch: int) -> SandboxActor | None:
-        """Return the instance for a message from another sandbox."""
-        if sandbox in self._reached_since_save:
-            self._reached_since_save[sandbox] = True
-        return self.find(sandbox, epoch)
-
-    async def save_all(self) -> None:
-        """Take a last checkpoint of every sandbox; one that does not respond keeps its previous checkpoint."""
-
-        async def save(instance: SandboxActor) -> None:
-            self._reached_since_save[instance.spec.id] = False
-            try:
-                _require_stored(instance.spec.id, await instance.checkpoint(SETTLE))
-            except CheckpointFailed as error:
-                del self._reached_since_save[instance.spec.id]
-                logger.warning("superlearner: %s Later changes, and queued casts and sends, are lost.", error)
-
-        running = [instance for instance in self.instances.values() if instance.status == "running"]
-        await asyncio.gather(*map(save, running))
-        # A sandbox that finishes its work may send to one that is already saved. Refusing that could crash the sender.
-        await asyncio.gather(*(save(one) for one in running if self._reached_since_save.get(one.spec.id)))
-        for instance in running:
-            if instance.unhandled:
-                warn_dropped_at_close(instance.spec.id, instance.unhandled)
-
-    def _warn_about_late_messages(self) -> None:
-        for sandbox, was_reached in self._reached_since_save.items():
-            if was_reached:
-                logger.warning(
-                    "superlearner: other sandboxes were still sending to %r when it was closed, so its last checkpoint "
-                    "may lack the effects of their messages. If those matter, let the senders finish before closing.",
-                    sandbox,
-                )
-
     async def close(self) -> None:
-        """Stop every sandbox, then the fork server."""
+        """Stop every sandbox, then the fork server; with a state directory, take their final checkpoints first."""
         if self._telemetry is not None:
             self._telemetry.cancel()
             await asyncio.gather(self._telemetry, return_exceptions=True)
-            await self.end_instances()
-            await self.message_router.close()
-            self._warn_about_late_messages()
+            keep = self.writer is not None
+            self._last_events = []
+            self.stop_together()
+            await self.end_instances(keep=keep)
+            self.undelivered.update(await self.message_router.close())
+            if keep:
+                self.report_refusals()
+                _warn_about_losses(self._last_events)
         if self.writer is not None:
             await self.writer.close()
         await self.fork_server.close()
@@ -119,6 +92,8 @@ class LocalNode(Node):
 
     def report(self, kind: str, **fields: Any) -> None:
         """Pass a report to the control plane, synchronously."""
+        if self._last_events is not None and kind == "events":
+            self._last_events += map(Event.from_dict, fields["events"])
         self._reporter(kind, fields, LOCAL)
 
     async def settled(self, patience: float) -> bool:
@@ -148,6 +123,14 @@ class LocalNode(Node):
         for version in sorted(self.writer.files.others(spec.id, ())):
             if version.intact:
                 self.checkpoints.put(version, spec.checkpoint.keep)
+
+
+def _warn_about_losses(events: list[Event]) -> None:
+    for event in events:
+        if event.kind == "messages_dropped":
+            warn_dropped_at_close(str(event.sandbox), event.detail["dropped"])
+        elif event.detail.get("final"):
+            logger.warning("superlearner: sandbox %r was closed, but %s.", event.sandbox, event.reason)
 
 
 def _require_stored(sandbox: str, stored: dict[str, Any]) -> None:

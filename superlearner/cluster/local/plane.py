@@ -114,8 +114,6 @@ class LocalPlane(ControlDriver):
     async def close(self) -> None:
         """Stop every sandbox; with a state directory, take a last checkpoint of each first."""
         await self.end()
-        if self._directory is not None:
-            await self.node.save_all()
         await self.node.close()
         await self.close_directory()
 

@@ -159,7 +159,7 @@ class NodeAgent(Node):
             ClusterLocator, worker.address, worker.scheduler.address, servers.connection_args(worker)
         )
         self.message_router = MessageRouter(
-            self.find, lambda: self.lease.holds, locator, self.lease.defer, self.backlog
+            self.find, lambda: self.lease.holds, locator, self.lease.defer, self.backlog, self.undelivered
         )
         rpc = {
             CHANNEL_OP: self._clients.serve,

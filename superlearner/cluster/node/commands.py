@@ -29,7 +29,18 @@ if TYPE_CHECKING:
 NODE_OP = "superlearner_node"
 #: The methods of an instance that the `instance` command may call.
 INSTANCE_METHODS = frozenset(
-    {"stop", "restart", "quiesce", "resume", "set_peers", "checkpoint", "reload", "restore", "renew_trace"}
+    {
+        "stop",
+        "restart",
+        "quiesce",
+        "wind_down",
+        "resume",
+        "set_peers",
+        "checkpoint",
+        "reload",
+        "restore",
+        "renew_trace",
+    }
 )
 
 
@@ -219,6 +230,10 @@ class Commands:
         """Delete the checkpoints of a sandbox up to an epoch, and the spare host that was kept for it."""
         self._agent.checkpoints.drop(sandbox, epoch)
         await self._agent.fork_server.trim_spares()
+
+    async def wind_down(self) -> None:
+        """Prepare for `leave`, as all nodes are about to shut down."""
+        await self._agent.wind_down()
 
     async def leave(self) -> list[dict[str, Any]]:
         """Save and stop every sandbox of this node, which is retired; return their last checkpoints."""

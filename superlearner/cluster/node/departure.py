@@ -12,13 +12,11 @@ from superlearner.cluster.node.lease import Lease
 from superlearner.cluster.node.node import Node
 from superlearner.cluster.node.replicator import MAX_LEFT_SIZE
 from superlearner.cluster.node.sandbox_actor import SandboxActor
-from superlearner.errors import CheckpointFailed
 
 #: Seconds that the last checkpoint of a sandbox may take: a nanny kills a worker that takes more than four to close.
 _LAST_SAVE = 3.0
 #: The same for a retired worker, which is not killed.
 _LAST_SAVE_OF_RETIRED = 8.0
-_UNFINISHED = "its node shut down first, so unsaved changes and queued messages may be lost"
 
 
 class Departure:
@@ -54,6 +52,7 @@ class Departure:
         if not self._lease.holds:  # suspended hosts can neither save nor stop
             self._lease.end(now=True)
             await node.fence_instances()
+        node.stop_together()
         left = await asyncio.gather(*map(self._save, list(node.instances.values())))
         self._lease.end()
         await node.end_instances()
@@ -67,21 +66,18 @@ class Departure:
         """Take the last checkpoint of an instance; return it unless the state directory has it."""
         # The state directory has no size limit. `_keep` writes to it, including a checkpoint taken earlier.
         saving = asyncio.create_task(
-            instance.leave(MAX_LEFT_SIZE if self._node.writer is None else sys.maxsize)
+            instance.leave(MAX_LEFT_SIZE if self._node.writer is None else sys.maxsize, retired=self._retired)
         )
         try:
-            # Note the outcome before `_keep`, which would miss a checkpoint that arrives while it writes.
             done, _ = await asyncio.wait((saving,), timeout=_LAST_SAVE)
-            version = await self._keep(instance)
             if not done and self._retired:
-                done, _ = await asyncio.wait((saving,), timeout=_LAST_SAVE_OF_RETIRED - _LAST_SAVE)
-                version = await self._keep(instance)
+                await self._keep(instance)
+                await asyncio.wait((saving,), timeout=_LAST_SAVE_OF_RETIRED - _LAST_SAVE)
         finally:
+            # Before `_keep`, which would miss a checkpoint that arrives while it writes. Stopping reports the outcome.
             saving.cancel()
-            (outcome,) = await asyncio.gather(saving, return_exceptions=True)
-        if not done or isinstance(outcome, CheckpointFailed):
-            self._node.record("checkpoint_failed", instance.spec.id, {"final": True}, _UNFINISHED)
-        return version
+            await asyncio.gather(saving, return_exceptions=True)
+        return await self._keep(instance)
 
     async def _keep(self, instance: SandboxActor) -> dict[str, Any] | None:
         """Write the newest checkpoint of an instance to the state directory, or else report and return it."""

@@ -6,11 +6,15 @@ message                                                                     resp
 ``(verb, 0, stream, generation, seq, source, sandbox, epoch, target, ...)`` ``("answer", stream, seq, status, body)``
 the same with verb ``cast`` or ``send``                                     ``("accepted", stream, seq)``, batched
 any of these for a sandbox that is not here                                 ``("refused", stream, generation, seq)``
+``("urge", 0, stream, generation, seq)``: the sender waits for the arrival  ``("arrived", stream, generation, seq)``
 ``("forget", 0, stream, seq)``: the response is no longer needed            none needed
 ``("leave", 0, stream)``: the stream ends                                   none
 ==========================================================================  ========================================
 
 After a refusal, all messages of that stream and generation are dropped: the sender sends them again, in order.
+
+Messages for a sandbox that is stopping wait here, unconfirmed, until it admits them, resumes, or is sealed. If they
+were refused immediately, two stopping sandboxes could wait for each other's successors.
 """
 
 from __future__ import annotations
@@ -19,6 +23,7 @@ import asyncio
 import functools
 import itertools
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from typing import Any
 
 from superlearner.errors import StaleEpoch
@@ -31,6 +36,20 @@ FENCED = no_connection("its node's lease expired")
 Defer = Callable[[Callable[[], object]], bool]
 #: Keys for monitors of processes on this node, unique in this OS process.
 _keys = itertools.count(1)
+#: Seconds between attempts to pass on held messages.
+_RETRY_INTERVAL = 0.002
+
+
+@dataclass
+class _HeldStream:
+    """The messages of one sender that wait for a stopping instance."""
+
+    instance: Instance
+    source: str
+    #: The arguments of `MessageReceiver._take`, by sequence number.
+    messages: dict[int, tuple[Any, ...]] = field(default_factory=dict)
+    #: The generation and sequence number of the sender's last ``urge``.
+    urged: tuple[int, int] | None = None
 
 
 class MessageReceiver:
@@ -59,6 +78,7 @@ class MessageReceiver:
         #: By stream and number: requests without a response yet, and the keys of monitors.
         self._open: dict[tuple[int, int], tuple[Instance, ResponseCallback]] = {}
         self._watches: dict[tuple[int, int], int] = {}
+        self._held: dict[int, _HeldStream] = {}
 
     def handle(self, message: tuple[Any, ...]) -> None:
         """Handle one message."""
@@ -67,6 +87,8 @@ class MessageReceiver:
                 self._forget((stream, seq))
             case ("leave", _, stream):
                 self._refused.pop(stream, None)
+            case ("urge", _, stream, generation, seq):
+                self._urge(stream, generation, seq)
             case (verb, _, *fields):
                 self._take(verb, *fields)
 
@@ -82,10 +104,18 @@ class MessageReceiver:
         target: Any,
         body: Any,
         timeout: float | None,
+        admitted_by: Instance | None = None,
     ) -> None:
         if self._is_over(stream, generation):
             return
         instance = self._find(sandbox, epoch)
+        gate = None if instance is None else instance.gate
+        if gate is not None and gate.sealed:
+            gate = None
+        if stream in self._held or (gate is not None and instance is not admitted_by):
+            held = self._held.get(stream) or self._hold(stream, instance, source)
+            held.messages[seq] = verb, stream, generation, seq, source, sandbox, epoch, target, body, timeout
+            return
         if instance is None:
             self._refuse(stream, generation, seq)
             return
@@ -95,11 +125,44 @@ class MessageReceiver:
         answer = functools.partial(self._answer, instance, source, stream, generation)
         if not post:
             self._open[stream, seq] = (instance, answer)
-        instance.request([verb, seq, epoch, target, body, timeout], answer)
+        if gate is None:
+            instance.request([verb, seq, epoch, target, body, timeout], answer)
+        else:
+            gate.admit([verb, seq, epoch, target, body, timeout], answer)
         if post and not self._is_over(stream, generation):
             if not self._accepted:
                 self._loop.call_soon(self._tell_accepted)
             self._accepted[stream] = seq
+
+    def _hold(self, stream: int, instance: Instance | None, source: str) -> _HeldStream:
+        assert instance is not None
+        held = self._held[stream] = _HeldStream(instance, source)
+        self._loop.call_later(_RETRY_INTERVAL, self._retry, stream, held)
+        return held
+
+    def _retry(self, stream: int, held: _HeldStream) -> None:
+        if self._held.get(stream) is held and not self._release(stream, held):
+            self._loop.call_later(_RETRY_INTERVAL, self._retry, stream, held)
+
+    def _release(self, stream: int, held: _HeldStream) -> bool:
+        """Pass on the held messages of a stream if its instance takes them now; return whether it did."""
+        gate = held.instance.gate
+        if not (gate is None or gate.sealed or gate.admits(held.source, urgent=held.urged is not None)):
+            return False
+        del self._held[stream]
+        for message in held.messages.values():
+            self._take(*(*message, held.instance))
+        if held.urged is not None:
+            self._urge(stream, *held.urged)
+        return True
+
+    def _urge(self, stream: int, generation: int, seq: int) -> None:
+        if (held := self._held.get(stream)) is not None:
+            held.urged = generation, seq
+            self._release(stream, held)
+        else:
+            # After any refusal, with which the sender has taken back the messages that did not arrive.
+            self._push(("arrived", stream, generation, seq))
 
     def _is_over(self, stream: int, generation: int) -> bool:
         return generation <= self._refused.get(stream, 0)
@@ -139,6 +202,9 @@ class MessageReceiver:
             instance.outgoing.after(source, respond)
 
     def _forget(self, which: tuple[int, int]) -> None:
+        stream, seq = which
+        if stream in self._held:
+            self._held[stream].messages.pop(seq, None)
         instance, answer = self._open.get(which, (None, None))
         if instance is None or answer is None:
             return  # answered meanwhile
@@ -152,5 +218,6 @@ class MessageReceiver:
 
     def close(self) -> None:
         """Cancel the requests and monitors of a node that has disconnected."""
+        self._held.clear()
         for which in list(self._open):
             self._forget(which)

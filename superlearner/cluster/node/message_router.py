@@ -9,6 +9,7 @@ import asyncio
 import itertools
 from collections import Counter
 from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
 from superlearner.cluster.client.transport import InstanceAddress
@@ -55,7 +56,12 @@ class MessageRouter:
         locator: Callable[[Callable[[Any], None]], Locator],
         defer: Defer = lambda _: False,
         backlog: Backlog | None = None,
+        dropped: Counter[str] | None = None,
     ) -> None:
+        #: By receiver: the calls that have failed after their hosts had stopped.
+        self._dropped = Counter() if dropped is None else dropped
+        #: By source and receiver: the senders that stopped hosts have handed over, until they are idle.
+        self._handed_over: dict[str, dict[str, MessageSender]] = {}
         self._backlog = backlog or Backlog()
         self._find = find
         self._may_answer = may_answer
@@ -89,7 +95,7 @@ class MessageRouter:
         await self._served.leave()
 
     async def close(self) -> Counter[str]:
-        """Stop all senders; return how many casts and sends to each sandbox are dropped."""
+        """Stop all senders; return how many unawaited messages to each sandbox are dropped."""
         dropped: Counter[str] = Counter()
         for sender in self._senders.values():
             if count := sender.undelivered:
@@ -109,17 +115,42 @@ class MessageRouter:
         self, source: str, sandbox: str, answer: ResponseCallback, ended: Callable[[MessageSender], None]
     ) -> MessageSender:
         """Create a sender from `source` to `sandbox`; `ended` is called once it is closed and idle."""
-
-        def end(sender: MessageSender) -> None:
-            self._senders.pop(sender.stream, None)
-            ended(sender)
-
         stream = next(self._streams)
         sender = MessageSender(
-            stream, source, sandbox, self._locate, answer, end, self._locator.stamps, self._backlog
+            stream,
+            source,
+            sandbox,
+            self._locate,
+            answer,
+            partial(self._end, ended),
+            self._locator.stamps,
+            self._backlog,
         )
+        sender.on_dropped = partial(self._dropped.update, (sandbox,))
         self._senders[stream] = sender
         return sender
+
+    def _end(self, ended: Callable[[MessageSender], None], sender: MessageSender) -> None:
+        self._senders.pop(sender.stream, None)
+        ended(sender)
+        if not self._handed_over.get(sender.source):
+            self._handed_over.pop(sender.source, None)
+
+    def keep(self, source: str, senders: dict[str, MessageSender]) -> None:
+        """Keep the senders of a stopped host for its successor; each leaves `senders` when it ends."""
+        if senders:
+            self._handed_over[source] = senders
+
+    def inherit(
+        self, source: str, answer: ResponseCallback, ended: Callable[[MessageSender], None]
+    ) -> dict[str, MessageSender]:
+        """Return the senders that the previous host of `source` has handed over, by receiver."""
+        kept = self._handed_over.pop(source, {})
+        senders = dict(kept)
+        kept.clear()
+        for sender in senders.values():
+            sender.reopen(answer, partial(self._end, ended))
+        return senders
 
     async def _locate(
         self, sandbox: str, stale: InstanceAddress | None, patience: float | None
@@ -147,6 +178,8 @@ class MessageRouter:
                 sender.answered(*fields)
             case "accepted":
                 sender.accepted(*fields)
+            case "arrived":
+                sender.arrived(*fields)
             case "refused":
                 sender.refused(*fields)
 
@@ -167,7 +200,8 @@ class OutgoingMessages:
         self._wait = wait
         self._waiting = False
         self._loop = asyncio.get_running_loop()
-        self._senders: dict[str, MessageSender] = {}
+        self._urgent = False
+        self._senders = router.inherit(sandbox, self._answered, self._on_sender_ended)
         #: Messages waiting for a response, by number.
         self._pending: dict[int, tuple[MessageSender, Message]] = {}
 
@@ -203,6 +237,31 @@ class OutgoingMessages:
         else:
             sender.after(then)
 
+    def set_urgent(self, urgent: bool) -> None:
+        """Set whether the host is starting or stopping, so that receivers that are stopping may admit its messages."""
+        self._urgent = urgent
+        for sender in list(self._senders.values()):
+            sender.set_urgent(urgent)
+
+    def awaited(self) -> set[str]:
+        """Return the sandboxes that owe a response."""
+        return {sender.sandbox for sender, message in self._pending.values() if message.verb != "watch"}
+
+    def has_arrived(self, *, answered: bool = False) -> bool:
+        """Return whether all messages of an urgent host have arrived; `answered`: and none may need a retry."""
+        return all(sender.has_arrived(answered=answered) for sender in self._senders.values())
+
+    def hand_over(self) -> None:
+        """Close after a planned stop. Calls are still delivered, before the messages of a successor on this node."""
+        self._pending.clear()
+        for sender in list(self._senders.values()):
+            sender.hand_over()
+        self._router.keep(self._sandbox, self._senders)
+
+    def withdraw(self) -> Counter[str]:
+        """Drop the messages that wait for their receiver's address; return how many each receiver has lost."""
+        return +Counter({sandbox: sender.withdraw() for sandbox, sender in list(self._senders.items())})
+
     def _go_on(self) -> None:
         self._waiting = False
         self._wait(False)
@@ -212,6 +271,7 @@ class OutgoingMessages:
             for resting in [sender for sender in self._senders.values() if sender.idle]:
                 resting.close()
         sender = self._router.sender(self._sandbox, sandbox, self._answered, self._on_sender_ended)
+        sender.set_urgent(self._urgent)
         self._senders[sandbox] = sender
         return sender
 

@@ -10,6 +10,7 @@ elsewhere) or is lost.
   without response is not tracked further. Neither is sent again.
 - A call with a request id takes effect once, however often it arrives, so it is sent again, even after the OS
   process that received it has died. Such calls keep their order; see `superlearner.sandbox.protocol.frames.Envelope`.
+- The calls of a host that was stopped as planned are still delivered, since its final checkpoint counts them as made.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Protocol
@@ -39,6 +40,10 @@ MAX_QUEUED = 100_000
 MAX_QUEUED_BYTES = 256 * 2**20
 #: Above this many bytes of unconfirmed casts and sends, the host must pause.
 HIGH_WATER = 16 * 2**20
+#: In place of the number of a call whose host has stopped.
+_NO_CALLER = -1
+_CALLS = ("ask", "once")
+_MESSAGES = (*_CALLS, "cast", "send")
 _OVERLOADED = overloaded("too many messages from this sandbox are on their way to it")
 _LOST = no_connection("the network, its node or its OS process failed")
 
@@ -105,7 +110,7 @@ class MessageSender:
         self._backlog = backlog
         self.stream = stream
         self._stamps = stamps
-        self._source = source
+        self.source = source
         self.sandbox = sandbox
         self._locate = locate
         self._answer = answer
@@ -136,6 +141,11 @@ class MessageSender:
         self.on_room: Callable[[], None] | None = None
         #: Functions to call once the message with that number has arrived, in order.
         self._callbacks: deque[tuple[int, Callable[[], None]]] = deque()
+        self._urgent = False
+        #: The generation and sequence number up to which the receiver has confirmed an ``urge``.
+        self._arrived = 0, 0
+        #: Called for each call that fails after its host has stopped.
+        self.on_dropped: Callable[[], None] = lambda: None
         backlog.add(self)
 
     @property
@@ -145,8 +155,22 @@ class MessageSender:
 
     @property
     def undelivered(self) -> int:
-        """The number of casts and sends that are queued or unconfirmed."""
-        return len(self._posts) + sum(not message.number for message in self._queue.values())
+        """The number of messages that no caller awaits, and that are queued or unconfirmed."""
+        queued = sum(message.number <= 0 for message in self._queue.values())
+        return len(self._posts) + queued + sum(message.number < 0 for message in self._unconfirmed_calls())
+
+    def _unconfirmed_calls(self) -> Iterator[Message]:
+        for message in self._sent.values():
+            if message.verb in _CALLS and (message.generation, message.seq) > self._arrived:
+                yield message
+
+    def has_arrived(self, *, answered: bool) -> bool:
+        """Return whether all messages are known to have arrived; `answered`: and none may need a retry."""
+        if self._posts or any(message.verb in _MESSAGES for message in self._queue.values()):
+            return False
+        if answered and any(message.verb == "once" for message in self._sent.values()):
+            return False
+        return not any(self._unconfirmed_calls())
 
     @property
     def idle(self) -> bool:
@@ -233,16 +257,49 @@ class MessageSender:
     def _withdraw(self, message: Message) -> None:
         self._done(message, ERROR, dumps_error(Withdrawn(message.may_have_run)))
 
+    def set_urgent(self, urgent: bool) -> None:
+        """Set whether to ``urge`` the receiver to take each message, beginning with those in flight."""
+        self._urgent = urgent
+        in_flight = (*self._posts, *self._sent.values()) if urgent else ()
+        in_order = sorted(in_flight, key=lambda message: message.seq)
+        for last in {message.generation: message for message in in_order}.values():
+            self._post(last.route, "urge", last.generation, last.seq)
+
+    def hand_over(self) -> None:
+        """Close, but still deliver the calls; their responses are discarded."""
+        self.on_room = None
+        for message in (*self._queue.values(), *self._sent.values()):
+            if message.verb in _CALLS:
+                message.number = _NO_CALLER
+                message.deadline = None
+            elif message.number:
+                self.cancel(message)
+        self._closed = True
+        self._stop_if_empty()
+
+    def reopen(self, answer: ResponseCallback, ended: Callable[[MessageSender], None]) -> None:
+        """Continue for the next host of the source, whose messages follow those that were handed over."""
+        self._closed = False
+        self._answer = answer
+        self._on_end = ended
+
+    def withdraw(self) -> int:
+        """Drop the queued messages of a closed sender; return their number."""
+        queued = list(self._queue.values())
+        for message in queued:
+            self.cancel(message)
+        self._stop_if_empty()
+        return len(queued)
+
     def close(self) -> None:
         """Cancel all messages that need a response, since the host has died; still send the others."""
+        for message in (*self._queue.values(), *self._sent.values()):
+            if message.number > 0:
+                self.cancel(message)
         self._closed = True
-        self._queue = {seq: message for seq, message in self._queue.items() if not message.number}
-        sent = self._sent
-        self._sent = {}
-        self._landed.set()
-        self._awaited_bytes = 0
-        for message in sent.values():
-            self._post(message.route, "forget", message.seq)
+        self._stop_if_empty()
+
+    def _stop_if_empty(self) -> None:
         if not self._queue:
             self.stop()
         self._end_if_done()
@@ -296,7 +353,7 @@ class MessageSender:
                 if message.may_have_run:
                     self._done(message, REFUSED, _LOST)
                 else:
-                    self._done(message, ERROR, body)
+                    self._done(message, REFUSED if message.number == _NO_CALLER else ERROR, body)
         self._locating = None
         self._end_if_done()
 
@@ -311,7 +368,7 @@ class MessageSender:
     def _send(self, message: Message) -> None:
         assert self._channel is not None
         assert self._place is not None
-        sender = self.stream, self._generation, message.seq, self._source
+        sender = self.stream, self._generation, message.seq, self.source
         target = message.target
         if message.verb == "once":
             if not message.may_have_run:
@@ -331,6 +388,8 @@ class MessageSender:
             self._sent[message.seq] = message
         else:
             self._posts.append(message)
+        if self._urgent:
+            self._post(message.route, "urge", message.generation, message.seq)
 
     def _detach(self) -> None:
         """Stop using the current address; the next lookup must find another."""
@@ -348,6 +407,12 @@ class MessageSender:
             status = REFUSED
             body = _LOST
         self._done(message, status, body)
+        if self._closed:
+            self._end_if_done()
+
+    def arrived(self, generation: int, seq: int) -> None:
+        """Handle the confirmation of an ``urge``."""
+        self._arrived = max(self._arrived, (generation, seq))
 
     def _resend(self, message: Message, status: int, body: Any) -> bool:
         """Send a call with a request id again, unless it got a normal response."""
@@ -427,8 +492,10 @@ class MessageSender:
         self._answer_host(message, status, body)
 
     def _answer_host(self, message: Message, status: int, body: Any) -> None:
-        if message.number:
+        if message.number > 0:
             self._answer([message.number, status, body])
+        elif message.number and status == REFUSED:
+            self.on_dropped()
 
     def _end_if_done(self) -> None:
         if self._closed and self.idle:

@@ -27,6 +27,7 @@ from superlearner.core.spec import Checkpoint, SandboxSpec
 from superlearner.errors import StaleEpoch, StartFailed
 from superlearner.sandbox.instance.backlog import Backlog
 from superlearner.sandbox.instance.host_connection import load_frame
+from superlearner.sandbox.instance.host_gate import Cohort
 from superlearner.sandbox.instance.lifecycle import Instance
 from superlearner.sandbox.instance.services import NodeServices, OutgoingMessages, ResponseCallback
 from superlearner.sandbox.pickling import payload
@@ -138,12 +139,23 @@ class Node(NodeServices):
         await asyncio.gather(*(instance.fence() for instance in instances))
         return [instance.spec.id for instance in instances]
 
-    async def end_instances(self) -> None:
-        """Stop every sandbox of this node."""
+    def stop_together(self) -> None:
+        """Have the sandboxes of this node serve each other while they stop."""
+        cohort = Cohort(instance.has_reached for instance in self.instances.values())
+        for instance in self.instances.values():
+            instance.cohort = cohort
+
+    async def wind_down(self) -> None:
+        """Have every sandbox finish its work, but still serve those of other stopping nodes; `leave` follows."""
+        self.stop_together()
+        await asyncio.gather(*(instance.wind_down() for instance in self.instances.values()))
+
+    async def end_instances(self, *, keep: bool = False) -> None:
+        """Stop every sandbox of this node; with `keep`, after a final checkpoint."""
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
-        stops = [instance.stop("the node is closing") for instance in list(self.instances.values())]
+        stops = [instance.stop("the node is closing", keep) for instance in list(self.instances.values())]
         # One failure must not prevent stopping the others and the fork server.
         await asyncio.gather(*stops, return_exceptions=True)
 

@@ -58,10 +58,10 @@ class SandboxActor(Instance):
             self._unregister()
             raise
 
-    async def stop(self, reason: str = "shutdown") -> dict[str, Any]:
+    async def stop(self, reason: str = "shutdown", keep: bool = False) -> dict[str, Any]:
         """Stop the host process and unregister the instance."""
         try:
-            return await super().stop(reason)
+            return await super().stop(reason, keep)
         finally:
             self._unregister()
 

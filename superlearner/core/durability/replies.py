@@ -139,6 +139,15 @@ class ReplyGate(Generic[T]):
         self._frozen = False
 
     @property
+    def is_empty(self) -> bool:
+        """Whether no reply is held.
+
+        >>> ReplyGate().is_empty
+        True
+        """
+        return not (self._uncovered or self._covered)
+
+    @property
     def wants_more(self) -> bool:
         """Whether a held reply is not covered by any checkpoint yet."""
         return bool(self._uncovered)

@@ -14,14 +14,21 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Generator, Mapping
 from dataclasses import field
-from typing import Any, TypeAlias, TypeVar
+from typing import Any, Literal, TypeAlias, TypeVar
 
 from superlearner._util.immutable import immutable
 from superlearner.core.control.instructions import Addresses
 from superlearner.core.durability.checkpoints import CheckpointVersion, Content
+from superlearner.core.instance.admission import Admits
 from superlearner.errors import StartFailed
 
 T = TypeVar("T")
+#: What a stopping host finishes before it halts: everything, the running handlers, or only those that prevent a
+#: checkpoint.
+Stage = Literal["backlog", "handlers", "methods"]
+#: Each includes the previous one: the host has halted; its durable replies are released; its outgoing messages have
+#: arrived; those with request ids have their replies.
+Goal = Literal["halted", "replied", "delivered", "answered"]
 
 
 class Interrupted(StartFailed):
@@ -160,13 +167,43 @@ class FailRequests(Immediate):
 
 
 @immutable
-class FreezeReplies(Immediate):
-    """Hold back all replies: another instance may start from a checkpoint without their effects."""
+class HoldMessages(Immediate):
+    """Hold the messages from other sandboxes until `SealHost`, except those that `Admission` allows."""
+
+    admits: Admits
 
 
 @immutable
-class ThawReplies(Immediate):
-    """Release replies again."""
+class HaltHost(Immediate):
+    """Have the host halt when it has finished this stage; from then on, hold the messages that it sends."""
+
+    stage: Stage
+
+
+@immutable
+class SealHost(Immediate):
+    """Hold back all replies and messages of the host: another may start from a checkpoint without their effects."""
+
+
+@immutable
+class ResumeHost(Immediate):
+    """Undo `HoldMessages`, `HaltHost` and `SealHost`, releasing what they have held."""
+
+
+@immutable
+class TakeUnsent(Immediate):
+    """Drop the held messages of a host that has exited; return how many each receiver has lost."""
+
+    #: Whether to drop its earlier messages that still wait for their receivers too, as they would arrive out of order.
+    withdraw: bool
+
+
+@immutable
+class RecordDropped(Immediate):
+    """Record that messages from this sandbox to another were dropped."""
+
+    receiver: str
+    count: int
 
 
 @immutable
@@ -292,8 +329,16 @@ class SaveState(Decision):
     It fails with `CheckpointFailed` or `StaleEpoch`.
     """
 
-    #: Seconds that messages waiting in mailboxes may take to be handled first.
-    settle: float = 0.0
+
+@immutable
+class AwaitHost(Decision):
+    """Wait until a stopping host reaches a goal; return False after `seconds`, raise `CheckpointFailed` if it exits.
+
+    For any goal but ``halted``, also wait for the sandboxes of its node that stop together with it.
+    """
+
+    goal: Goal
+    seconds: float
 
 
 @immutable

@@ -2,32 +2,27 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any
 
 from superlearner.core.instance.decisions import (
-    DrainRequests,
     ForwardRequests,
-    FreezeReplies,
     RefuseRequests,
+    ResumeHost,
     SaveState,
     Spawn,
     Steps,
-    ThawReplies,
+    TakeUnsent,
 )
 from superlearner.core.instance.state import InstanceState
-from superlearner.errors import CheckpointFailed
-
-#: Seconds for requests in flight to finish, and for queued messages to be handled.
-QUIESCE_TIMEOUT = 5.0
-#: Additional seconds for handlers that are still working on such a request.
-LONG_REQUESTS = 15.0
-#: The same limits when the node is shutting down.
-LAST_REQUESTS = 2.0
-LAST_MESSAGES = 0.5
+from superlearner.core.instance.stopping import MIGRATION, SHUTDOWN, Deadlines, Outcome, report
+from superlearner.errors import CheckpointFailed, StaleEpoch
 
 
-def quiesce(state: InstanceState, target: str | None = None) -> Steps[dict[str, Any]]:
-    """Reject new requests, let those in flight finish, and take a checkpoint, which `target` gets first.
+def quiesce(
+    state: InstanceState, target: str | None = None, deadlines: Deadlines = MIGRATION
+) -> Steps[dict[str, Any]]:
+    """Stop the host's work and take its final checkpoint, which `target` gets first.
 
     On `CheckpointFailed`, the instance continues to serve.
     """
@@ -36,52 +31,66 @@ def quiesce(state: InstanceState, target: str | None = None) -> Steps[dict[str, 
     state.status = "migrating"
     state.migrating = True
     yield RefuseRequests("moving")
+    stop = state.plan_stop()
     try:
-        if not (yield DrainRequests(QUIESCE_TIMEOUT)):
-            # A checkpoint waits for a running handler. A deferred reply may depend on a request that is rejected here:
-            # its call fails when the old host stops.
-            yield SaveState(LONG_REQUESTS)
-        if not state.migrating:
-            # After a `resume`, nothing would thaw the replies.
-            raise CheckpointFailed(state.spec.id, "the move was given up meanwhile")  # noqa: TRY301
-        yield FreezeReplies()
-        # Casts and messages that are still in a mailbox would be left behind.
-        stored = yield from state.checkpoint(settle=QUIESCE_TIMEOUT, first=target)
-        if "incomplete" in stored:  # a migration must not lose a state
-            raise CheckpointFailed(state.spec.id, stored["incomplete"])  # noqa: TRY301
+        outcome = yield from stop.run(deadlines, lambda: state.save(first=target))
+        return _complete_checkpoint(state.spec.id, outcome)
     except GeneratorExit:
         raise  # no more decisions can be executed
     except BaseException:
-        yield from resume(state)
+        if not stop.abandoned:  # otherwise the next migration may have begun
+            yield from resume(state)
         raise
-    return stored
 
 
-def leave(state: InstanceState, unreplicated: int) -> Steps[None]:
-    """Take a final checkpoint, which covers every reply that is ever sent.
+def _complete_checkpoint(sandbox: str, outcome: Outcome) -> dict[str, Any]:
+    if outcome.stored is None:
+        raise CheckpointFailed(sandbox, outcome.failure)
+    if "incomplete" in outcome.stored:  # a migration must not lose a state
+        raise CheckpointFailed(sandbox, outcome.stored["incomplete"])
+    return dict(outcome.stored)
 
-    Up to `unreplicated` bytes it is not replicated, since the other nodes may be shutting down too. On
-    `CheckpointFailed` or `StaleEpoch`, the previous checkpoint remains the last.
+
+def wind_down(state: InstanceState, deadlines: Deadlines) -> Steps[None]:
+    """Prepare for a stop together with sandboxes of other nodes, which this one serves until then."""
+    if state.can_save:
+        yield from state.refuse_all("moving")
+        with suppress(CheckpointFailed):  # the stop itself reports that
+            yield from state.plan_stop().wind_down(deadlines, together=True)
+
+
+def leave(state: InstanceState, unreplicated: int, deadlines: Deadlines = SHUTDOWN) -> Steps[None]:
+    """Take a final checkpoint, which covers every reply that is ever sent; `InstanceState.stop` reports the outcome.
+
+    Up to `unreplicated` bytes it is not replicated, since the other nodes may be shutting down too.
     """
-    serving = state.status in ("running", "migrating")
-    yield from state.refuse_all("moving")
-    if serving:
-        yield DrainRequests(LAST_REQUESTS)
-        yield FreezeReplies()
-        saved, version = yield SaveState(LAST_MESSAGES)
-        state.unhandled = saved.unhandled
-        yield from state.report_unhandled()
+
+    def save() -> Steps[Outcome]:
+        try:
+            saved, version = yield SaveState()
+        except StaleEpoch as error:
+            raise CheckpointFailed(state.spec.id, str(error)) from error
         if version.total_size > unreplicated:
             yield from state.checkpoints.replicate_newest()
+        return Outcome(
+            {"epoch": version.epoch, "seq": version.seq, "size": version.size}, unhandled=saved.unhandled
+        )
+
+    can_save = state.can_save
+    yield from state.refuse_all("moving")
+    if can_save:
+        yield from state.plan_stop().run(deadlines, save, together=True)
 
 
 def resume(state: InstanceState) -> Steps[None]:
     """Serve again after a rolled-back migration."""
+    was_migrating = state.migrating
     state.migrating = False
-    state.unhandled = 0
-    if state.stopping:
+    if state.stopping or not was_migrating:
         return  # its replies may not have been saved
-    yield ThawReplies()
+    state.abandon_stop()
+    yield ResumeHost()
+    yield from report(Outcome({}, unsent=(yield TakeUnsent(withdraw=False))))  # for which there was no room
     # Without a host it serves again when the next one has been started.
     if state.status == "migrating" and state.host_up:
         state.status = "running"

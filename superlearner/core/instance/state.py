@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from dataclasses import replace
 from typing import Any, Literal
 
 from superlearner.core.control.instructions import StartInstance
@@ -15,12 +15,12 @@ from superlearner.core.instance.decisions import (
     AwaitRecovery,
     CancelSleeps,
     CheckHost,
-    DrainRequests,
     EndCheckpoint,
     FailRequests,
     FlushReports,
     ForwardRequests,
-    FreezeReplies,
+    HaltHost,
+    HoldMessages,
     HoldRequests,
     HostCheckpoint,
     Interrupted,
@@ -29,8 +29,10 @@ from superlearner.core.instance.decisions import (
     RecordEvent,
     RefuseRequests,
     Report,
+    ResumeHost,
     RunExclusively,
     SaveState,
+    SealHost,
     SettleReplies,
     Sleep,
     Spawn,
@@ -38,7 +40,6 @@ from superlearner.core.instance.decisions import (
     StartHost,
     Steps,
     StopHost,
-    ThawReplies,
     WatchHost,
 )
 from superlearner.core.instance.restore_candidates import (
@@ -48,17 +49,13 @@ from superlearner.core.instance.restore_candidates import (
     fetch,
     find,
 )
+from superlearner.core.instance.stopping import RESTART, Deadlines, Outcome, PlannedStop
 from superlearner.core.supervision.restart import RESTORED, Backoff, Intensity, should_restart
 from superlearner.errors import CheckpointFailed, StaleEpoch, StartFailed, SuperlearnerError, in_words
 
 Status = Literal["starting", "running", "restarting", "migrating", "stopping", "stopped", "failed"]
 #: Seconds that the control plane has to handle the report of a restart before requests are passed to the new host.
 REPORT_TIMEOUT = 0.25
-#: Seconds that a restart gives the requests in flight, and then the queued messages. It is short, as they may be stuck.
-RESTART_GRACE = 0.5
-_RESTARTED_UNSAVED = (
-    "it could not save before its restart, so unsaved changes and queued messages may be lost"
-)
 _LAUNCHES = "launches"
 _RESTARTS = "restarts"
 _INTERRUPTED = "it was stopped meanwhile"
@@ -77,8 +74,8 @@ class InstanceState:
         self.restarts = 0
         #: True from a migration's checkpoint until its end: the effect of a reply sent now would be lost.
         self.migrating = False
-        #: `HostCheckpoint.unhandled` of the final checkpoint, until it is reported.
-        self.unhandled = 0
+        #: The stop that keeps the host's state, until its outcome is reported or it is rolled back.
+        self._planned: PlannedStop | None = None
         #: Whether it is being stopped, so that nothing more may start.
         self.stopping = False
         #: Which supervisor of the current host gave up, and why: the root then exits with ``shutdown``.
@@ -94,6 +91,11 @@ class InstanceState:
     def exited(self) -> bool:
         """Whether it has exited permanently."""
         return self.status in ("stopped", "failed")
+
+    @property
+    def can_save(self) -> bool:
+        """Whether it has a host whose state a stop could keep."""
+        return self._planned is not None or (self.host_up and self.status in ("running", "migrating"))
 
     # -- Starts
 
@@ -151,7 +153,12 @@ class InstanceState:
             # Report first, so that a client that gets a reply finds the new host in the registry.
             yield Report("instance_restarted", {"reason": reason, "restarts": self.restarts, **started})
             yield FlushReports(REPORT_TIMEOUT)
-        if not self.migrating:
+        if self.migrating:
+            # Its successor may be starting from the same checkpoint.
+            yield HoldMessages(admits="none")
+            yield HaltHost("methods")
+            yield SealHost()
+        elif not self.stopping:
             self.status = "running"
             yield ForwardRequests()
         yield WatchHost()
@@ -296,68 +303,80 @@ class InstanceState:
         if self.exited:
             # This has been reported: another instance may have been started in its place by now.
             raise StartFailed(f"it had ended before: {in_words(self.reason)}", self.spec.id)
+        if self.stopping:
+            raise Interrupted(_INTERRUPTED, self.spec.id)
         # From here on, the host's exit is expected, and the next checkpoint covers all replies.
         self.status = "restarting"
         yield HoldRequests()
-        yield from self._save_for_restart()
+        # Whatever the outcome: a host that cannot save needs the restart most.
+        deadlines = RESTART if (yield CheckHost()) else replace(RESTART, methods=RESTART.backlog)
+        yield from self.plan_stop().run(deadlines, self.save)
         yield StopHost(reason)
+        self.host_up = False
         yield FailRequests(reason)
-        yield ThawReplies()  # only now, so that the frozen ones are discarded
+        yield from self._finish_stop()
+        yield ResumeHost()  # only now, so that the held replies are discarded
         try:
             return (yield from self._launch(reason, version))
         except StartFailed as error:
             yield from self._exited(error.reason, gave_up=True)
             raise
 
-    def _save_for_restart(self) -> Steps[None]:
-        """Take the host's last checkpoint, if possible: a host that cannot save needs the restart most."""
-        can_save = yield CheckHost()
-        settle = RESTART_GRACE
-        # The host works until it stops. Durable replies wait for their checkpoints; no other may follow the last.
-        if not self.checkpoints.durable and not (yield DrainRequests(RESTART_GRACE)):
-            if can_save:
-                try:
-                    yield SaveState(settle)  # waits for the running method, whose caller still gets its reply
-                except (CheckpointFailed, StaleEpoch):
-                    can_save = False
-            yield FreezeReplies()
-            settle = 0.0  # each further call would take effect, and yet raise
-        if can_save:
-            with suppress(CheckpointFailed):
-                yield from self.checkpoint(settle)
-                yield from self.report_unhandled()
-                return
-        yield RecordEvent("checkpoint_failed", _RESTARTED_UNSAVED, {"final": True})
+    def stop(self, reason: str, keep: Deadlines | None = None) -> Steps[None]:
+        """Stop gracefully, or by force after the spec's ``shutdown`` seconds; idempotent.
 
-    def stop(self, reason: str) -> Steps[None]:
-        """Stop gracefully, or by force after the spec's ``shutdown`` seconds; idempotent."""
+        With `keep`, take a final checkpoint first, as one of several sandboxes that stop together.
+        """
         if self.exited:
             return
-        starting = self.status != "running"
+        deadlines = keep if self.can_save else None
+        is_graceful = self.status == "running" or deadlines is not None
+        is_unfinished = self._planned is not None and self._planned.outcome.stored is None
+        if is_unfinished and deadlines is None and not self.stopping:
+            self.abandon_stop()  # its state is no longer wanted
         yield from self.refuse_all("stopped")
-        if starting:
+        if deadlines is not None:
+            yield from self.plan_stop().run(deadlines, self._save_for_successor, together=True)
+        if not is_graceful:
             yield KillHost(reason)
+            yield from self._finish_stop()  # before anything slow, as the node may be about to leave
         if self.migrating:
-            # Only now: after a rollback, the host would have handled them.
-            yield from self.report_unhandled()
             # The next owner has stored nothing yet, and this node may be about to leave, too.
             yield from self.checkpoints.complete(reports=False)
         # Under the lock, no start is in progress.
         ended = yield RunExclusively(_LAUNCHES, _stop_host(reason))
         yield AwaitRecovery()
+        yield from self._finish_stop()
         yield from self._close(reason if ended is None else ended, "stopped")
+
+    def _save_for_successor(self) -> Steps[Outcome]:
+        outcome = yield from self.save()
+        if outcome.stored and "trouble" in outcome.stored:  # it may not outlive this node
+            raise CheckpointFailed(self.spec.id, outcome.stored["trouble"])
+        return outcome
 
     def fence(self, reason: str) -> Steps[None]:
         """Stop immediately, not gracefully: another instance may have taken over."""
+        if self._planned is not None and self._planned.outcome.stored is None:
+            self.abandon_stop()  # the guarantees for crashes apply
         yield from self.refuse_all("fenced")
         yield KillHost(reason)
         yield from self.stop(reason)
 
-    def report_unhandled(self) -> Steps[None]:
-        """Report, once, the messages whose effects the final checkpoint lacks."""
-        if dropped := self.unhandled:
-            self.unhandled = 0
-            yield RecordEvent("messages_dropped", detail={"dropped": dropped})
+    def plan_stop(self) -> PlannedStop:
+        """Return the host's stop, which another operation may have begun."""
+        self._planned = self._planned or PlannedStop()
+        return self._planned
+
+    def abandon_stop(self) -> None:
+        """End the host's stop without a report."""
+        self.plan_stop().abandoned = True
+        self._planned = None
+
+    def _finish_stop(self) -> Steps[None]:
+        if (stop := self._planned) is not None:
+            self._planned = None
+            yield from stop.finish(moved=self.migrating)
 
     def refuse_all(self, why: str) -> Steps[None]:
         """Reject all requests, and start nothing more."""
@@ -368,15 +387,8 @@ class InstanceState:
 
     # -- Checkpoints
 
-    def checkpoint(self, settle: float | None = None, first: str | None = None) -> Steps[dict[str, Any]]:
+    def checkpoint(self) -> Steps[dict[str, Any]]:
         """Take a checkpoint now, and replicate it.
-
-        Parameters
-        ----------
-        settle
-            For a host's final checkpoint, the seconds that queued messages may take first. `unhandled` counts the rest.
-        first
-            The only peer that gets its replica now; see `InstanceCheckpoints.replicate`. Ignored with durable replies.
 
         Returns
         -------
@@ -389,19 +401,27 @@ class InstanceState:
         CheckpointFailed
             The host cannot take one, or the node refuses it.
         """
+        outcome = yield from self.save()
+        return dict(outcome.stored or {})
+
+    def save(self, first: str | None = None) -> Steps[Outcome]:
+        """Take a checkpoint as `checkpoint` does, and count the messages whose effects it lacks.
+
+        Without durable replies, only the peer `first` gets its replica now; see `InstanceCheckpoints.replicate`.
+        """
         try:
-            saved, version = yield SaveState(settle or 0.0)
+            saved, version = yield SaveState()
         except CheckpointFailed as error:
             raise CheckpointFailed(self.spec.id, error.reason) from None
         except StaleEpoch as error:
             raise CheckpointFailed(self.spec.id, str(error)) from error
-        if settle is not None:
-            self.unhandled = saved.unhandled
         stored = yield from self.checkpoints.replicate(version, None if self.checkpoints.durable else first)
         if self.checkpoints.durable:
             trouble = yield from self.checkpoints.make_durable(version)
             yield SettleReplies(saved.mark, trouble)
-        return stored if saved.incomplete is None else stored | {"incomplete": saved.incomplete}
+        if saved.incomplete is not None:
+            stored |= {"incomplete": saved.incomplete}
+        return Outcome(stored, unhandled=saved.unhandled)
 
     def store(self, saved: HostCheckpoint, at: float) -> Steps[CheckpointVersion]:
         """Number a checkpoint that the host made at Unix time `at`, and store it on this node.

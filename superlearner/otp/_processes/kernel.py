@@ -9,7 +9,7 @@ import zlib
 from collections import deque
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from superlearner._util.clocks import call_clock, unix_time
 from superlearner._util.durations import Duration, call_timeout, optional_timeout, wait_seconds
@@ -59,6 +59,16 @@ class RestoredClasses:
         return []
 
 
+class Gate(Protocol):
+    """Holds back the messages and timers of an application that is about to stop."""
+
+    def may_begin(self, server: Process) -> bool:
+        """Return whether a server may begin the first message in its mailbox; otherwise it becomes idle."""
+
+    def holds_timer(self, target: Any, fire: Callable[[], None]) -> bool:
+        """Return whether a timer that is due must wait, until the gate calls `fire`."""
+
+
 class Kernel:
     """The tables shared by the processes of one runtime. Used only on its event loop."""
 
@@ -97,6 +107,7 @@ class Kernel:
         self.on_change: Callable[[], None] = lambda: None
         #: Called regularly, between two messages, while a server with a backlog blocks the event loop.
         self.on_long_turn: Callable[[Process], None] = lambda _server: None
+        self.gate: Gate | None = None
         self.handled = 0
         self.clock = call_clock(loop)
         self.slow_calls = SlowCalls()
@@ -529,6 +540,10 @@ class Kernel:
         return timer
 
     def _fire(self, timer: Timer, target: Any) -> None:
+        if timer not in self._timers:
+            return  # cancelled while it was held
+        if self.gate is not None and self.gate.holds_timer(target, partial(self._fire, timer, target)):
+            return
         del self._timers[timer]
         message = self.delayed.pop(timer)
         self._disown(timer, target)

@@ -266,6 +266,7 @@ class ServerProcess(Process):
             self._timer = None
         turns = _TURN
         clock = self.kernel.clock
+        gate = self.kernel.gate
         long_from = clock() + _LONG_TURN
         try:
             while not self.dead:
@@ -281,6 +282,9 @@ class ServerProcess(Process):
                         return
                     continue
                 if not mailbox or (self.suspended and not self.prioritize_urgent()):
+                    self._become_idle()
+                    return
+                if gate is not None and not gate.may_begin(self):
                     self._become_idle()
                     return
                 # Pending continuations must run first: the hook may take a checkpoint, which does not store them.

@@ -53,7 +53,7 @@ from superlearner.sandbox.host.concurrent_calls import ConcurrentCalls
 from superlearner.sandbox.host.dask_client import dask_clients
 from superlearner.sandbox.host.deduplication import OnceSender
 from superlearner.sandbox.host.held_actors import held_actors
-from superlearner.sandbox.host.lifecycle_hooks import START_HOOK, STOP_HOOK, LifecycleHooks
+from superlearner.sandbox.host.lifecycle_hooks import START_HOOK, STOP_HOOK, LifecycleHooks, call_stop_hook
 from superlearner.sandbox.host.method_calls import (
     Raised,
     failure,
@@ -411,10 +411,14 @@ class ActorServer(ClassHost):
             await self._concurrent.drained()
         try:
             if hasattr(type(state), STOP_HOOK):  # a reload may have removed it
-                await self._run(STOP_HOOK, getattr(state, STOP_HOOK))
+                await self._run(STOP_HOOK, call_stop_hook, state)
         except Raised as raised:
             raise raised.error from None
         on_stop_hook(False)
+
+    def has_started(self, request: Any) -> bool:
+        """Return whether the method of a call that is still in the mailbox has started."""
+        return self._quick.has_started(request)
 
     def cancel_call(self, ticket: int) -> bool:
         """Withdraw a queued call; return False if any attempt of it may have started, or it is unknown."""

@@ -30,6 +30,7 @@ from superlearner.otp.lowlevel import (
     snapshots,
     without_stamp,
 )
+from superlearner.otp.messages import Timeout
 from superlearner.sandbox.host.background_work import passive
 from superlearner.sandbox.host.deduplication import OnceCalls
 from superlearner.sandbox.host.forked_task import ForkedTask
@@ -49,7 +50,8 @@ _COUNT_INTERVAL = 0.02
 _PING_INTERVAL = 1.0
 #: Delay in seconds before a restored state is saved again: replicas exist, and many hosts may be starting.
 _FIRST_SAVE = 0.5
-_SETTLE_INTERVAL = 0.002
+#: Seconds between checks of whether the supervisors have handled an exit.
+_EXIT_INTERVAL = 0.002
 #: Checkpoint duration in seconds from which the next checkpoint is forked, and the forked child's timeout.
 _FORK_FROM = 0.05
 _FORK_TIMEOUT = 60.0
@@ -244,12 +246,12 @@ class Checkpointer:
         """Whether a checkpoint would lack the states of exited processes; they may restart, or the host may exit."""
         return snapshots.falling(self._kernel) or snapshots.ended(self._kernel)
 
-    def save_soon(self, number: int = 0, settle: float = 0) -> None:
-        """Take a checkpoint when all mailboxes are empty and no handler is running, or after `settle` seconds.
-
-        Wait while supervisors are handling exits: the whole tree may be about to exit.
-        """
-        self._save_settled(number, self._loop.time() + settle)
+    def save_soon(self, number: int = 0) -> None:
+        """Take a checkpoint, but wait while supervisors are handling exits: the whole tree may be about to exit."""
+        if self._falling:
+            self._loop.call_later(_EXIT_INTERVAL, self.save_soon, number)
+        else:
+            self._save(number)
 
     def save_then(self, then: Callable[[], None]) -> None:
         """Take a checkpoint, unless a part of the tree is exiting, and call `then`."""
@@ -265,19 +267,6 @@ class Checkpointer:
         automatic = self._config["every"] is not None or self._config["messages"] is not None
         if automatic and not self._config["durable"]:
             self.save_soon()
-
-    def _save_settled(self, number: int, deadline: float) -> None:
-        if self._falling or (self._loop.time() < deadline and self._has_work()):
-            # There is no event for an empty mailbox.
-            self._loop.call_later(_SETTLE_INTERVAL, self._save_settled, number, deadline)
-        else:
-            self._save(number)
-
-    def _has_work(self) -> bool:
-        return any(
-            process.mailbox or (isinstance(process, ServerProcess) and _is_handling(process))
-            for process in self._kernel.processes.values()
-        )
 
     def save_if_due(self) -> None:
         """Take a checkpoint if the policy's message count has been reached."""
@@ -469,16 +458,12 @@ class Checkpointer:
             return ["not_saved", number, cut(f"{type(error).__name__}: {error}")]
 
 
-def _is_handling(server: ServerProcess) -> bool:
-    """Return whether a message has left the mailbox, and its effect is not in the state yet."""
-    return server.task is not None or not server.idle
-
-
 def _unhandled(process: Process) -> int:
     """Return the number of casts and sends to a process that are queued, or still being handled."""
     if process.type != "worker" or isinstance(getattr(process, "server", None), ClassHost):
         return 0  # supervisors and actors send such messages only to themselves
-    queued = sum(kind in (CAST, INFO) for kind, _ in map(without_stamp, process.mailbox))
+    entries = map(without_stamp, process.mailbox)
+    queued = sum(kind in (CAST, INFO) and type(message) is not Timeout for kind, message in entries)
     is_awaiting = process.task is not None and process.current in ("handle_cast", "handle_info")
     return queued + (is_awaiting or process.current == "handle_continue")
 

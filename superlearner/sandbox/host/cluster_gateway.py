@@ -16,6 +16,7 @@ from superlearner.errors import CallTimeout, NoProcess, NotSerializable, Sandbox
 from superlearner.otp.lowlevel import Kernel, OnDown, Pid, SandboxAddress
 from superlearner.otp.messages import one_line
 from superlearner.sandbox.host.actor_messages import Invoke
+from superlearner.sandbox.host.lifecycle_hooks import in_stop_hook
 from superlearner.sandbox.pickling.parcel import Payload
 from superlearner.sandbox.pickling.payload import cut, dumps, dumps_message, loads
 from superlearner.sandbox.protocol.frames import FrameError
@@ -98,7 +99,17 @@ class ClusterGateway:
 
     def _out(self, verb: str, number: int, to: SandboxAddress, body: Payload, timeout: float | None) -> None:
         try:
-            self._write(["out", verb, number, to.sandbox, to.target, body, timeout])
+            self._write(
+                [
+                    "hook_out" if in_stop_hook.get() else "out",
+                    verb,
+                    number,
+                    to.sandbox,
+                    to.target,
+                    body,
+                    timeout,
+                ]
+            )
         except FrameError as error:
             raise NotSerializable("the message", error) from None
         except (TypeError, ValueError, OverflowError) as error:

@@ -24,6 +24,8 @@ _CANCEL_TIMEOUT = 2.0
 #: Modules whose tasks and timers serve the host or another task, even if the hook has triggered them.
 _INFRASTRUCTURE = ("superlearner.", "asyncio.futures", "asyncio.tasks", "asyncio.timeouts")
 _in_hook: ContextVar[bool] = ContextVar("superlearner_start_hook")
+#: Whether this code runs for a stop hook or a ``terminate``, whose messages leave the host after its final checkpoint.
+in_stop_hook: ContextVar[bool] = ContextVar("superlearner_stop_hook", default=False)
 
 
 class LifecycleHooks:
@@ -99,6 +101,12 @@ class LifecycleHooks:
         survivors.update(name for work, name in background_work.on_loop(cls).items() if work in old)
         state_losses.report_survivors(kernel, survivors)
         state_losses.expect_background(kernel, expected)
+
+
+def call_stop_hook(state: Any) -> Any:
+    """Call an object's stop hook, in its context. Its earlier tasks and threads have their own."""
+    in_stop_hook.set(True)
+    return getattr(state, STOP_HOOK)()
 
 
 def _started_by_hook() -> list[Any]:

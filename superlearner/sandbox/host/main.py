@@ -16,7 +16,7 @@
  ``["watch", number, target, key, None]`` | ``[number, OK, (pid, text, reason)]`` when that process exits |
  ``["unwatch", 0, key, payload, None]`` | ``[number of the watch, OK, nothing]`` |
  ``["in", number, status, payload]``: the response to an ``out`` | none |
- ``["save", number, settle]`` | ``["saved", number, payload, handled, next_serial, skipped]``, ``["not_saved", ...]`` |
+ ``["save", number]`` | ``["saved", number, payload, handled, next_serial, skipped]``, ``["not_saved", ...]`` |
  ``["take_values"]``: for a while, append `HostCheckpoint.values` to each ``saved`` | none |
  ``["trace", seconds]``: report messages for that long, and take values | none |
  ``["stored"]``: the checkpoint for durable responses was stored, or has failed | none |
@@ -24,6 +24,9 @@
  ``["rewrite"]``: the node has lost a segment | none |
  ``["ping", mark]`` | ``["pong", mark, handled, mailbox, processes, delay, queue, blocking, finished]`` once it runs |
  ``["inspect", number, payload]`` | ``["inspected", number, status, payload]``; see also `inspection_files` |
+ ``["halt", order, stage]``: a step of a planned stop | ``["halted", order]``, for the latest order |
+ ``["admit", order, target, is_call]``: handle the previous request in spite of that stop | the same, after a ``halt`` |
+ ``["resume"]``: that stop is rolled back | none |
  ``["stop", reason, timeout]`` | ``["ended", reason]``, then the end of file |
 
 Each request, from ``call`` to ``unwatch``, has one more item: the time of its arrival at the node.
@@ -43,7 +46,8 @@ The host also sends, without a request:
 - ``["unsaved", seconds]``: a method begins although acknowledged calls are unsaved; their checkpoint is due by then;
 - ``["barrier"]``, which is held like a durable response, and then answered with ``["barrier_passed"]``;
 - ``["out", verb, number, sandbox, target, payload, timeout]``, a message to another sandbox. The verb is ``ask``,
-  ``once``, ``cast``, ``send``, ``watch``, ``command``, or ``drop``, which cancels the request with that number.
+  ``once``, ``cast``, ``send``, ``watch``, ``command``, or ``drop``, which cancels the request with that number;
+- ``["hook_out", ...]``, the same from a stop hook.
 
 The host exits immediately when its instance is gone.
 """
@@ -86,6 +90,7 @@ from superlearner.sandbox.host.commands import CommandRunner
 from superlearner.sandbox.host.dask_client import dask_clients
 from superlearner.sandbox.host.deduplication import OnceCalls
 from superlearner.sandbox.host.event_sender import EventSender
+from superlearner.sandbox.host.halting import Halting
 from superlearner.sandbox.host.held_actors import held_actors
 from superlearner.sandbox.host.inspector import Inspector
 from superlearner.sandbox.host.message_reporter import MessageReporter, trace_for
@@ -249,6 +254,7 @@ class Host:
         #: None until the tree has started.
         self._trees: TreeReports | None = None
         self._checkpointer: Checkpointer
+        self._halting: Halting
         #: The message count at the last ping.
         self._seen = 0
         #: Whether the whole tree has started; a checkpoint before that would lack processes.
@@ -351,10 +357,16 @@ class Host:
                 self._checkpointer.take_values()
             case ["copied"] if self._started:
                 self._checkpointer.copied()
-            case ["save", number, _] if not self._started:
+            case ["save", number] if not self._started:
                 self.write(["not_saved", number, "it has not started yet"])
-            case ["save", number, settle]:
-                self._checkpointer.save_soon(number, settle)
+            case ["save", number]:
+                self._checkpointer.save_soon(number)
+            case ["halt", order, stage] if self._started:
+                self._halting.halt(order, stage)
+            case ["admit", order, target, is_call] if self._started:
+                self._halting.admit(order, _target(target), is_call=is_call)
+            case ["resume"] if self._started:
+                self._halting.resume()
             case ["own"] if self._started and self._expected is not None:
                 expected = self._expected
                 self._expected = None
@@ -497,6 +509,7 @@ class Host:
         if config.get("traced_for") and not config["traced"]:
             trace_for(kernel, config["traced_for"])
             self._checkpointer.take_values()
+        self._halting = Halting(kernel, self.write)
         self._answers.after_handlers = self._checkpointer.save_if_due
         self._trees = TreeReports(lambda: self._rt.tree_now, lambda: len(kernel.processes), self.report_tree)
         kernel.on_change = self._trees.schedule
@@ -548,6 +561,8 @@ class Host:
         self._finish(0)
 
     async def _stop(self, reason: str, timeout: float) -> None:
+        if self._started:
+            self._halting.exit()
         if self._started and (actor := actor_of(self._kernel)) is not None:
             self._loop.call_later(timeout / 2, actor.skip_queued_calls)  # the rest is for its stop hook
         await self._rt.stop(reason, timeout)

@@ -39,7 +39,7 @@ class DurableRequestQueue(RequestQueue):
         if self._gate.follow((number, status, payload)):
             self._release()
         else:
-            host.write(["save", 0, 0])
+            host.write(["save", 0])
 
     def mark(self) -> int:
         """Record that the host has taken a checkpoint, which covers all responses held so far; return its mark."""
@@ -85,6 +85,11 @@ class DurableRequestQueue(RequestQueue):
         if self._confirm_pending:
             self._confirm(host)
         return super()._send_batch(host, frame, answer)
+
+    @property
+    def awaits_checkpoint(self) -> bool:
+        """Whether a response is held until its checkpoint is stored."""
+        return not self._gate.is_empty
 
     def freeze(self) -> None:
         """Release no response: another instance will start from a checkpoint that may lack its effect."""

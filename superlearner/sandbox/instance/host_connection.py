@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import socket
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, replace
@@ -17,6 +18,7 @@ from superlearner.core.instance.decisions import HostCheckpoint, Interrupted, St
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import CheckpointFailed, StaleEpoch, StartFailed
 from superlearner.sandbox.instance.durable_replies import DurableRequestQueue
+from superlearner.sandbox.instance.host_gate import HostGate
 from superlearner.sandbox.instance.inspections import Inspections
 from superlearner.sandbox.instance.output import Output
 from superlearner.sandbox.instance.request_queue import RequestQueue
@@ -115,6 +117,10 @@ class HostConnection:
         self._manifest: tuple[bytes, tuple[Content, ...]] | None = b"", ()
         #: Sends the host's messages to other sandboxes; None until the first one.
         self.outgoing: OutgoingMessages | None = None
+        self._serving = False
+        #: None except during a planned stop.
+        self._gate: HostGate | None = None
+        self._orders = itertools.count(1)
         #: None until the application runs.
         self.inspections: Inspections | None = None
         self._cause: str | None = None
@@ -215,8 +221,8 @@ class HostConnection:
         """Send a frame to the host."""
         self.stream.write(frame)
 
-    async def save(self, timeout: float, settle: float = 0) -> tuple[HostCheckpoint, CheckpointVersion]:
-        """Have the host take a checkpoint once its mailboxes are empty, waiting at most `settle` seconds for that.
+    async def save(self, timeout: float) -> tuple[HostCheckpoint, CheckpointVersion]:
+        """Have the host take a checkpoint.
 
         The checkpoint is stored as soon as it arrives, before any later one, so that the newest has the highest number.
 
@@ -228,7 +234,7 @@ class HostConnection:
         saved: asyncio.Future[tuple[HostCheckpoint, CheckpointVersion]] = self._loop.create_future()
         self._saves[number] = saved
         try:
-            self.write(["save", number, settle])
+            self.write(["save", number])
             await self._wait(timeout, saved)
             if not saved.done():
                 raise CheckpointFailed(None, f"the sandbox did not respond within {timeout:g} s")
@@ -244,7 +250,32 @@ class HostConnection:
         if any(len(content) != size_of(id) for id, content in self._segments.items()):
             self.write(["rewrite"])
 
+    def _open_outgoing(self) -> OutgoingMessages:
+        if self.outgoing is None:
+            self.outgoing = self._services.outgoing(self._spec.id, self._send_response, self._pause_host)
+            self.outgoing.set_urgent(not self._serving)  # a stopping sandbox may be waiting for this start
+        return self.outgoing
+
+    def set_serving(self) -> None:
+        """Record that the host gets requests."""
+        self._serving = True
+        if self.outgoing is not None:
+            self.outgoing.set_urgent(False)
+
     # -- Shutdown
+
+    def begin_stop(self) -> HostGate:
+        """Return the gate of the host's planned stop."""
+        if self._gate is None:
+            outgoing = self._open_outgoing()
+            self._gate = HostGate(self._spec.id, self._requests, outgoing, self.write, self._orders)
+        return self._gate
+
+    def resume(self) -> None:
+        """Roll back a planned stop."""
+        if self._gate is not None:
+            self._gate.resume()
+            self._gate = None
 
     async def stop(self, reason: str, timeout: float) -> Any:
         """Stop and clean up the host, by force after `timeout` seconds; return the exit reason."""
@@ -292,7 +323,10 @@ class HostConnection:
         for saved in self._saves.values():
             if not saved.done():
                 saved.set_exception(CheckpointFailed(None, "the sandbox died while it was being saved"))
-        if self.outgoing is not None:
+        if self._gate is not None:
+            self._gate.close()
+            self._open_outgoing().hand_over()
+        elif self.outgoing is not None:
             self.outgoing.close()
         if hasattr(self, "stream"):
             self.stream.close()
@@ -325,11 +359,10 @@ class HostConnection:
             return
         match frame:
             case ["out", *message]:
-                if self.outgoing is None:
-                    self.outgoing = self._services.outgoing(
-                        self._spec.id, self._send_response, self._pause_host
-                    )
-                self.outgoing.take(message)
+                if self._gate is None:
+                    (self.outgoing or self._open_outgoing()).take(message)
+                else:
+                    self._gate.send(message)
             case ["events", events, tree]:
                 self._owner.on_events(events, tree)
             case ["pong", mark, handled, mailbox, processes, delay, *queue]:
@@ -371,10 +404,14 @@ class HostConnection:
                 self._on_not_saved(number, reason)
             case ["barrier"] if isinstance(self._requests, DurableRequestQueue):
                 self._requests.hold_barrier(self.stream)
-            case ["unsaved", seconds] if self._delay_timer is None and not self._requests.discards_replies:
+            case ["unsaved", seconds] if self._delay_timer is None and not (self._gate and self._gate.sealed):
                 self._delay_timer = self._loop.call_later(seconds, self._report_delay)
             case ["unhandled", number, count] if number in self._saves:
                 self._unhandled[number] = count
+            case ["halted", order] if self._gate is not None:
+                self._gate.on_halted(order)
+            case ["hook_out", *message]:
+                self._open_outgoing().take(message)
             case ["stop_hook", pending]:
                 self._stop_hook_pending = pending
             case ["inspected", number, status, payload] if self.inspections is not None:

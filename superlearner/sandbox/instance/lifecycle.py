@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Coroutine, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, TypeVar
@@ -23,14 +23,22 @@ from superlearner.core.control.instructions import StartInstance
 from superlearner.core.durability.checkpoints import CheckpointVersion, LargeState
 from superlearner.core.history import Event
 from superlearner.core.info import CheckpointInfo
-from superlearner.core.instance import decisions, quiescing
-from superlearner.core.instance.decisions import Decision, HostCheckpoint, Interrupted, StartedHost, Steps
+from superlearner.core.instance import decisions, quiescing, stopping
+from superlearner.core.instance.decisions import (
+    Decision,
+    Goal,
+    HostCheckpoint,
+    Interrupted,
+    StartedHost,
+    Steps,
+)
 from superlearner.core.instance.state import InstanceState
 from superlearner.core.message_reports import MESSAGE, TRACED, MessageReport
 from superlearner.core.supervision.restart import RESTART
 from superlearner.errors import CheckpointFailed, SandboxDown, StartFailed, in_words
 from superlearner.sandbox.instance.durable_replies import DurableRequestQueue
 from superlearner.sandbox.instance.host_connection import HostConnection
+from superlearner.sandbox.instance.host_gate import Cohort, HostGate
 from superlearner.sandbox.instance.output import (
     PAST_KEPT,
     OutputReporter,
@@ -70,6 +78,12 @@ class Instance:
         )
         self._requests = self._durable_requests or RequestQueue(order.spec.id, order.epoch, services)
         self._host: HostConnection | None = None
+        #: Decides about the messages from other sandboxes during a planned stop; otherwise None.
+        self.gate: HostGate | None = None
+        #: The gate of the latest planned stop, which may have dropped messages even if it was rolled back.
+        self._last_gate: HostGate | None = None
+        #: The sandboxes with which it stops together, once its node is closing.
+        self.cohort: Cohort | None = None
         #: The tail of the output of earlier hosts, including those on the node that it migrated from.
         self._earlier_output = order.output
         #: The size of that output before it was cut.
@@ -100,13 +114,15 @@ class Instance:
         """
         return await self._run(self._state.start())
 
-    async def stop(self, reason: str = "shutdown") -> dict[str, Any]:
+    async def stop(self, reason: str = "shutdown", keep: bool = False) -> dict[str, Any]:
         """Stop gracefully, by force after the spec's ``shutdown`` seconds; idempotent.
 
         Afterwards no process, file or descriptor of the sandbox is left on the node. Returns the host's exit
         ``reason``, and ``turned_away``: the number of requests refused since the queue was last open.
+
+        With `keep`, it first takes a final checkpoint: for its group's restart, or to close together with its `cohort`.
         """
-        await self._run(self._state.stop(reason))
+        await self._run(self._state.stop(reason, self._joint_deadlines if keep else None))
         for task in list(self._tasks):
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
@@ -140,22 +156,32 @@ class Instance:
         self._pinned.pin(versions)
         return [CheckpointInfo(*one.version, one.size, one.at, (self.node,)) for one in versions]
 
-    @property
-    def unhandled(self) -> int:
-        """The number of casts and sends whose effects the final checkpoint lacks."""
-        return self._state.unhandled
-
-    async def checkpoint(self, settle: float | None = None) -> dict[str, Any]:
+    async def checkpoint(self) -> dict[str, Any]:
         """Take a checkpoint now and store it on the node and its peers, see `InstanceState.checkpoint`."""
-        return await self._run(self._state.checkpoint(settle))
+        return await self._run(self._state.checkpoint())
 
     async def quiesce(self, target: str | None = None) -> dict[str, Any]:
         """Pause for a migration to the node `target`, see `quiescing.quiesce`; return the same as `checkpoint`."""
-        return await self._run(quiescing.quiesce(self._state, target))
+        usual = stopping.MIGRATION
+        deadlines = replace(usual, methods=max(usual.methods, setting.get("move-timeout")))
+        return await self._run(quiescing.quiesce(self._state, target, deadlines))
 
-    async def leave(self, unreplicated: int) -> None:
+    async def wind_down(self) -> None:
+        """Prepare for `leave`, or for `stop` with ``keep``, one of which must follow; see `quiescing.wind_down`."""
+        await self._run(quiescing.wind_down(self._state, self._joint_deadlines))
+
+    @property
+    def _joint_deadlines(self) -> stopping.Deadlines:
+        return stopping.RESTART if self.cohort is None else stopping.RETIREMENT
+
+    async def leave(self, unreplicated: int, *, retired: bool = False) -> None:
         """Take a last checkpoint, as the node is about to shut down, see `quiescing.leave`."""
-        await self._run(quiescing.leave(self._state, unreplicated))
+        deadlines = stopping.RETIREMENT if retired else stopping.SHUTDOWN
+        await self._run(quiescing.leave(self._state, unreplicated, deadlines))
+
+    def has_reached(self, goal: Goal) -> bool:
+        """Return whether its `cohort` need not wait for it."""
+        return not self._state.can_save if self.gate is None else self.gate.has_reached(goal)
 
     async def resume(self) -> None:
         """Continue after a migration that was rolled back."""
@@ -214,11 +240,15 @@ class Instance:
                 return None if host is None else await host.stop(reason, self.spec.shutdown)
             case decisions.KillHost(reason):
                 return None if host is None else await host.kill(reason)
-            case decisions.SaveState(settle):
+            case decisions.SaveState():
                 if host is None or host.ended.done():
                     raise CheckpointFailed(self.spec.id, f"the sandbox is {self.status}")
                 last = next((version.total_size for version in services.checkpoints.newest(self.spec.id)), 0)
-                return await host.save(settle + SAVE_TIMEOUT + last / SAVED_IN_A_SECOND, settle)
+                return await host.save(SAVE_TIMEOUT + last / SAVED_IN_A_SECOND)
+            case decisions.AwaitHost(goal, seconds):
+                if self.gate is None:
+                    raise CheckpointFailed(self.spec.id, f"the sandbox is {self.status}")
+                return await self.gate.reach(goal, seconds, self.cohort)
             case decisions.FetchVersions(sources):
                 return await services.fetch(self.spec.id, sources)
             case decisions.FlushReports(seconds):
@@ -260,16 +290,13 @@ class Instance:
                 self._pause_timers(paused=True)
             case decisions.ForwardRequests() if host is not None:
                 self._requests.open(host.stream, host.has_room)
+                host.set_serving()
             case decisions.RefuseRequests(why):
-                self._requests.close(why)
+                if dropped := self._requests.close(why):
+                    self.record("messages_dropped", dropped=dropped)
                 self._pause_timers(paused=True)
             case decisions.FailRequests(reason):
                 self._requests.fail(reason)
-            case decisions.FreezeReplies():
-                self._requests.freeze()
-            case decisions.ThawReplies():
-                self._requests.thaw()
-                self._pause_timers(paused=False)
             case decisions.ReadVersions():
                 return services.own_checkpoints(self.spec.id)
             case decisions.Report(kind, fields):
@@ -282,6 +309,39 @@ class Instance:
                 self._stopping.set()
             case decisions.WatchHost() if host is not None:
                 host.ended.add_done_callback(functools.partial(self._on_ended, host))
+            case _:
+                return self._execute_for_stop(decision)
+        return None
+
+    def _execute_for_stop(self, decision: Decision) -> Any:
+        """Execute a synchronous decision of a planned stop."""
+        host = self._host
+        gate = self.gate
+        match decision:
+            case decisions.HoldMessages(admits) if host is not None and not host.ended.done():
+                self.gate = self._last_gate = host.begin_stop()
+                self.gate.restrict(admits)
+            case decisions.HaltHost(stage) if gate is not None:
+                gate.halt(stage)
+            case decisions.SealHost():
+                self._requests.freeze()
+                if gate is not None:
+                    gate.sealed = True
+            case decisions.ResumeHost() if host is not None:
+                self.gate = None
+                host.resume()  # first: a reply must not overtake the held messages
+                self._requests.thaw()
+                self._pause_timers(paused=False)
+            case decisions.TakeUnsent(withdraw):
+                return (
+                    Counter() if self._last_gate is None else self._last_gate.take_unsent(withdraw=withdraw)
+                )
+            case decisions.RecordDropped(receiver, count):
+                detail = {"dropped": count, "sender": self.spec.id}
+                event = Event(
+                    "messages_dropped", at=unix_time(), sandbox=receiver, node=self.node, detail=detail
+                )
+                self._services.report("events", events=[event.as_dict()])
         return None
 
     async def _start_host(

@@ -122,12 +122,18 @@ class RequestQueue:
         self._host = None
         self._closed = None
 
-    def close(self, word: str) -> None:
-        """Refuse queued and new requests; `word` is the reason: ``moving``, ``stopped``, ``failed``."""
+    def close(self, word: str) -> int:
+        """Refuse queued and new requests; `word` is the reason: ``moving``, ``stopped``, ``failed``.
+
+        Returns how many casts and sends of other sandboxes this drops: their arrival was confirmed to their senders.
+        """
+        requests = (Request(*entry.frame) for entry in self._waiting)
+        dropped = sum(request.verb in ("cast", "send") and bool(request.id) for request in requests)
         self._host = None
         self._closed = word
         for entry in self._take_waiting():
             self._refuse(entry.release(), entry.respond, self._stale_refusal(entry.frame, word))
+        return dropped
 
     def _take_waiting(self) -> Iterator[_QueuedRequest]:
         waiting = self._waiting
@@ -207,9 +213,9 @@ class RequestQueue:
         self._frozen = self._frozen or []
 
     @property
-    def discards_replies(self) -> bool:
-        """Whether a restart has frozen the responses. Unlike a migration, it does not close the queue."""
-        return self._frozen is not None and self._closed is None
+    def awaits_checkpoint(self) -> bool:
+        """Whether a response is held until its checkpoint is stored."""
+        return False
 
     def thaw(self) -> None:
         """Pass on the held responses, and new ones: no other instance will start."""
@@ -221,10 +227,12 @@ class RequestQueue:
     async def idle(self, timeout: float) -> bool:
         """Wait until no request is in flight; return False after `timeout` seconds."""
         if self._inflight:
-            self._idle = asyncio.Event()
+            if self._idle is None or self._idle.is_set():  # overlapping stops share it
+                self._idle = asyncio.Event()
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self._idle.wait(), timeout)
-            self._idle = None
+            if not self._inflight:
+                self._idle = None
         return not self._inflight
 
     # -- Requests
@@ -247,6 +255,11 @@ class RequestQueue:
         else:
             self._waiting_bytes += _size(frame)
             self._waiting.append(_QueuedRequest(frame, respond, self._clock(), self._expire))
+
+    def admit(self, frame: list[Any], respond: ResponseCallback) -> None:
+        """Pass a request to a host that is stopping, although others are held or refused."""
+        assert self._stream is not None
+        self._send(self._stream, frame, respond, self._clock())
 
     def _request_batch(self, frame: list[Any], respond: ResponseCallback) -> None:
         """Send a batch of calls as one frame if possible, else one by one."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Any, Protocol
 
@@ -26,6 +27,21 @@ class OutgoingMessages(Protocol):
 
     def after(self, sandbox: str, then: Callable[[], None]) -> None:
         """Call `then` once all casts and sends of this host to `sandbox` so far have arrived."""
+
+    def set_urgent(self, urgent: bool) -> None:
+        """Set whether the host is starting or stopping, so that receivers that are stopping may admit its messages."""
+
+    def awaited(self) -> set[str]:
+        """Return the sandboxes that owe a response."""
+
+    def has_arrived(self, *, answered: bool = False) -> bool:
+        """Return whether all messages of an urgent host have arrived; `answered`: and none may need a retry."""
+
+    def hand_over(self) -> None:
+        """Close after a planned stop. Calls are still delivered, before the messages of a successor on this node."""
+
+    def withdraw(self) -> Counter[str]:
+        """Drop the messages that wait for their receiver's address; return how many each receiver has lost."""
 
     def close(self) -> None:
         """Cancel the requests and monitors of a host that has died; its casts and sends are still delivered."""

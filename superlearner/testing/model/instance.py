@@ -12,7 +12,7 @@ from superlearner.core.control.instructions import Addresses, StartInstance
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.replies import Replication, ReplyGate
 from superlearner.core.durability.request_ids import RequestRecord
-from superlearner.core.instance import decisions, quiescing
+from superlearner.core.instance import decisions, quiescing, stopping
 from superlearner.core.instance.decisions import Decision, HostCheckpoint, Interrupted, Steps
 from superlearner.core.instance.state import InstanceState
 from superlearner.core.supervision.restart import was_requested
@@ -101,9 +101,9 @@ class SimulatedInstance:
         """Start the first host."""
         return await self._run(self.state.start())
 
-    async def stop(self, reason: str = "shutdown") -> None:
+    async def stop(self, reason: str = "shutdown", keep: bool = False) -> None:
         """Stop the host; the node forgets the instance."""
-        await self._run(self.state.stop(reason))
+        await self._run(self.state.stop(reason, stopping.RESTART if keep else None))
         self._leave()
 
     async def fence(self) -> None:
@@ -123,6 +123,10 @@ class SimulatedInstance:
     async def quiesce(self, target: str) -> dict[str, Any]:
         """Pause for a migration to the node `target`."""
         return await self._run(quiescing.quiesce(self.state, target))
+
+    async def wind_down(self) -> None:
+        """Prepare for its group's restart."""
+        await self._run(quiescing.wind_down(self.state, stopping.RESTART))
 
     async def resume(self) -> None:
         """Continue after a migration that was rolled back."""
@@ -171,6 +175,8 @@ class SimulatedInstance:
                     with suppress(TimeoutError):
                         await node.process.within(seconds, self._idle)
                 return not self._in_flight
+            case decisions.AwaitHost():
+                return True  # it has no work but its requests
             case decisions.AwaitRecovery():
                 if self._recovery is not None:
                     return await self._recovery
@@ -202,9 +208,11 @@ class SimulatedInstance:
             case decisions.AllowCheckpoint():
                 if host is not None and host.commit.end():
                     self._take(host)
-            case decisions.FreezeReplies():
+            case decisions.SealHost():
                 self._gate.freeze()
-            case decisions.ThawReplies():
+            case decisions.TakeUnsent():
+                return {}  # a simulated host sends nothing
+            case decisions.ResumeHost():
                 self._gate.thaw()
                 self._release_replies()
             case decisions.ReadVersions():

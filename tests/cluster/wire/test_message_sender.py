@@ -43,6 +43,7 @@ class Box:
     def __init__(self, epoch=1):
         self.epoch = epoch
         self.outgoing = None
+        self.gate = None
         self.moved = False
         self.quiet = False
         self.got = []

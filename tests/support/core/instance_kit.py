@@ -108,8 +108,16 @@ class Node:
                 return Replication(tuple(node for node, _ in to))
             case to_do.ReadClock():
                 return self.now
-            case to_do.CheckHost() | to_do.FlushReports() | to_do.Sleep() | to_do.DrainRequests():
+            case (
+                to_do.CheckHost()
+                | to_do.FlushReports()
+                | to_do.Sleep()
+                | to_do.DrainRequests()
+                | to_do.AwaitHost()
+            ):
                 return True
+            case to_do.TakeUnsent():
+                return {}
         return None
 
     def of(self, kind: type) -> list[Any]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import collections
 import functools
 import os
 from collections.abc import Awaitable, Callable, Sequence
@@ -138,8 +139,19 @@ class Ways:
             self._keys[number] = instance
         instance.request([verb, number or None, instance.epoch, target, payload, timeout], self._answer)
 
+    def set_urgent(self, urgent: bool) -> None:
+        pass
+
+    def has_arrived(self, *, answered: bool = False) -> bool:
+        return True
+
+    def withdraw(self) -> collections.Counter[str]:
+        return collections.Counter()
+
     def close(self) -> None:
         self.closed = True
+
+    hand_over = close
 
 
 def first_attempt(target: Any) -> Envelope:

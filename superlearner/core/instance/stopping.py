@@ -1,0 +1,183 @@
+"""The one way to stop a healthy host and keep its state: for a migration, a restart, or a node that shuts down.
+
+1. New requests are held or refused. `Admission` lets in those that another sandbox needs in order to stop.
+2. The host works off its backlog.
+3. It begins no further message or timer, and its running handlers return. It is then *halted*: whatever its threads and
+   tasks still send is held.
+4. Its earlier messages to other sandboxes arrive, so that those of its successor cannot overtake them.
+5. It is *sealed*, so that nothing enters or leaves, and takes its final checkpoint.
+
+The operations differ only in their `Deadlines`, and in what they do about an `Outcome` without a checkpoint.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import field, replace
+from typing import Any
+
+from superlearner._util.immutable import immutable
+from superlearner.core.instance.decisions import (
+    AwaitHost,
+    DrainRequests,
+    Goal,
+    HaltHost,
+    HoldMessages,
+    ReadClock,
+    RecordDropped,
+    RecordEvent,
+    SaveState,
+    SealHost,
+    Spawn,
+    Steps,
+    TakeUnsent,
+)
+from superlearner.errors import CheckpointFailed, StaleEpoch
+
+
+@immutable
+class Deadlines:
+    """The limits of one kind of stop, in seconds from its beginning."""
+
+    #: For queued messages and deferred replies.
+    backlog: float
+    #: Replaces `backlog` for the queued messages if calls remain by then.
+    calls: float
+    #: For async handlers, counted from the end of the backlog. The state can be saved without their effects.
+    handlers: float
+    #: For an actor's methods and plain handlers, during which the state cannot be saved.
+    methods: float
+    #: For outgoing messages, and for the sandboxes that stop together. None: the node stays, and sends the messages
+    #: before those of the next host.
+    handover: float | None = None
+    #: When to take a checkpoint as a precaution, if the node may be killed before the final one.
+    precaution: float | None = None
+
+
+MIGRATION = Deadlines(backlog=5.0, calls=20.0, handlers=5.0, methods=30.0, handover=25.0)
+#: The backlog gets little time, as it may be stuck.
+RESTART = Deadlines(backlog=1.0, calls=1.0, handlers=5.0, methods=11.0)
+#: A nanny kills a worker that takes more than 4 s to close; the rest of that time is for saving.
+SHUTDOWN = Deadlines(backlog=2.0, calls=2.0, handlers=0.5, methods=11.0, handover=2.5, precaution=0.5)
+#: Of a worker that exits on its own.
+RETIREMENT = replace(SHUTDOWN, handover=6.0)
+#: Seconds for the reply and the messages of a method that has outlasted the other deadlines.
+_LAST_WORDS = 0.1
+
+
+@immutable
+class Outcome:
+    """What a stop has saved and dropped."""
+
+    #: The final checkpoint, as `InstanceState.checkpoint` describes it; None if there is none, because of `failure`.
+    stored: Mapping[str, Any] | None = None
+    failure: str = ""
+    #: The number of messages to the sandbox whose effects that checkpoint lacks.
+    unhandled: int = 0
+    #: The number of its own messages that were not delivered, by receiver.
+    unsent: Mapping[str, int] = field(default_factory=dict)
+
+
+def report(outcome: Outcome) -> Steps[None]:
+    """Record the losses of a stop."""
+    if outcome.stored is None:
+        reason = (
+            f"it could not save before it stopped ({outcome.failure}), so unsaved changes and queued messages "
+            "may be lost"
+        )
+        yield RecordEvent("checkpoint_failed", reason, {"final": True})
+    if outcome.unhandled:
+        yield RecordEvent("messages_dropped", detail={"dropped": outcome.unhandled})
+    for receiver, count in outcome.unsent.items():
+        yield RecordDropped(receiver, count)
+
+
+class PlannedStop:
+    """The stop of one host. Operations that overlap share it, so the shorter deadlines apply."""
+
+    def __init__(self) -> None:
+        self.outcome = Outcome(failure="its node shut down first")
+        #: Set by a rollback.
+        self.abandoned = False
+        self._wound_down = False
+        self._sealed = False
+
+    def run(
+        self, deadlines: Deadlines, save: Callable[[], Steps[Outcome]], *, together: bool = False
+    ) -> Steps[Outcome]:
+        """Stop the host's work, and take its final checkpoint with `save`; `together` is as in `Admission`."""
+        began = yield ReadClock()
+        try:
+            yield from self.wind_down(deadlines, together=together)
+            yield from self._hand_over(deadlines, began)
+            self._sealed = True
+            # A message may have been admitted at the last moment.
+            yield HoldMessages(admits="none")
+            yield from self._halt(deadlines, began)
+            yield SealHost()
+            if self.outcome.stored is None:
+                self.outcome = yield from save()
+            self._check()
+        except CheckpointFailed as error:
+            if self.abandoned:
+                return Outcome(failure=error.reason)
+            yield SealHost()
+            self.outcome = replace(self.outcome, failure=error.reason)
+        return self.outcome
+
+    def wind_down(self, deadlines: Deadlines, *, together: bool) -> Steps[None]:
+        """Work off the backlog, and let the running handlers return; the host still serves what is admitted.
+
+        Sandboxes that stop together on several nodes all do this before the first is sealed.
+        """
+        if self._wound_down:
+            return
+        began = yield ReadClock()
+        yield HoldMessages(admits="stopping" if together else "needed")
+        if deadlines.precaution is not None:
+            yield Spawn(self._save_early(deadlines.precaution))
+        drained = yield DrainRequests(deadlines.backlog)
+        self._check()
+        backlog_ends = began + (deadlines.backlog if drained else deadlines.calls)
+        stays = deadlines.handover is None and not together
+        yield HaltHost("backlog")
+        # A call with a request id may have to be sent again, in order, until it has its reply.
+        if not (yield from self._reach("replied" if stays else "answered", backlog_ends)):
+            yield HaltHost("handlers")
+            handlers_end = min(backlog_ends + deadlines.handlers, began + deadlines.methods)
+            yield from self._reach("replied" if stays else "delivered", handlers_end)
+        self._wound_down = True
+
+    def _hand_over(self, deadlines: Deadlines, began: float) -> Steps[None]:
+        goal: Goal = "replied" if deadlines.handover is None else "delivered"
+        if self._sealed or (yield from self._reach(goal, began + deadlines.handlers)):
+            return
+        yield from self._halt(deadlines, began)
+        limit = deadlines.methods if deadlines.handover is None else deadlines.handover
+        yield from self._reach(goal, max(began + limit, (yield ReadClock()) + _LAST_WORDS))
+
+    def _halt(self, deadlines: Deadlines, began: float) -> Steps[None]:
+        yield HaltHost("methods")
+        if not (yield from self._reach("halted", began + deadlines.methods)):
+            raise CheckpointFailed(None, f"the sandbox did not respond within {deadlines.methods:g} s")
+
+    def _reach(self, goal: Goal, deadline: float) -> Steps[bool]:
+        reached: bool = yield AwaitHost(goal, max(0.0, deadline - (yield ReadClock())))
+        self._check()
+        return reached
+
+    def _check(self) -> None:
+        # After every wait: nothing would undo a step that follows the rollback.
+        if self.abandoned:
+            raise CheckpointFailed(None, "the move was given up meanwhile")
+
+    def _save_early(self, seconds: float) -> Steps[None]:
+        with suppress(CheckpointFailed, StaleEpoch):
+            if not (yield AwaitHost("answered", seconds)) and not self._sealed:
+                yield SaveState()
+
+    def finish(self, *, moved: bool) -> Steps[None]:
+        """Report the outcome, now that the host has exited and no rollback can follow."""
+        self.outcome = replace(self.outcome, unsent=(yield TakeUnsent(withdraw=moved)))
+        yield from report(self.outcome)

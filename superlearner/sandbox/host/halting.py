@@ -1,0 +1,173 @@
+"""The host's part of a planned stop: decides which messages may still begin, and reports when the work has ended.
+
+The instance keeps the deadlines; see `superlearner.core.instance.stopping`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+from superlearner.errors import NoProcess
+from superlearner.otp.lowlevel import CALL, CAST, INFO, Kernel, Process, ServerProcess, without_stamp
+from superlearner.otp.messages import ExitSignal
+from superlearner.sandbox.host.actor import ActorServer
+from superlearner.sandbox.host.lifecycle_hooks import in_stop_hook
+
+if TYPE_CHECKING:
+    from superlearner.core.instance.decisions import Stage
+
+#: Seconds between checks: there is no event for an empty mailbox.
+_INTERVAL = 0.002
+#: Iterations of the event loop within which the reply and the unawaited calls of a finished handler are sent.
+_QUIET_TURNS = 5
+
+
+class Halting:
+    """Implements the kernel's ``gate`` from the first order of a stop until the host exits or resumes."""
+
+    def __init__(self, kernel: Kernel, write: Callable[[list[Any]], None]) -> None:
+        self._kernel = kernel
+        self._write = write
+        self._stage: Stage | None = None
+        #: The number of the instance's last order, by which it recognises an outdated report.
+        self._order = 0
+        self._halted = False
+        self._exiting = False
+        #: For each server with an admitted message: its message count once that has begun.
+        self._admitted: dict[Process, int] = {}
+        self._timers: list[Callable[[], None]] = []
+        self._next_check: asyncio.Handle | None = None
+
+    # -- Orders
+
+    def halt(self, order: int, stage: Stage) -> None:
+        """Halt once the work of this stage is done."""
+        self._kernel.gate = self
+        self._order = order
+        self._stage = stage
+        if stage == "methods":
+            self._admitted.clear()
+        self._check()
+
+    def admit(self, order: int, target: Any, *, is_call: bool) -> None:
+        """Handle the message that has just arrived for `target`, and halt again."""
+        self._order = order
+        with suppress(NoProcess):
+            process = self._kernel.find(target)
+            count = process.handled + len(process.mailbox)
+            is_next = count <= max(process.handled, self._admitted.get(process, 0)) + 1
+            # Only a caller justifies working through a backlog after its deadline.
+            if is_call or (is_next and self._stage in ("handlers", "methods")):
+                self._admitted[process] = count
+        if self._stage is not None:
+            self._wake()
+            self._check()
+
+    def resume(self) -> None:
+        """Continue after a rollback."""
+        self._kernel.gate = None
+        self._stage = None
+        self._admitted.clear()
+        self._cancel_check()
+        self._wake()
+
+    def exit(self) -> None:
+        """Discard the backlog, which the final checkpoint lacks, so that the servers are free for the stop hooks."""
+        if self._stage is None:
+            return
+        self._cancel_check()
+        self._exiting = True
+        self._halted = True
+        for server in self._servers():
+            server.mailbox.clear()
+
+    def _wake(self) -> None:
+        self._halted = False
+        timers = self._timers
+        self._timers = []
+        for fire in timers:
+            fire()
+        for server in self._servers():
+            if server.idle and server.mailbox:
+                server.idle = False
+                server.loop.call_soon(server.drain, context=server.context)
+
+    # -- The gate
+
+    def holds_timer(self, target: Any, fire: Callable[[], None]) -> bool:
+        """Return whether a timer that is due must wait; `fire` is then called if the host continues."""
+        is_for_server = isinstance(target, str) and isinstance(
+            self._kernel.addresses.get(target), ServerProcess
+        )
+        if in_stop_hook.get() or not (self._halted or (is_for_server and self._stage != "backlog")):
+            return False
+        self._timers.append(fire)
+        return True
+
+    def may_begin(self, server: Process) -> bool:
+        """Return whether a server may begin its next message; called in the server's context."""
+        kind, payload = without_stamp(server.mailbox[0])
+        if self._exiting:
+            caller = self._kernel.processes.get(payload.pid) if kind == CALL else None
+            is_stop = type(payload) is ExitSignal and payload.pid == server.parent
+            in_stop_hook.set(is_stop or (caller is not None and caller.context.get(in_stop_hook, False)))
+            return True
+        if not self._halted:
+            if self._stage == "backlog" or server.handled < self._admitted.get(server, 0):
+                return True
+            actor = getattr(server, "server", None)
+            if kind == CALL and isinstance(actor, ActorServer) and actor.has_started(payload.request):
+                return True
+            if self._is_called_by_handler(server):
+                return True
+        return kind not in (CALL, CAST, INFO) or server.prioritize_urgent()
+
+    def _is_called_by_handler(self, server: Process) -> bool:
+        """Return whether a running handler may await a call in the mailbox, directly or through a task.
+
+        The messages before that call run too, as they may come from the same sender.
+        """
+        kernel = self._kernel
+        if not kernel.in_place and not any(
+            other is not server and other.task is not None and self._waits_for(other)
+            for other in self._servers()
+        ):
+            return False
+        return any(
+            kind == CALL and not sender.arrived and not sender.answered
+            for kind, sender in map(without_stamp, server.mailbox)
+        )
+
+    # -- Halting
+
+    def _servers(self) -> list[ServerProcess]:
+        return [process for process in self._kernel.processes.values() if isinstance(process, ServerProcess)]
+
+    def _waits_for(self, server: Process) -> bool:
+        return self._stage != "methods" or server in self._admitted
+
+    def _has_work(self) -> bool:
+        kernel = self._kernel
+        if kernel.in_place or (kernel.in_place.interruptible and self._stage == "handlers"):
+            return True
+        if self._stage == "backlog" and any(process.mailbox for process in kernel.processes.values()):
+            return True
+        return any(not server.idle and self._waits_for(server) for server in self._servers())
+
+    def _check(self, quiet_turns: int = 0) -> None:
+        self._cancel_check()
+        loop = self._kernel.loop
+        if not self._halted and self._has_work():
+            self._next_check = loop.call_later(_INTERVAL, self._check)
+        elif quiet_turns < _QUIET_TURNS:
+            self._next_check = loop.call_soon(self._check, quiet_turns + 1)
+        else:
+            self._halted = True
+            self._write(["halted", self._order])
+
+    def _cancel_check(self) -> None:
+        if self._next_check is not None:
+            self._next_check.cancel()

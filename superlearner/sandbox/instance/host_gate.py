@@ -1,0 +1,181 @@
+"""What may still enter and leave a host during a planned stop; see `superlearner.core.instance.stopping`."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, get_args
+
+from superlearner.core.instance.admission import Admission, Admits
+from superlearner.core.instance.decisions import Goal, Stage
+from superlearner.errors import CheckpointFailed
+from superlearner.sandbox.instance.backlog import REQUEST_BYTES
+from superlearner.sandbox.instance.request_queue import MAX_QUEUED_BYTES, RequestQueue
+from superlearner.sandbox.instance.services import OutgoingMessages, ResponseCallback
+from superlearner.sandbox.protocol.frames import Envelope, Request
+
+#: The first and the longest interval, in seconds, between checks of a goal.
+_FIRST_INTERVAL = 0.001
+_MAX_INTERVAL = 0.02
+_CALLS = ("ask", "once")
+_MESSAGES = (*_CALLS, "cast", "send")
+
+
+class HostGate:
+    """The node's side of one host's stop. `write` sends a frame to the host, and `orders` numbers those frames."""
+
+    def __init__(
+        self,
+        sandbox: str,
+        requests: RequestQueue,
+        outgoing: OutgoingMessages,
+        write: Callable[[list[Any]], None],
+        orders: Iterator[int],
+    ) -> None:
+        self._requests = requests
+        self._outgoing = outgoing
+        self._write = write
+        self._orders = orders
+        self._loop = asyncio.get_running_loop()
+        self._admission = Admission(sandbox, "needed", self._loop.time())
+        self._stage: Stage | None = None
+        self._order = 0
+        self._halted = False
+        #: Whether the host can get no more messages. The request queue then holds or refuses them.
+        self.sealed = False
+        #: Whether the host has exited or resumed.
+        self._over = False
+        self._changed: asyncio.Future[None] = self._loop.create_future()
+        #: What the host has sent while it was halted, and the messages for which there was no room, by receiver.
+        self._held: list[list[Any]] = []
+        self._held_bytes = 0
+        self._overflow: Counter[str] = Counter()
+        outgoing.set_urgent(True)
+
+    # -- Incoming messages
+
+    def restrict(self, admits: Admits) -> None:
+        """Set which messages from other sandboxes are admitted; ``none`` is final."""
+        if self._admission.admits != "none":
+            self._admission.admits = admits
+
+    def admits(self, sender: str, *, urgent: bool) -> bool:
+        """Return whether the held messages of a sandbox are passed on now."""
+        awaited = self._outgoing.awaited()
+        waits = bool(awaited) or not self._outgoing.has_arrived()
+        called = sender in awaited and not self._halted
+        return self._admission.allows(sender, self._loop.time(), urgent=urgent, waits=waits, called=called)
+
+    def admit(self, frame: list[Any], answer: ResponseCallback) -> None:
+        """Pass a request to the host, which works again until it has handled it."""
+        request = Request(*frame)
+        self._requests.admit(frame, answer)
+        if request.verb in _MESSAGES:
+            self._release()  # first: the handler's messages must follow the held ones
+            self._order = next(self._orders)
+            target = Envelope(*request.target).target if request.verb == "once" else request.target
+            self._write(["admit", self._order, target, request.verb in _CALLS])
+
+    # -- Outgoing messages
+
+    def send(self, message: list[Any]) -> None:
+        """Send a message of the host, or hold it if the final checkpoint may not know of it."""
+        verb, _, receiver, _, body, _ = message
+        if not (self._halted or self.sealed):
+            self._outgoing.take(message)
+        elif self._held_bytes > MAX_QUEUED_BYTES and verb in ("cast", "send"):
+            self._overflow[receiver] += 1
+        else:
+            self._held.append(message)
+            self._held_bytes += REQUEST_BYTES + len(body)
+
+    def _release(self) -> None:
+        self._halted = False
+        for message in self._take_held():
+            self._outgoing.take(message)
+
+    def _take_held(self) -> list[list[Any]]:
+        held = self._held
+        self._held = []
+        self._held_bytes = 0
+        return held
+
+    def take_unsent(self, *, withdraw: bool) -> Counter[str]:
+        """Execute `TakeUnsent`."""
+        held = Counter(receiver for verb, _, receiver, *_ in self._take_held() if verb in _MESSAGES)
+        unsent = held + self._overflow
+        self._overflow.clear()
+        return unsent + self._outgoing.withdraw() if withdraw else unsent
+
+    # -- Progress
+
+    def halt(self, stage: Stage) -> None:
+        """Have the host halt after this stage, unless it has reached a later one."""
+        self._stage = max(stage, self._stage or stage, key=get_args(Stage).index)
+        self._order = next(self._orders)
+        self._write(["halt", self._order, self._stage])
+
+    def on_halted(self, order: int) -> None:
+        """Handle the host's report, unless a later order has outdated it."""
+        if order == self._order:
+            self._halted = True
+            self._notify()
+
+    def has_reached(self, goal: Goal) -> bool:
+        """Return whether nothing is left to wait for."""
+        if self._over or self.sealed:
+            return True
+        if not self._halted or goal == "halted":
+            return self._halted
+        if self._requests.awaits_checkpoint:
+            return False
+        return goal == "replied" or self._outgoing.has_arrived(answered=goal == "answered")
+
+    async def reach(self, goal: Goal, seconds: float, cohort: Cohort | None) -> bool:
+        """Execute `AwaitHost`."""
+        deadline = self._loop.time() + seconds
+        interval = _FIRST_INTERVAL
+        while not self._over:
+            if self.has_reached(goal) and (cohort is None or goal == "halted" or cohort.has_reached(goal)):
+                return True
+            if self._loop.time() >= deadline:
+                return False
+            await asyncio.wait((self._changed,), timeout=interval)
+            interval = min(2 * interval, _MAX_INTERVAL)
+        raise CheckpointFailed(None, "the sandbox died while it was being saved")
+
+    def _notify(self) -> None:
+        self._changed.set_result(None)
+        self._changed = self._loop.create_future()
+
+    def resume(self) -> None:
+        """Let the host continue, and send its held messages."""
+        if not self._over:
+            self._write(["resume"])
+            self._release()
+            self.close()
+
+    def close(self) -> None:
+        """End all waits."""
+        self._over = True
+        self.sealed = True
+        self._notify()
+
+
+class Cohort:
+    """The sandboxes of a node that stop together. None is sealed while another may still need it."""
+
+    def __init__(self, members: Iterable[Callable[[Goal], bool]]) -> None:
+        self._members = list(members)
+        self._reached: set[Goal] = set()
+
+    def has_reached(self, goal: Goal) -> bool:
+        """Return whether all members have reached the goal at the same time."""
+        if goal not in self._reached:
+            for position, has_reached in enumerate(self._members):
+                if not has_reached(goal):
+                    self._members.insert(0, self._members.pop(position))  # every other member asks next
+                    return False
+            self._reached.add(goal)
+        return True
