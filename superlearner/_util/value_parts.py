@@ -81,6 +81,11 @@ def _first(limit: int, *views: Iterable[Any]) -> list[Any]:
     return list(islice(chain(*views), limit))
 
 
+def exception_arguments(error: BaseException) -> tuple[Any, ...]:
+    """Return an exception's ``args``."""
+    return tuple(vars(BaseException)["args"].__get__(error))
+
+
 def class_attribute(cls: type, name: str) -> Any:
     """Return what a class or its bases define under a name, or None."""
     return next((vars(base)[name] for base in cls.__mro__ if name in vars(base)), None)
@@ -101,13 +106,20 @@ def shortened(text: str, limit: int = MAX_TEXT) -> str:
     return start.encode(errors="backslashreplace").decode()
 
 
+def library_name(cls: type) -> str:
+    """Return a class's name with its top-level package, by which it is recognised without an import."""
+    package, _, _ = str(cls.__module__).partition(".")
+    return f"{package}.{cls.__name__}"
+
+
 def leaf_text(value: Any) -> str | None:
     """Return the text for a value that is shown whole; None for containers and other objects."""
     cls = type(value)
     if issubclass(cls, enum.Enum):
         return shortened(f"{cls.__name__}.{dict(first_attributes(value, sys.maxsize)).get('_name_')}")
-    package, _, _ = str(cls.__module__).partition(".")
-    describe = _LIBRARIES.get(f"{package}.{cls.__name__}")
+    name = library_name(cls)
+    package, _, _ = name.partition(".")
+    describe = _LIBRARIES.get(name)
     if describe is not None:
         return shortened(describe(value))
     for base in cls.__mro__:
@@ -167,12 +179,22 @@ _LIBRARIES: dict[str, Callable[[Any], str]] = {
     "datetime.time": _time,
     "datetime.timedelta": str,
     "decimal.Decimal": lambda value: repr(value) if sys.getsizeof(value) < 10 * MAX_TEXT else "Decimal",
+    "numpy.datetime64": str,
+    "numpy.memmap": _shape,
     "numpy.ndarray": lambda value: f"{_shape(value)} {value.dtype.name}",
     "pandas.DataFrame": _shape,
+    "pandas.DatetimeIndex": _shape,
+    "pandas.Index": _shape,
+    "pandas.NAType": str,
+    "pandas.NaTType": str,
+    "pandas.Period": str,
     "pandas.Series": _shape,
+    "pandas.Timedelta": str,
     "pandas.Timestamp": _time,
     "pathlib.PosixPath": repr,
     "pathlib.WindowsPath": repr,
+    "polars.DataFrame": _shape,
+    "polars.Series": _shape,
     "superlearner.Actor": repr,
     "superlearner.Done": repr,
     "superlearner.Pid": repr,

@@ -17,6 +17,7 @@ from superlearner._util.value_parts import (
     MAPPINGS,
     class_attribute,
     container_base,
+    exception_arguments,
     field_names,
     first_attributes,
     first_items,
@@ -118,7 +119,7 @@ class ValueText(NamedTuple):
 
     def _exception(self, error: BaseException, depth: int) -> str:
         cls = type(error)
-        arguments = _arguments(error)
+        arguments = exception_arguments(error)
         if cls.__name__ == "Exit" and cls.__module__.startswith("superlearner."):
             return f"Exit({self._reason(arguments[0], depth - 1)})"
         return f"{cls.__name__}({_listed(self._parts(arguments, tuple, depth - 1), len(arguments))})"
@@ -127,7 +128,7 @@ class ValueText(NamedTuple):
         """Write an exit reason as the event log does. A crash may have arrived as its text."""
         if type(reason) is str:
             return cut(reason, self.length)
-        arguments = _arguments(reason) if issubclass(type(reason), BaseException) else ()
+        arguments = exception_arguments(reason) if issubclass(type(reason), BaseException) else ()
         if len(arguments) == 1 and type(arguments[0]) is str and type(reason) is not KeyError:
             return f"{type(reason).__name__}: {cut(arguments[0], self.length)}"
         return self._text(reason, depth)
@@ -147,10 +148,6 @@ def _listed(parts: list[str], size: int) -> str:
 def _can_sort(keys: Iterable[Any]) -> bool:
     kinds = list(map(type, keys))
     return all(kind is str for kind in kinds) or all(kind is int for kind in kinds)
-
-
-def _arguments(error: BaseException) -> tuple[Any, ...]:
-    return tuple(vars(BaseException)["args"].__get__(error))
 
 
 def _public_fields(value: Any) -> list[tuple[str, Any]]:

@@ -143,3 +143,43 @@ def test_rows_are_short_and_have_distinct_paths(state):
     rows = state_rows(state, Everything())
     assert len({row.path for row in rows}) == len(rows)
     assert all(len(text.encode().decode()) <= MAX_TEXT for row in rows for text in (row.key, row.text))
+
+
+@pytest.mark.parametrize(
+    "make",
+    [
+        lambda: np.array([4711.0, 2.0]),
+        lambda: np.array(4711),
+        lambda: np.broadcast_to(4711, (10**6, 10**6)),
+        lambda: np.array([(4711, 2.0)], dtype=[("sold", "i4"), ("price", "f4")]),
+        lambda: np.datetime64("4711-01-01"),
+        lambda: np.timedelta64(4711, "D"),
+        lambda: pytest.importorskip("pandas").DataFrame([[*range(10), 4711]], columns=["same"] * 11),
+        lambda: pytest.importorskip("pandas").Series([4711], index=["tea"]),
+        lambda: pytest.importorskip("pandas").Timedelta(days=4711),
+        lambda: pytest.importorskip("polars").DataFrame({"sold": [[1, 4711]]}),
+        lambda: pytest.importorskip("polars").Series([4711]),
+        lambda: ValueError("row 4711"),
+        lambda: ValueError("x" * 800 + "4711"),
+        lambda: "x" * 800 + "4711" + "x" * 10**6,
+        lambda: b"\0" * 160 + b"4711",
+    ],
+)
+def test_opening_a_row_shows_the_first_items(make):
+    state = SimpleNamespace(kept=make())
+    rows = state_rows(state)
+    assert len(rows) == 1
+    for _ in range(3):
+        rows = state_rows(state, {row.path for row in rows if row.expandable and row.key != "…"})
+    assert any("4711" in row.text for row in rows)
+    assert sum(row.key != "…" for row in rows) <= MAX_ROWS
+
+
+@pytest.mark.parametrize("library", ["pandas", "polars"])
+def test_table_is_shown_by_row(library):
+    sales = pytest.importorskip(library).DataFrame({"item": ["tea", "jam"], "sold": [3, 4]})
+    assert [(row.key, row.text) for row in state_rows(sales)] == [
+        ("", "DataFrame (2, 2)"),
+        ("0", "item='tea', sold=3"),
+        ("1", "item='jam', sold=4"),
+    ]

@@ -21,6 +21,7 @@ from superlearner._util.value_parts import (
     MAPPINGS,
     MAX_TEXT,
     container_base,
+    exception_arguments,
     field_names,
     first_attributes,
     first_items,
@@ -31,6 +32,7 @@ from superlearner._util.value_parts import (
 )
 from superlearner._util.value_text import ValueText
 from superlearner.core.inspection import StateRow
+from superlearner.sandbox.host.indexed_values import Items, Section, items_of
 
 #: The number of parts that opening a row adds.
 PAGE = 50
@@ -39,6 +41,7 @@ MAX_ROWS = 300
 MAX_DEPTH = 20
 #: A key is shown with its first parts, because it cannot be expanded.
 _key_text = ValueText(length=MAX_TEXT, depth=1, items=4).of
+_exception_text = ValueText(length=MAX_TEXT, depth=2, items=4).of
 
 #: A label, and the value under it.
 _Part = tuple[str, Any]
@@ -50,6 +53,8 @@ def state_rows(state: Any, expand: Container[str] = ()) -> tuple[StateRow, ...]:
     if not size:
         return (StateRow("", 0, "", text),)
     tree = _Tree(expand)
+    if items_of(state) is not None:  # its own row has its type and shape
+        tree.rows.append(StateRow("", 0, "", text))
     tree.add_level(state, size, "", 0)
     return tuple(tree.rows)
 
@@ -93,10 +98,15 @@ class _Tree:
 
 def _summary(value: Any) -> tuple[str, int]:
     """Return the text for a value, and the number of its parts."""
-    if (text := leaf_text(value)) is not None:
-        return text, 0
     name = shortened(type(value).__name__)
+    text = value.text if type(value) is Section else leaf_text(value)
+    if (indexed := items_of(value)) is not None:
+        return text or name, indexed.size
+    if text is not None:
+        return text, 0
     attributes = sum(map(dict.__len__, namespaces(value)))
+    if issubclass(type(value), BaseException):
+        return _exception_text(value), attributes + len(exception_arguments(value))
     base = container_base(value)
     if base is None:
         return name, attributes
@@ -106,8 +116,17 @@ def _summary(value: Any) -> tuple[str, int]:
 
 def _parts(value: Any, limit: int) -> list[_Part]:
     """Return the first attributes and items of a value."""
+    if (indexed := items_of(value)) is not None:
+        return [_item_at(indexed, position) for position in range(min(indexed.size, limit))]
     found = _attributes(value, limit)
     return found + _items(value, limit - len(found))
+
+
+def _item_at(items: Items, position: int) -> _Part:
+    try:
+        return items.at(position)
+    except Exception as error:  # a method may be in the middle of changing the table
+        return str(position), Section(f"cannot be read now: {type(error).__name__}")
 
 
 def object_attributes(value: Any) -> dict[str, Any]:
@@ -124,6 +143,8 @@ def _attributes(value: Any, limit: int) -> list[_Part]:
 
 
 def _items(value: Any, limit: int) -> list[_Part]:
+    if issubclass(type(value), BaseException):
+        return [(f"args[{index}]", item) for index, item in enumerate(exception_arguments(value)[:limit])]
     base = container_base(value)
     if base is None:
         return []
