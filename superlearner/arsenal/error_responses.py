@@ -6,7 +6,6 @@ Tracebacks, file paths and secrets are removed from all texts.
 from __future__ import annotations
 
 import logging
-import re
 import secrets
 from collections.abc import Mapping
 from typing import Any
@@ -14,6 +13,7 @@ from typing import Any
 from pydantic import BaseModel, ConfigDict, Field
 
 from superlearner import errors as e
+from superlearner._util.clean_text import clean_text
 from superlearner.arsenal import errors as r
 from superlearner.core.offers import NotOffered, OfferTaken
 from superlearner.errors import SuperlearnerError
@@ -147,21 +147,6 @@ def status_of(
 
 #: The advice for errors whose message already says what to do.
 ADVICE = "Fix the problem described in the message, then retry."
-#: Absolute file paths in a text; ``'/word'`` alone is none.
-_PATH = re.compile(r"(?<![\w/.:<])/(?:[\w.+@~-]+/)+[\w.+@~-]*")
-_TRACE = re.compile(r"Traceback \(most recent call last\):.*", re.DOTALL)
-#: Maximum length of a text.
-MAX_TEXT = 2000
-
-
-def clean_text(text: str) -> str:
-    r"""Return a text as one line, without paths, tracebacks and excess length.
-
-    >>> clean_text("No file /home/ann/secret/key.pem here;\nask 'shop/counter'.")
-    "No file <path> here; ask 'shop/counter'."
-    """
-    line = " ".join(_PATH.sub("<path>", _TRACE.sub("<traceback>", text)).split())
-    return line if len(line) <= MAX_TEXT else f"{line[:MAX_TEXT]}..."
 
 
 def known_error(

@@ -7,7 +7,7 @@ from typing import Any
 import pydantic_core
 from pydantic import BaseModel
 
-from superlearner.arsenal.error_responses import clean_text
+from superlearner._util.clean_text import clean_text
 from superlearner.core.history import Event
 from superlearner.core.plain_data import to_plain
 from superlearner.errors import NotSerializable, in_words

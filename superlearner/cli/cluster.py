@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from superlearner.cli.output import json_option, print_json
+from superlearner.cli.output import echo, json_option, print_json
 from superlearner.cli.remote import ask, remote, remote_options
 from superlearner.cli.restore_report import RestoreReport, state_ages, unreadable
 from superlearner.errors import SuperlearnerError
@@ -99,7 +99,7 @@ def warn_other_size(wanted: list[str] | None) -> None:
         return
     from superlearner.views.text import numbers as fmt
 
-    click.echo(
+    echo(
         f"The running cluster has {fmt.count(there, 'node', 'nodes')}, not {len(wanted)}; nothing was changed. To "
         "resize it, use `superlearner op add_node` or `superlearner op remove_node`.",
         err=True,
@@ -134,7 +134,7 @@ def start(nodes: list[str] | None, server: int | None, *, as_json: bool) -> None
         print_json(described(connection) | {"started": running is None} | report.as_json())
         return
     headline = "The cluster is ready" if running is None else "A cluster is already running"
-    click.echo(
+    echo(
         f"{headline}: nodes {', '.join(connection.nodes)}; process {connection.pid}; {connection.plain_address}"
     )
     report.show()
@@ -240,7 +240,7 @@ def stop_and_keep(connection: ConnectionInfo) -> None:
         return
     sandboxes = _stored(connection)
     for line in _kept(connection, sandboxes, _stop(connection, keep=True)):
-        click.echo(line, err=True)
+        echo(line, err=True)
 
 
 @click.command()
@@ -267,7 +267,7 @@ def stop(*, keep: bool, yes: bool, as_json: bool) -> None:
     if sandboxes and not (keep or yes or as_json) and sys.stdin.isatty():
         what = f"This deletes {_named(sandboxes)} with all checkpoints; --keep would keep them. Continue?"
         if not click.confirm(what):
-            click.echo("Nothing was stopped.")
+            echo("Nothing was stopped.")
             return
     older = _stop(connection, keep=keep)
     if as_json:
@@ -279,12 +279,12 @@ def stop(*, keep: bool, yes: bool, as_json: bool) -> None:
             fate = {"kept": kept, "not_kept": lost, "before_stop": older, "not_whole": lacks}
         print_json(described(connection) | {"stopped": True} | fate)
         return
-    click.echo(f"The cluster (process {connection.pid}) has stopped.")
+    echo(f"The cluster (process {connection.pid}) has stopped.")
     if keep:
         for line in _kept(connection, sandboxes, older):
-            click.echo(line)
+            echo(line)
     elif sandboxes:
-        click.echo(f"{_named(sandboxes)}: deleted, with all checkpoints.")
+        echo(f"{_named(sandboxes)}: deleted, with all checkpoints.")
 
 
 @remote_options
@@ -312,14 +312,14 @@ def status(*, as_json: bool) -> None:
     from superlearner.views.text.faults import faults
     from superlearner.views.text.nodes import nodes as cards
 
-    click.echo(cards(nodes, real=True, now=now, status=state, faults=snapshot.faults).text())
+    echo(cards(nodes, real=True, now=now, status=state, faults=snapshot.faults).text())
     if snapshot.faults:
-        click.echo(faults(snapshot.faults, real=True).text())
-        click.echo("`superlearner op heal` reverts all faults.")
+        echo(faults(snapshot.faults, real=True).text())
+        echo("`superlearner op heal` reverts all faults.")
     for finding in snapshot.findings():
-        click.echo(f"▲ {finding.summary} {finding.advice}")
+        echo(f"▲ {finding.summary} {finding.advice}")
     if active(snapshot.alerts):
-        click.echo(alerts(snapshot.alerts, snapshot.health, real=True).text())
+        echo(alerts(snapshot.alerts, snapshot.health, real=True).text())
 
 
 @remote_options
@@ -333,4 +333,4 @@ def ls(*, as_json: bool) -> None:
         return
     from superlearner.views.text.sandboxes import sandboxes
 
-    click.echo(sandboxes(infos, real=True, now=time.time()).text())
+    echo(sandboxes(infos, real=True, now=time.time()).text())

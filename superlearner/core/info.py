@@ -71,6 +71,8 @@ class ProcessInfo:
     path: tuple[str, ...] | None = None
     #: A summary of a server's state, at most 40 characters: see `superlearner.otp.GenServer.format_status`.
     value: str = ""
+    #: The same without the attributes of objects; a caller with ``read`` access gets it as `value` too.
+    public_value: str = field(default="", repr=False)
 
     def walk(self) -> Iterator[ProcessInfo]:
         """Yield this process and its descendants, parents first."""

@@ -42,6 +42,8 @@ class ByPath:
     def imported(self) -> SupervisorSpec:
         """Import it; only a class takes arguments."""
         found = _import_path(self.path)
+        if isinstance(found, str):  # it would be taken for another path, and quoted
+            raise InvalidSpec(_explain_invalid(found))
         if not self.args:
             return as_application(found)
         if not is_behaviour(found):
@@ -128,7 +130,8 @@ def bare_class(app: SupervisorSpec) -> type | None:
 
 
 def _explain_invalid(obj: Any) -> str:
-    shown = repr(obj)
+    # Never its value: an import path may name a secret, such as "os:environ", and the event log records this text.
+    shown = "None" if obj is None else f"A value of type {type(obj).__name__}"
     write = "supervisor([...]), a GenServer or Supervisor class, or child(function)"
     if isinstance(obj, GenServer | Supervisor):
         name = type(obj).__name__

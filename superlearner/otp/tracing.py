@@ -8,11 +8,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable, Mapping
+from dataclasses import field
 from typing import Any, Literal
 
 from superlearner._util.clocks import unix_time
 from superlearner._util.immutable import immutable
 from superlearner.otp._pid import Pid
+from superlearner.otp._processes.class_host import ClassHost
+from superlearner.otp._processes.excerpts import public_repr
 from superlearner.otp._processes.kernel import Kernel, label
 from superlearner.otp._processes.process import (
     CALL,
@@ -53,6 +56,8 @@ class TraceEvent:
     id: int
     #: Unix time in seconds.
     at: float
+    #: The message without the attributes of objects; a caller with ``read`` access gets it as `message` too.
+    public_message: str = field(default="", repr=False, compare=False)
 
 
 class Messages(list[TraceEvent]):
@@ -177,6 +182,9 @@ class Tracer:
         self._note("send", clock, callee, sender.pid, entry, self._ids)
         self.note_receive(sender.pid, callee, clock, entry, self._ids)
 
+    def _is_actor(self, pid: Any) -> bool:
+        return isinstance(getattr(self._kernel.processes.get(pid), "server", None), ClassHost)
+
     def _tick(self, pid: Pid, seen: int) -> int:
         clock = max(self._clocks.get(pid, 0), seen) + 1
         self._clocks[pid] = clock
@@ -194,7 +202,10 @@ class Tracer:
         elif entry[0] == SYSTEM:
             payload = getattr(payload[0], "__name__", "").strip("_")
         text = short_repr(payload, _MAX_MESSAGE_LENGTH)
-        event = TraceEvent(kind, clock, str(pid), str(peer), form, text, id, unix_time())
+        # An actor's reply is a pickle, in which attributes can be read.
+        is_pickled = form == "reply" and self._is_actor(pid if kind == "send" else peer)
+        public = "…" if is_pickled else public_repr(payload, _MAX_MESSAGE_LENGTH)
+        event = TraceEvent(kind, clock, str(pid), str(peer), form, text, id, unix_time(), public)
         for collector in tuple(self.collectors):  # a full one removes itself
             collector.add(event)
 

@@ -12,9 +12,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from pydantic import SecretStr
 
+from superlearner._util.clean_text import clean_text
 from superlearner.arsenal import Hidden, Params, audit
 from superlearner.arsenal.access import LEVELS, RateLimit, Token, allows, find_token
-from superlearner.arsenal.error_responses import clean_text
 from superlearner.arsenal.routes import Route, find, split
 
 words = st.text(string.ascii_lowercase, min_size=1, max_size=4)

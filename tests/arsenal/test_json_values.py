@@ -11,7 +11,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from superlearner.arsenal.json_values import from_json_value, to_json_value
+from superlearner.arsenal.json_values import from_json_value
+from superlearner.sandbox.host.json_values import to_json_value
 
 plain = (
     st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False) | st.text()
@@ -79,7 +80,7 @@ def test_cycles_end_and_shared_containers_are_repeated_within_a_limit(monkeypatc
     root["children"] = [{"parent": root} for _ in range(3)]
     assert to_json_value(root).value == {"children": [{"parent": "<the same dict again>"}] * 3}
 
-    monkeypatch.setattr("superlearner.arsenal.json_values._MOST_REPEATED", 100)
+    monkeypatch.setattr("superlearner.sandbox.host.json_values._MOST_REPEATED", 100)
     shared = [1]
     assert to_json_value([shared, shared]).value == [[1], [1]]
     for _ in range(60):

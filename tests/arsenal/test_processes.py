@@ -221,6 +221,14 @@ class TestStates:
         assert cluster.ops.resume_process(sandbox.id, "ann").suspended is False
 
 
+class Unpicklable:
+    def __init__(self):
+        self.lock = threading.Lock()
+
+    def __getstate__(self):
+        raise TypeError("it has a lock")
+
+
 class Tickets:
     def __init__(self):
         self.buyers = {"seat 1": "Ann"}
@@ -230,7 +238,7 @@ class Tickets:
         return self.buyers[seat]
 
     def lock(self):
-        self.itself = threading.Lock()
+        self.itself = Unpicklable()
 
 
 class TestActors:
@@ -243,14 +251,14 @@ class TestActors:
         state = fetch(url, token=server.tokens["operate"]).json
         assert state["value"]["buyers"] == {"seat 1": "Ann"}
         assert state["in_words"] == ["$", "$.itself"]
-        assert "Tickets object at" in fetch(url, token=server.tokens["read"]).json["value"]
+        assert fetch(url, token=server.tokens["read"]).json["value"] == "Tickets"
 
     def test_only_operate_gets_the_summary_of_an_unpicklable_actor(self, cluster, server, tickets):
         cluster.ops.call_actor(tickets, method="lock")
         url = f"{server.url}/api/v1/distributed/sandboxes/{tickets}/processes/actor/state"
         summary = fetch(url, token=server.tokens["operate"]).json["value"]
-        assert summary == {"buyers": "dict, 1 item", "itself": "lock"}
-        assert fetch(url, token=server.tokens["read"]).code == "not_serializable"
+        assert summary == {"buyers": "dict, 1 item", "itself": "Unpicklable"}
+        assert fetch(url, token=server.tokens["read"]).json["value"] == "Tickets"
 
     @pytest.mark.parametrize("arguments", [{"args": ["between us"]}, {"kwargs": {"seat": "between us"}}])
     def test_exception_reaches_the_caller_but_not_the_event_log(self, cluster, tickets, arguments):

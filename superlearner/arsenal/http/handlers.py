@@ -26,6 +26,8 @@ from superlearner.errors import SuperlearnerError
 
 #: Maximum bytes of a refused body that are still read, so that the client can read the response.
 MAX_DISCARDED = 16 * 2**20
+#: Seconds between checks of the token of an open stream or page.
+RECHECK_INTERVAL = 1.0
 #: Headers of all responses; they restrict what browsers may do with them.
 HEADERS = {
     "Cache-Control": "no-cache",
@@ -84,6 +86,18 @@ class BaseHandler(RequestHandler):
             self._count(self.context.unauthenticated_rate, str(self.request.remote_ip))
             raise
         self._count(self.context.rate, f"{self.current_caller.face}:{self.current_caller.name}")
+
+    def revocation(self) -> SuperlearnerError | None:
+        """Return why an open stream must end, if its caller no longer has the access that opened it."""
+        try:
+            if self.caller().access == self.current_caller.access:
+                return None
+            why = "The access level of your token has changed"
+        except r.Unauthenticated:
+            why = "Your token has expired or was removed"
+        except SuperlearnerError:
+            why = "The server cannot read its token file"
+        return r.Unauthenticated(f"{why}, so updates have stopped.")
 
     def _count(self, rate: RateLimit, who: str) -> None:
         if wait := rate.take(who, time.monotonic()):

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import json
+import time
 
 from tornado.iostream import StreamClosedError
 
 from superlearner.arsenal import errors as r
+from superlearner.arsenal.access import visible_to
+from superlearner.arsenal.error_responses import FailureBody, to_failure
 from superlearner.arsenal.http.context import CLOSED_ERRORS, ServerContext
-from superlearner.arsenal.http.handlers import BaseHandler
+from superlearner.arsenal.http.handlers import RECHECK_INTERVAL, BaseHandler
 from superlearner.arsenal.json_output import event_json
 from superlearner.core.history import Event
 
@@ -81,16 +84,24 @@ class Events(BaseHandler):
         self, queue: asyncio.Queue[Event], full: asyncio.Event, sandbox: str | None, newest: int
     ) -> None:
         ends = [asyncio.ensure_future(one.wait()) for one in (full, self.context.stopping, self._gone)]
+        written_at = time.monotonic()
         try:
             while True:
                 waiting = asyncio.ensure_future(queue.get())
                 done, _ = await asyncio.wait(
-                    (waiting, *ends), timeout=KEEP_ALIVE, return_when=asyncio.FIRST_COMPLETED
+                    (waiting, *ends), timeout=RECHECK_INTERVAL, return_when=asyncio.FIRST_COMPLETED
                 )
+                waiting.cancel()  # unless it has an event
+                # After the wait, so that nothing that happened since a token's removal is sent.
+                if error := self.revocation():
+                    body = FailureBody(error=to_failure(error)).model_dump_json()
+                    self.write(f"event: error\ndata: {body}\n\n")
+                    return
                 if waiting not in done:
-                    waiting.cancel()
                     if done:
                         return
+                    if time.monotonic() - written_at < KEEP_ALIVE:
+                        continue
                     self.write(": still here\n\n")
                 else:
                     events = [waiting.result()]
@@ -103,13 +114,14 @@ class Events(BaseHandler):
                         await self.flush()
                         return
                 await self.flush()
+                written_at = time.monotonic()
         finally:
             for end in ends:
                 end.cancel()
 
     def _write_event(self, event: Event, newest: int) -> int:
         if event.seq > newest:
-            body = json.dumps(event_json(event))
+            body = json.dumps(event_json(visible_to(self.current_caller.access, event)))
             self.write(f"id: {event.seq}\nevent: {event.kind}\ndata: {body}\n\n")
         return max(event.seq, newest)
 

@@ -8,6 +8,7 @@ from typing import Annotated, Any
 
 from pydantic import WithJsonSchema
 
+from superlearner.arsenal.access import caller_access, visible_to
 from superlearner.arsenal.json_output import event_json
 from superlearner.arsenal.operation import AwaitedCluster, Field, Params, Result, operation
 from superlearner.arsenal.operations.batches import ItemFailure, each
@@ -197,7 +198,9 @@ async def cluster_trees(cluster: AwaitedCluster, params: TreeQuery) -> Trees:
                 tree = await cluster.sandbox(info.id).tree()
         except TimeoutError:
             raise NoConnection(info.id, f"it did not respond within {NODE_TIMEOUT:g} s") from None
-        return Tree(id=info.id, node=str(info.node), epoch=info.epoch, tree=tree)
+        return Tree(
+            id=info.id, node=str(info.node), epoch=info.epoch, tree=visible_to(caller_access.get(), tree)
+        )
 
     running = [info for info in shown if info.status == "running"]
     trees, failed = await each(running, lambda info: info.id, get_tree, "cluster_trees")
@@ -412,7 +415,7 @@ async def list_events(cluster: AwaitedCluster, params: EventQuery) -> EventPage:
     found, oldest = await asyncio.gather(
         cluster.events(params.since, **only, limit=params.limit + 1), cluster.events(limit=1)
     )
-    shown = found[: params.limit]
+    shown = visible_to(caller_access.get(), found[: params.limit])
     return EventPage(
         events=[Event(**event_json(event)) for event in shown],
         last=shown[-1].seq if shown else params.since,

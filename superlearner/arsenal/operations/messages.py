@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Annotated, Any, Literal
 
-from superlearner.arsenal.access import allows, caller_access
+from superlearner.arsenal.access import caller_access, sees_attributes
 from superlearner.arsenal.audit import Hidden
-from superlearner.arsenal.json_values import AS_JSON, SPELLING, from_json_value, to_json_value
+from superlearner.arsenal.json_values import AS_JSON, SPELLING, from_json_value
 from superlearner.arsenal.operation import DURATION, AwaitedCluster, Field, Result, operation
 from superlearner.arsenal.results.process_rows import PROCESS, PROCESS_ERRORS, OneProcess
 from superlearner.arsenal.results.rows import SANDBOX, OneSandbox
@@ -22,6 +22,7 @@ from superlearner.errors import (
     RequestIdTaken,
     Unsupported,
 )
+from superlearner.sandbox.host.json_values import JsonValue, to_json_value
 
 #: Errors that any transfer of a user value may raise.
 _ERRORS = (*PROCESS_ERRORS, NotSerializable, MessageTooLarge)
@@ -152,25 +153,26 @@ class State(Result):
 
 @operation("GET", f"{PROCESS}/state", access="read", timeout=30.0, errors=[*_ERRORS, Unsupported])
 async def get_process_state(cluster: AwaitedCluster, params: OneProcess) -> State:
-    """Return a copy of a process's state, even while it is suspended.
+    """Return a process's state, even while it is suspended.
 
-    With `operate` access, an object such as an actor appears as its attributes; with `read` access, as a string. If an
-    actor cannot be copied, because it is stuck, too large or not picklable, `operate` gets a summary of each attribute.
+    With `operate` access, an object such as an actor appears as the attributes that its `__getstate__` keeps; with
+    `read` access, as the name of its class. If an actor is stuck or too large, or a `__getstate__` fails, `operate`
+    gets a summary of each attribute.
     """
     sandbox = cluster.sandbox(params.id)
-    if not allows(caller_access.get(), "operate"):
-        return _state(await sandbox.get_state(params.process))
+    attributes = sees_attributes(caller_access.get())
     try:
-        return _state(await sandbox.get_state(params.process), attributes=True)
+        return _state(await sandbox._json_state(params.process, attributes=attributes))  # noqa: SLF001
     except (CallTimeout, MessageTooLarge, NotSerializable):
+        if not attributes:
+            raise
         inspection = await sandbox.inspect(params.process)
         if inspection.kind != "actor":
             raise
         return State(value={row.key: row.text for row in inspection.state}, in_words=["$"])
 
 
-def _state(value: Any, *, attributes: bool = False) -> State:
-    converted = to_json_value(value, attributes=attributes)
+def _state(converted: JsonValue) -> State:
     return State(value=converted.value, in_words=converted.in_words)
 
 
@@ -187,4 +189,4 @@ class NewState(OneProcess):
 async def replace_process_state(cluster: AwaitedCluster, params: NewState) -> State:
     """Replace the state of a process between two messages, and return the new one; the old state is lost."""
     value = params.value if params.plain else from_json_value(params.value)
-    return _state(await cluster.sandbox(params.id).replace_state(params.process, value))
+    return _state(to_json_value(await cluster.sandbox(params.id).replace_state(params.process, value)))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated
 
+from superlearner.arsenal.access import caller_access, visible_to
 from superlearner.arsenal.operation import DURATION, AwaitedCluster, Field, Result, operation
 from superlearner.arsenal.results.process_rows import PROCESS_ERRORS, Process
 from superlearner.arsenal.results.rows import SANDBOX, OneSandbox
@@ -98,7 +99,7 @@ async def stop_trace(cluster: AwaitedCluster, params: OneTrace) -> TraceTold:
 
 
 def _result(params: OneTrace, taken: Trace, since: int, limit: int) -> TraceTold:
-    shown = list(taken.events[:limit])
+    shown = visible_to(caller_access.get(), list(taken.events[:limit]))
     return TraceTold(
         id=params.id,
         trace=taken.id,

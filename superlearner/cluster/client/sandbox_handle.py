@@ -854,6 +854,10 @@ class SandboxHandle(HasMode[Mode]):
         transport = self._session._transport  # noqa: SLF001 - if the session is closed, `work` raises
         return call_reports.reported(work, transport, verb, f"{self.id}/{target}", message, id)
 
+    def _json_state(self, target: Any, *, attributes: bool) -> Any:
+        """Return a process's state as a `JsonValue`, without a copy of it in this process."""
+        return self._command("get_json_state", process_address(target), attributes=attributes)
+
     def _command(self, verb: str, *args: Any, timeout: float = INSPECT_TIMEOUT, **kwargs: Any) -> Any:
         return self._session.run(self._request("command", verb, (args, kwargs), timeout))
 

@@ -13,8 +13,10 @@ from superlearner._util.immutable import immutable
 
 #: Seconds for which a host takes values after a view has asked for them.
 WATCH_SECONDS = 10.0
+#: Each process's summary and its public counterpart. Checkpoints of earlier releases have only the first, as a string.
+HostValues = Mapping[str, list[str] | str]
 #: In place of the values, if a state could not be saved or restored.
-INCOMPLETE = {"": "(incomplete)"}
+INCOMPLETE: HostValues = {"": ["(incomplete)", "(incomplete)"]}
 
 
 @immutable
@@ -29,6 +31,15 @@ class Saved:
     values: Mapping[str, str]
     #: When the control plane learned of it, by its own clock. A node that has joined since may have lost it.
     reported_at: float = 0.0
+    #: As in `superlearner.core.info.ProcessInfo.public_value`.
+    public_values: Mapping[str, str] = field(default_factory=dict)
+
+    @classmethod
+    def of(cls, epoch: int, seq: int, at: float, values: HostValues) -> Saved:
+        """Describe a checkpoint, given the values that its host took."""
+        pairs = {name: [texts, ""] if isinstance(texts, str) else texts for name, texts in values.items()}
+        full = {name: text for name, (text, _) in pairs.items()}
+        return cls(epoch, seq, at, full, public_values={name: text for name, (_, text) in pairs.items()})
 
 
 @immutable

@@ -37,6 +37,7 @@ from superlearner.errors import (
     Unsupported,
 )
 from superlearner.otp._pid import Pid
+from superlearner.otp._processes.excerpts import public_repr
 from superlearner.otp._processes.kernel import Kernel, label
 from superlearner.otp._processes.process import CALL, CAST, INFO, SYSTEM, Process, Sender, is_async
 from superlearner.otp._processes.server import ServerProcess
@@ -100,7 +101,9 @@ class SupervisorProcess(Process):
         if isinstance(found, Ignore):
             return None
         if not isinstance(found, SupervisorSpec):
-            raise InvalidSpec(f"{self.behaviour}.init returned {found!r}: return supervisor([...]).")
+            raise InvalidSpec(
+                f"{self.behaviour}.init returned {public_repr(found)}: return supervisor([...])."
+            )
         name = found.name if self.spec.name is None else None
         if name is None and found.kind == "partition" and not self.names:
             name = str(self.id)

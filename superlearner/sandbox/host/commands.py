@@ -23,6 +23,7 @@ from superlearner.otp.lowlevel import (
 )
 from superlearner.sandbox.host.background_work import passive
 from superlearner.sandbox.host.held_actors import held_actors
+from superlearner.sandbox.host.json_values import JsonValue, state_as_json
 from superlearner.sandbox.host.response_encoder import ResponseEncoder, Write
 from superlearner.sandbox.host.state_losses import background_work, check_background
 from superlearner.sandbox.pickling import imported_code
@@ -48,6 +49,8 @@ UNSAVED_COMMANDS = frozenset(
         *("cancel_call", "acknowledge", "class_ids", "stored_code", "stored_functions"),
     }
 )
+#: Seconds for which reading a state waits for the process's earlier messages.
+_STATE_TIMEOUT = 5.0
 
 
 class CommandRunner:
@@ -84,7 +87,8 @@ class CommandRunner:
         except BaseException as error:
             self._encoder.fail(write, number, error)
         else:
-            self._encoder.reply(write, number, value, "the state" if verb == "get_state" else "the reply")
+            what = "the state" if verb in {"get_state", "get_json_state"} else "the reply"
+            self._encoder.reply(write, number, value, what)
 
     async def _reload(self, payload: bytes) -> list[str]:
         """Reload the application, and return the warnings for the caller."""
@@ -115,6 +119,13 @@ class CommandRunner:
         with ThreadPoolExecutor(1) as thread:
             return await kernel.loop.run_in_executor(thread, stored_functions, snapshots.live_data(kernel))
 
+    async def _get_json_state(self, target: Any, *, attributes: bool) -> JsonValue:
+        def get_state(process: Any) -> JsonValue:
+            return state_as_json(process, attributes=attributes, limit=self._encoder.limit)
+
+        converted: JsonValue = await self._rt.kernel.system(target, get_state, _STATE_TIMEOUT)
+        return converted
+
     def _blocking_calls(self, target: str) -> str:
         server = getattr(self._rt.kernel.find(target), "server", None)
         return server.blocking_calls() if isinstance(server, ClassHost) else ""
@@ -126,6 +137,7 @@ class CommandRunner:
 
     def _method(self, verb: str) -> Callable[..., Any]:
         own: dict[str, Callable[..., Any]] = {
+            "get_json_state": self._get_json_state,
             "held_actors": held_actors.among,
             "blocking_calls": self._blocking_calls,
             "cancel_call": self._cancel_call,

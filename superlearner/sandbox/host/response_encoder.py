@@ -21,17 +21,17 @@ class ResponseEncoder:
     """Encodes responses; a value that cannot be pickled, or is larger than `limit` bytes, becomes an error."""
 
     def __init__(self, limit: int) -> None:
-        self._limit = limit
+        self.limit = limit
         self._get_limit = lambda: limit
 
     def reply(self, write: Write, number: int, value: Any, what: str = "the reply") -> None:
         """Respond with a value; `what` names it in error messages."""
         try:
             data = dumps_message(value, what, self._get_limit)
-            if len(data) <= self._limit:
+            if len(data) <= self.limit:
                 write([number, OK, data])
             else:
-                self.fail(write, number, MessageTooLarge(what, len(data), self._limit))
+                self.fail(write, number, MessageTooLarge(what, len(data), self.limit))
         except FrameError as error:
             self.fail(write, number, NotSerializable(what, error))
         except BaseException as error:  # pickling a value may raise SystemExit

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 
 from superlearner.core.durability.checkpoints import CheckpointVersion
-from superlearner.core.snapshot.saved_values import Saved
+from superlearner.core.snapshot.saved_values import HostValues, Saved
 
 #: Maximum burst of reports, and reports per second after that. With durable replies, every call has a checkpoint.
 TRACED_LIMIT = (100, 20.0)
@@ -22,18 +22,18 @@ class ValueReports:
         self._budget = float(self._burst)
         self._filled_at = float("-inf")
         #: The number and the values of the newest checkpoint.
-        self._newest: tuple[int, Mapping[str, str] | None] = (0, None)
+        self._newest: tuple[int, HostValues | None] = (0, None)
         #: The report that the rate limit has postponed.
         self._postponed: asyncio.TimerHandle | None = None
 
-    def taken(self, seq: int, values: Mapping[str, str] | None) -> None:
+    def taken(self, seq: int, values: HostValues | None) -> None:
         """Keep the values of the checkpoint that gets the number `seq`."""
         self._newest = seq, values
 
     def of(self, version: CheckpointVersion) -> Saved | None:
         """Return a version with its values; None if they are unknown."""
         seq, values = self._newest
-        return Saved(*version.version, version.at, values) if values and seq == version.seq else None
+        return Saved.of(*version.version, version.at, values) if values and seq == version.seq else None
 
     def stored(self, saved: Saved, nodes: Iterable[str]) -> None:
         """Report that `nodes` hold a checkpoint. Above the rate limit, only the last such report is sent."""
@@ -51,9 +51,9 @@ class ValueReports:
         self._budget -= 1
         self._report("values_stored", saved=saved, nodes=tuple(nodes))
 
-    def restored(self, version: CheckpointVersion, values: Mapping[str, str]) -> None:
+    def restored(self, version: CheckpointVersion, values: HostValues) -> None:
         """Report the values that a host has found in the checkpoint that it started from."""
-        self._report("values_restored", saved=Saved(*version.version, version.at, values))
+        self._report("values_restored", saved=Saved.of(*version.version, version.at, values))
 
     def cancel(self) -> None:
         """Drop the postponed report, if any."""

@@ -13,6 +13,7 @@ from superlearner.cluster.wire.addresses import plain_address
 from superlearner.core.history import Event
 from superlearner.core.info import CheckpointInfo, CheckpointListing, NodeInfo, ProcessInfo, SandboxInfo
 from superlearner.core.inspection import Inspection, last_exception, why_here
+from superlearner.core.redaction import for_reader
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import SuperlearnerError, UnknownNode
 from superlearner.views.controls.access import Access
@@ -20,6 +21,7 @@ from superlearner.views.controls.actions import DOWN
 from superlearner.views.stage.recent import place_of
 from superlearner.views.text import numbers as fmt
 from superlearner.views.text import sentences
+from superlearner.views.text.options import option_groups
 
 #: The number of a story's newest events that are shown.
 STORY_LINES = 200
@@ -102,9 +104,9 @@ class SandboxDetails:
         snapshot: ClusterSnapshot = self._cluster.live_snapshot.snapshot
         info = snapshot.sandbox(self._id)
         self._checkpoint_watch.renew(self._cluster, self._id)  # for the stage
-        story = self._read_story()
         # Whoever may call an actor's methods may also see its attributes.
         refusal = self._access.refusal("call_actor")
+        story = for_reader(list(self._read_story())) if refusal else self._read_story()
         details: dict[str, Any] = {
             "summary": _summary(info, snapshot, real=self._cluster.real),
             "refusal": refusal,
@@ -153,6 +155,9 @@ class SandboxDetails:
                     return _checkpoints(self._restorable(info), info)
             case "Story":
                 return {"why": why_here(story), "story": _story_lines(story)}
+            case "Options":
+                with self._reading("get_sandbox"):
+                    return {"options": option_groups(self._sandbox.info().options or {})}
             case _:
                 return {}
 
@@ -200,7 +205,8 @@ def _key_of(snapshot: ClusterSnapshot, sandbox: str, pid: str) -> str:
 
 def _listed_value(snapshot: ClusterSnapshot, sandbox: str, pid: str) -> str:
     """Return the summary of a state that the stage shows to everyone."""
-    return next((row.value for row in snapshot.tree_rows.get(sandbox, {}).values() if row.pid == pid), "")
+    rows = snapshot.tree_rows.get(sandbox, {}).values()
+    return next((for_reader(row).value for row in rows if row.pid == pid), "")
 
 
 def _summary(info: SandboxInfo, snapshot: ClusterSnapshot, *, real: bool) -> list[str]:

@@ -121,7 +121,7 @@ def answers(cluster):
 
 
 NO_APPLICATIONS = {
-    "a number": (42, "42 is not an application"),
+    "a number": (42, "A value of type int is not an application"),
     "nothing": (None, "None is not an application"),
     "a function": (function, r"Write child\(function\)"),
     "a lambda": (lambda: 1, r"Write child\(function\)"),

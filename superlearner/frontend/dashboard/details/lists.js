@@ -1,9 +1,9 @@
-// The tabs of a sandbox that are plain lists: Processes, Checkpoints and Story.
+// The tabs of a sandbox that are plain lists: Processes, Checkpoints, Story and Options.
 import { button, html } from "../../shared/elements.js";
 import { clock } from "../axis.js";
 import { refill } from "../refill.js";
 import { plural } from "../units.js";
-import { note } from "./parts.js";
+import { facts, note } from "./parts.js";
 
 /** @import { Toolbar } from "../toolbar.js" */
 /** @import { Details } from "./types.js" */
@@ -88,4 +88,11 @@ export function drawStory(element, id, { playback }, { why = "", story = [] }) {
       ...story.map(([at, text]) => html("li", {}, html("time", {}, clock(at)), html("span", {}, text))),
     ),
   ]);
+}
+
+/** @type {DrawList} */
+export function drawOptions(element, _id, _toolbar, { options = {} }) {
+  refill(element, ["options", options], () =>
+    Object.entries(options).flatMap(([heading, rows]) => [html("h4", {}, heading), facts(rows)]),
+  );
 }

@@ -2,7 +2,7 @@
 import { button, html, setText, uniqueId } from "../../shared/elements.js";
 import { clock } from "../axis.js";
 import { sandboxIn } from "../keys.js";
-import { drawCheckpoints, drawProcesses, drawStory } from "./lists.js";
+import { drawCheckpoints, drawOptions, drawProcesses, drawStory } from "./lists.js";
 import { LogTab } from "./log.js";
 import { Send } from "./send.js";
 import { StateTab } from "./state.js";
@@ -11,9 +11,14 @@ import { StateTab } from "./state.js";
 /** @import { Poll } from "./poll.js" */
 /** @import { Details } from "./types.js" */
 
-const TABS = ["State", "Processes", "Log", "Checkpoints", "Story"];
+const TABS = ["State", "Processes", "Log", "Checkpoints", "Story", "Options"];
 /** @type {Record<string, import("./lists.js").DrawList>} */
-const LISTS = { Processes: drawProcesses, Checkpoints: drawCheckpoints, Story: drawStory };
+const LISTS = {
+  Processes: drawProcesses,
+  Checkpoints: drawCheckpoints,
+  Story: drawStory,
+  Options: drawOptions,
+};
 
 class LastException {
   constructor() {
@@ -106,9 +111,9 @@ export class SandboxDetails {
       element.tabIndex = TABS[index] === tab ? 0 : -1;
     }
     this.content.ariaLabel = tab;
-    const hasArrived =
-      { Log: known.log, Checkpoints: known.checkpoints, Story: known.story, State: known.summary }[tab] !==
-      undefined;
+    const { log, checkpoints, story, summary, options } = known;
+    const contents = { Log: log, Checkpoints: checkpoints, Story: story, State: summary, Options: options };
+    const hasArrived = /** @type {Record<string, unknown>} */ (contents)[tab] !== undefined;
     setText(this.message, tab === "Processes" || hasArrived ? "" : (known.error ?? whyNone));
     this.state.element.hidden = tab !== "State";
     this.log.element.hidden = tab !== "Log" || !hasArrived;

@@ -40,6 +40,7 @@ export interface Details {
   why?: string;
   story?: [at: number, sentence: string][];
   facts?: [label: string, text: string][];
+  options?: Record<string, [name: string, text: string][]>;
   replicas?: string[];
 }
 

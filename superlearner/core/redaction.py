@@ -1,0 +1,82 @@
+"""What a caller with ``read`` access sees: everything but the attributes of the application's objects.
+
+Only a sandbox has the values, so it writes each summary twice: in full, and as its ``public_`` counterpart. Whatever
+leaves for a reader passes through `for_reader`, which puts the second in place of the first. Records of earlier
+releases have no counterpart, so their summaries become empty.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import fields, is_dataclass
+from functools import cache
+from typing import Any, TypeVar, cast
+
+from superlearner._util.fast_dataclass import changed
+from superlearner.core.history import Event
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.table import Table
+from superlearner.core.snapshot.trees import Tree
+
+T = TypeVar("T")
+
+
+def for_reader(data: T) -> T:
+    """Return a record, such as an event or a process tree, or a collection of records, as a reader may see it.
+
+    >>> from superlearner.core.info import ProcessInfo
+    >>> process = ProcessInfo("db", None, None, "worker", "running", value="password='x'", public_value="Database")
+    >>> for_reader([process])[0].value
+    'Database'
+    """
+    return cast("T", _redacted(data))
+
+
+def _redacted(data: Any) -> Any:
+    kind: Any = type(data)
+    if kind in (list, tuple):
+        return kind(map(_redacted, data))
+    if kind in (dict, Table):
+        return kind({key: _redacted(item) for key, item in data.items()})
+    if not is_dataclass(kind):
+        return data
+    shown = {name: _redacted(getattr(data, source)) for name, source in _sources(kind).items()}
+    if isinstance(data, Event):
+        shown["detail"] = _public_detail(data)
+    return changed(data, **shown)
+
+
+@cache
+def _sources(record: Any) -> Mapping[str, str]:
+    """Return for each field the one that a reader gets in its place."""
+    names = [field.name for field in fields(record)]
+    return {name: f"public_{name}" if f"public_{name}" in names else name for name in names}
+
+
+def _public_detail(event: Event) -> Mapping[str, Any]:
+    match event.kind:
+        case "process_exited" if "state" in event.detail:
+            return {**event.detail, "state": event.detail.get("public_state", "")}
+        case "measured":  # may carry the texts of traced messages
+            return {}
+    return event.detail
+
+
+class ReaderSnapshots:
+    """Applies `for_reader` to successive snapshots. An unchanged tree stays the same object, which views rely on."""
+
+    def __init__(self) -> None:
+        #: Each sandbox's last tree, in full and redacted.
+        self._trees: dict[str, tuple[Tree, Tree]] = {}
+
+    def of(self, snapshot: ClusterSnapshot) -> ClusterSnapshot:
+        """Return a snapshot as a reader may see it."""
+        self._trees = {id: self._pair(id, tree) for id, tree in snapshot.tree_rows.items()}
+        trees = Table({id: redacted for id, (_, redacted) in self._trees.items()})
+        return changed(snapshot, tree_rows=trees, saved=for_reader(snapshot.saved))
+
+    def _pair(self, id: str, tree: Tree) -> tuple[Tree, Tree]:
+        known = self._trees.get(id)
+        if known is not None and any(tree is one for one in known):
+            return known
+        return tree, for_reader(tree)
