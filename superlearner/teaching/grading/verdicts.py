@@ -65,8 +65,8 @@ _SLIPS = (
     "io.UnsupportedOperation: ",
 )
 
-#: Replaces the explanation of a result that the lesson's original code does not produce.
 AS_PREDICTED = "As you predicted."
+#: Replaces the explanation of a result that the lesson's original code does not produce.
 _CHANGED = "The lesson's original code gives a different result. Did you change a cell?"
 _NOT_YET = "It runs, but does not yet do what was asked."
 _REPAIRED = "Repaired: with this code the outage does not happen."
