@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any
 
 from superlearner._util.immutable import immutable
+from superlearner.core.checking.operations import Operation
+from superlearner.core.history import Event
 from superlearner.errors import Unsupported
 from superlearner.teaching.definition.check import Evidence, Observation, RecordedRun, Verdict
 from superlearner.teaching.grading.kernel_history import Replayable
@@ -118,6 +121,8 @@ def replay_of(
     headline = (verdict.message.removeprefix(CRASHED) or CRASHED).partition(". ")[0].strip() if failed else ""
     notes = {"predicted": {MAIN: marks} if marks else {}, "violation": headline}
     caller = "the check" if checked else "your cell"
+    if failed:
+        return Replay(lambda: _failed_case(run, verdict.evidence, layers) | notes)
     return Replay(
         lambda: _at_rest(storyboard(run, caller, layers), verdict.evidence, felt=not checked) | notes
     )
@@ -126,6 +131,20 @@ def replay_of(
 def _at_rest(board: Storyboard, evidence: Evidence, *, felt: bool) -> dict[str, Any]:
     """Return the view that opens at the last piece of evidence, with the others in view."""
     return board.view(evidence[-1] if evidence else None, causes=evidence, felt=felt)
+
+
+def _failed_case(run: RecordedRun, evidence: Evidence, layers: Sequence[str] | None) -> dict[str, Any]:
+    """Return the view of the case that the evidence ends in, without the probes that it does not cite."""
+    if (case := _sandbox_of(evidence[-1])) in run.cases:
+        run = replace(run, id=f"{run.id}-{case}")
+        evidence = [one for one in evidence if _sandbox_of(one) == case]
+    cited = {one.number for one in evidence if isinstance(one, Operation)}
+    probes = {id for id, number in run.probes.items() if number not in cited}
+    return storyboard(run, "the check", layers).view(evidence[-1], causes=evidence, omit=probes)
+
+
+def _sandbox_of(step: Event | Operation) -> str | None:
+    return step.sandbox if isinstance(step, Event) else step.subject.rpartition("/")[0]
 
 
 def storyboard(run: RecordedRun, caller: str, layers: Sequence[str] | None = None) -> Storyboard:

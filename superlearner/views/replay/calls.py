@@ -48,6 +48,8 @@ class Call:
     outcome: Observation | None = None
     #: Whether it was addressed to the pid of a process that had already exited.
     to_old_pid: bool = False
+    #: Whether an exit or a fault came between its reply and that reply's arrival.
+    overtaken: bool = False
 
 
 def sandbox_of(address: str) -> str:
@@ -257,6 +259,8 @@ def _outcome(call: Call, outcome: Observation, name: Callable[[str], str]) -> Re
     else:
         stored = _is_duplicate(call.attempts[-1])
         text = f"{target} replies {label} to {source}{after}."
+        if call.overtaken:
+            text = f"The reply {label}, which {target} sent earlier, reaches {source}{after}."
         if stored:
             text = f"The request id is known, so {source} gets the stored reply {label}{after}."
         mark = DiagramMark("reply", call.target, label, call.source, repeated=stored, call=call.request.id)

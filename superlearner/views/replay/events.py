@@ -60,15 +60,11 @@ def lane_of(event: Event) -> str:
     return f"{event.sandbox}/{'' if event.kind.startswith('alert') else event.name or ''}"
 
 
-def suspension(event: Event) -> Event | None:
-    """Return the suspension that preceded a fencing; a node without a lease can report it only afterwards."""
-    if event.kind != "node_fenced" or "suspended_at" not in event.detail or not event.detail.get("sandboxes"):
-        return None
-    return Event("node_suspended", at=event.detail["suspended_at"], node=event.node)
+def notable(events: Sequence[Event], early: Sequence[Event] = ()) -> Iterator[tuple[Event, Event | None]]:
+    """Yield the events that are steps, each with the restart that it led to.
 
-
-def notable(events: Sequence[Event]) -> Iterator[tuple[Event, Event | None]]:
-    """Yield the events that are steps, each with the restart that it led to."""
+    The start of a sandbox stands for those of its processes, except the `early` ones.
+    """
     restored = {
         (event.sandbox, *version)
         for event in events
@@ -89,7 +85,7 @@ def notable(events: Sequence[Event]) -> Iterator[tuple[Event, Event | None]]:
                 wanted = version in restored
                 restored.discard(version)
             case "process_started" if event.sandbox in starting:
-                wanted = False
+                wanted = event in early
             case "process_exited":  # the root's exit is reported as its sandbox's
                 wanted = bool(event.detail.get("path", True)) and not str(event.reason).startswith(
                     "moved to "

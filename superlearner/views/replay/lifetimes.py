@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from superlearner.core.history import Event
 from superlearner.views.replay.calls import LONG_WAIT, Call, sandbox_of
 from superlearner.views.replay.events import lane_of
-from superlearner.views.replay.steps import Position
+from superlearner.views.replay.steps import CLUSTER, Position
 
 _STARTS = {"process_restarted", "sandbox_started", "sandbox_restarted", "sandbox_moved", "move_rolled_back"}
 
@@ -22,6 +22,8 @@ class Lifetimes:
         self._exits: defaultdict[str, list[Position]] = defaultdict(list)
         self._checkpoints: defaultdict[str, list[Position]] = defaultdict(list)
         self._exit_of_pid: dict[str | None, Position] = {}
+        #: When a sandbox, or any node, was killed or frozen.
+        self._halts: defaultdict[str, list[Position]] = defaultdict(list)
         for order, event in sorted(events, key=lambda pair: pair[0]):
             if event.kind in _STARTS:
                 self._starts[lane_of(event)].append(order)
@@ -30,6 +32,10 @@ class Lifetimes:
             elif event.kind == "process_exited":
                 self._exits[lane_of(event)].append(order)
                 self._exit_of_pid[event.pid] = order
+            elif event.kind == "host_exited" or (
+                event.kind == "fault_injected" and (event.node or event.sandbox)
+            ):
+                self._halts[lane_of(event)].append(order)
 
     def align(self, call: Call) -> None:
         """Update a call with what happened to its callee meanwhile."""
@@ -43,6 +49,9 @@ class Lifetimes:
                     for lane in (call.target, sandbox)
                 )
         self._put_reply_before_exit(call, sandbox)
+        if (reply := call.attempts[-1].reply) and call.outcome:
+            stops = self._exits[call.target], self._halts[sandbox], self._halts[CLUSTER]
+            call.overtaken = any(_first_between(one, reply.order, call.outcome.order) for one in stops)
 
     def _put_reply_before_exit(self, call: Call, sandbox: str) -> None:
         """Move a reply that was in transit when its sender exited, unless it was slow or a checkpoint came first."""

@@ -1,13 +1,13 @@
-"""The seat maps of a replay of the ticket shop, from the replies that reached its customers."""
+"""The seat maps of a replay of the ticket shop, from what its halls replied and what reached its customers."""
 
 from __future__ import annotations
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
-from superlearner.views.replay.calls import Call
+from superlearner.views.replay.calls import Call, Observation
 from superlearner.views.replay.steps import CLIENT, Position, ReplayStep
 from superlearner.views.text import numbers as fmt
 from superlearner.views.text.seats import SeatMap, seat_in
@@ -30,22 +30,43 @@ class Ticket(NamedTuple):
     order: str
 
 
-def tickets_in(calls: Sequence[Call]) -> list[Ticket]:
-    """Return the tickets that this client got, from a hall or through a kiosk."""
-    sales = [
-        (call, call.outcome.order, seat)
-        for call in calls
-        if call.outcome and (seat := seat_in(call.outcome.report.text.strip("'")))
+class Sale(NamedTuple):
+    """A reply in which a hall grants a seat, whether or not it arrives."""
+
+    replied: Position
+    hall: str
+    seat: int
+
+
+def _seat(reply: Observation) -> int | None:
+    return seat_in(reply.report.text.strip("'"))
+
+
+def _tickets(calls: Sequence[Call]) -> Iterator[Ticket]:
+    """Yield the tickets that this client got, from a hall or through a kiosk."""
+    granted = [
+        (call, call.outcome.order, seat) for call in calls if call.outcome and (seat := _seat(call.outcome))
     ]
     suppliers: defaultdict[str, list[tuple[Position, str]]] = defaultdict(list)
-    tickets = []
-    for call, received, _ in sorted(sales, key=lambda sale: sale[1]):
+    for call, received, _ in sorted(granted, key=lambda one: one[1]):
         suppliers[call.source].append((received, call.target))
-    for call, received, seat in sales:
+    for call, received, seat in granted:
         if call.source == CLIENT:
             asked = [hall for at, hall in suppliers[call.target] if at.at <= received.at]
-            tickets.append(Ticket(received, asked[-1] if asked else call.target, seat, _order(call)))
-    return tickets
+            yield Ticket(received, asked[-1] if asked else call.target, seat, _order(call))
+
+
+def _sales(calls: Sequence[Call]) -> list[Sale]:
+    """Return what the halls sold to this client or its kiosks, in order. What others were told is unknown."""
+    buyers = {CLIENT, *(call.target for call in calls if call.source == CLIENT)}
+    sales = [
+        (call.source, Sale(attempt.reply.order, call.target, seat))
+        for call in calls
+        for attempt in call.attempts
+        if call.source in buyers and attempt.reply and (seat := _seat(attempt.reply))
+    ]
+    kiosks = {buyer for buyer, _ in sales}
+    return sorted(sale for _, sale in sales if sale.hall not in kiosks)
 
 
 def _order(call: Call) -> str:
@@ -55,34 +76,66 @@ def _order(call: Call) -> str:
     return request.id if request.request_id is None else repr(request.request_id)
 
 
-def seat_maps(tickets: Sequence[Ticket], steps: Sequence[ReplayStep]) -> Iterator[list[dict[str, Any]]]:
-    """Yield the map of each hall after each step; see ``Hall`` in ``frontend/replay/seats.js``."""
-    halls: defaultdict[str, list[Ticket]] = defaultdict(list)
-    for ticket in tickets:
-        if steps and ticket.received <= steps[-1].end:
-            halls[ticket.hall].append(ticket)
-    windows = {hall: _window(_seat_map(sold)) for hall, sold in halls.items()}
-    for step in steps:
-        yield [
-            _drawn([one for one in sold if one.received <= step.end], windows[hall]) | {"name": hall}
-            for hall, sold in halls.items()
-        ]
+def seat_maps(
+    calls: Sequence[Call], steps: Sequence[ReplayStep], *, always: bool
+) -> list[list[dict[str, Any]]]:
+    """Return the map of each hall after each step; see ``Hall`` in ``frontend/replay/seats.js``.
+
+    Unless `always`, a hall has a map only if it ends with seats and orders that do not match one to one.
+    """
+    maps: list[list[dict[str, Any]]] = [[] for _ in steps]
+    halls: defaultdict[str, _Hall] = defaultdict(lambda: _Hall([], []))
+    for ticket in _tickets(calls):
+        halls[ticket.hall].tickets.append(ticket)
+    for sale in _sales(calls):
+        halls[sale.hall].sales.append(sale)
+    for name, hall in halls.items() if steps else ():
+        ended = hall.at(steps[-1].end)
+        final = ended.seats()
+        if final.oversold or final.unconfirmed or ended.double_orders() or (always and final.tickets):
+            for step, drawn in zip(steps, maps, strict=True):
+                drawn.append(hall.at(step.end).drawn(_window(final)) | {"name": name})
+    return maps
 
 
-def _seat_map(tickets: Iterable[Ticket]) -> SeatMap:
-    return SeatMap(Counter(seat for seat, _ in {(ticket.seat, ticket.order) for ticket in tickets}))
+class _Hall(NamedTuple):
+    tickets: list[Ticket]
+    sales: list[Sale]
+
+    def at(self, position: Position) -> _Hall:
+        return _Hall(
+            [one for one in self.tickets if one.received <= position],
+            [one for one in self.sales if one.replied <= position],
+        )
+
+    def seats(self) -> SeatMap:
+        owners = Counter(seat for seat, _ in {(ticket.seat, ticket.order) for ticket in self.tickets})
+        return SeatMap(owners, sorted({sale.seat for sale in self.sales} - owners.keys()))
+
+    def double_orders(self) -> int:
+        """Return how many orders got several seats."""
+        seats = Counter(order for order, _ in {(ticket.order, ticket.seat) for ticket in self.tickets})
+        return sum(count > 1 for count in seats.values())
+
+    def drawn(self, window: range) -> dict[str, Any]:
+        seats = self.seats()
+        text = seats.text() if seats.oversold or seats.unconfirmed else f"{seats.summary()}."
+        if seats.unconfirmed and seats.tickets.keys() - {sale.seat for sale in self.sales}:
+            text = seats.verdict()  # a total would count seats that the hall is not known to have sold
+        if doubles := self.double_orders():
+            text += f" {fmt.count(doubles, 'order')} got more than one seat."
+        if repeats := len(self.tickets) - sum(seats.tickets.values()):
+            text += f" {fmt.count(repeats, 'call')} with a known order id got the same ticket again."
+        return {
+            "first": window.start,
+            "tickets": [seats.tickets.get(seat, 0) for seat in window],
+            "unconfirmed": [seat for seat in seats.unconfirmed if seat in window],
+            "text": text,
+        }
 
 
 def _window(final: SeatMap) -> range:
-    """Return the seats to draw: the last ones that were sold, or those from the first double sale on."""
-    last = max(MIN_SEATS, *final.tickets)
-    first = max(1, min([last - MAX_SEATS + 1, *final.oversold]))
+    """Return the seats to draw: the last ones that were sold, or those from the first wrong sale on."""
+    last = max(MIN_SEATS, *final.tickets, *final.unconfirmed)
+    first = max(1, min([last - MAX_SEATS + 1, *final.oversold, *final.unconfirmed]))
     return range(first, min(last + 1, first + MAX_SEATS))
-
-
-def _drawn(tickets: Sequence[Ticket], window: range) -> dict[str, Any]:
-    seats = _seat_map(tickets)
-    text = seats.text() if seats.oversold else f"{seats.summary()}."
-    if repeats := len(tickets) - sum(seats.tickets.values()):
-        text += f" {fmt.count(repeats, 'call')} with a known order id got the same ticket again."
-    return {"first": window.start, "tickets": [seats.tickets.get(seat, 0) for seat in window], "text": text}

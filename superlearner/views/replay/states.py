@@ -17,8 +17,8 @@ from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.rows import MEASURED
 from superlearner.errors import MissedEvents
-from superlearner.views.replay.events import suspension
 from superlearner.views.replay.steps import Position, ReplayStep
+from superlearner.views.replay.ties import ties_in
 from superlearner.views.stage.aftermath import Aftermath, without
 from superlearner.views.stage.layout import TABLES, RowCache, State, stage
 from superlearner.views.stage.playback import difference
@@ -56,6 +56,8 @@ class States:
         self._traced: set[str] = set()
         #: Each sandbox's checkpoint marks over time. They are kept apart from its row, as they have their own times.
         self._saved: dict[str, list[tuple[float, list[dict[str, Any]]]]] = {}
+        #: The active faults, from each time on.
+        self._faults = [(-inf, first.faults)]
         self._state = self._stage()
         self._take_saved(-inf)
         self.first = self._with_saved(self._state, -inf)
@@ -75,19 +77,36 @@ class States:
         self._recent = self._recent.after(event, self._snapshot)
         with suppress(MissedEvents):  # a snapshot follows
             self._snapshot = self._snapshot.after(event)
+        if self._snapshot.faults != self._faults[-1][1]:
+            self._faults.append((event.at, self._snapshot.faults))
         if event.kind == "process_started" and event.pid:
             self.names[event.pid] = f"{event.sandbox}/{event.name}"
             if "path" in event.detail:
                 self._pids[f"{event.sandbox}/{place_of(event.detail['path'])}"] = event.pid
         reports = event.detail.get("messages", ()) if event.kind == MEASURED else ()
         at = max((report["at"] for report in reports), default=event.at)
-        if earlier := suspension(event):
+        if earlier := self.suspension(event):
             self._updates.append(_Update(Position(earlier.at, number), {}, stop=earlier))
         if event.kind in {"node_fenced", "host_exited"}:
             self._updates.append(_Update(Position(at, number), {}, stop=event))
         if event.kind == "node_fenced" or self._snapshot.at - at > _LATE:
             at = self._snapshot.at
         self._update(Position(at, number), trailing=event.kind == MEASURED)
+
+    def suspension(self, event: Event) -> Event | None:
+        """Return the suspension that preceded a fencing; a node without a lease can report it only afterwards."""
+        at = event.detail.get("suspended_at")
+        if event.kind != "node_fenced" or at is None or not event.detail.get("sandboxes"):
+            return None
+        # Where the whole machine is frozen, nothing runs that could suspend them.
+        for fault in next(faults for since, faults in reversed(self._faults) if since <= at):
+            if (
+                fault.kind == "pause_node"
+                and fault.detail["node"] == event.node
+                and fault.detail.get("sandboxes")
+            ):
+                return None
+        return Event("node_suspended", at=at, node=event.node)
 
     def _update(self, order: Position, *, trailing: bool = False) -> None:
         before = self._state
@@ -122,6 +141,12 @@ class States:
             state["left"][id]["values"] = []
         return {name: state[name] for name in (*TABLES, "faults", "reach", "sides", "links")} | {
             "processes": {key: self._process(key, row) for key, row in state["processes"].items()},
+            "ties": [
+                tie
+                for id in state["sandboxes"]
+                if id in self._traced
+                for tie in ties_in(id, snapshot.tree_rows.get(id, {}))
+            ],
         }
 
     def _process(self, key: str, row: dict[str, Any]) -> dict[str, Any]:

@@ -5,21 +5,22 @@ from __future__ import annotations
 import json
 import re
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from functools import reduce
-from math import inf
+from math import inf, nextafter
 from typing import Any
 
 from superlearner.core.checking.operations import Operation
 from superlearner.core.history import Event
 from superlearner.core.snapshot.rows import MEASURED
 from superlearner.views.replay.calls import Call, call_steps, join, join_round_trips, sandbox_of, waiting_at
-from superlearner.views.replay.events import event_step, lane_of, notable, suspension
+from superlearner.views.replay.events import event_step, lane_of, notable
 from superlearner.views.replay.focus import felt_by_caller, step_of
 from superlearner.views.replay.lifetimes import Lifetimes
 from superlearner.views.replay.placements import Placements
 from superlearner.views.replay.recording import Recording
-from superlearner.views.replay.sales import seat_maps, tickets_in
+from superlearner.views.replay.sales import seat_maps
+from superlearner.views.replay.startups import early_starts, shown_starting, with_inits
 from superlearner.views.replay.states import States
 from superlearner.views.replay.steps import (
     CLIENT,
@@ -32,6 +33,8 @@ from superlearner.views.replay.steps import (
     generalise,
     without_numbers,
 )
+from superlearner.views.replay.ties import with_ties
+from superlearner.views.stage import captions
 from superlearner.views.stage.layout import State
 from superlearner.views.stage.lesson_look import MAIN, main_label, short_names
 from superlearner.views.stage.playback import difference, merged
@@ -87,13 +90,17 @@ class Storyboard:
         causes: Iterable[Event | Operation] = (),
         felt: bool = False,
         live: bool = False,
+        omit: Container[str] = (),
     ) -> dict[str, Any]:
         """Return the replay as plain data, opened at the step of `focus`, or else at the first one.
 
         The steps of `causes` stay in view. With `felt`, a call that waits during `focus` is shown to its end.
         `live`: the recording continues, so messages may still be in flight.
+        The calls whose reports have an id in `omit` are left out, and so are the effects of those after the last step.
         """
-        steps, calls, notes = self._steps(live=live)
+        steps, calls, notes = self._steps(omit, live=live)
+        omitted = [call for call in calls if call.request.id in omit]
+        calls = [call for call in calls if call.request.id not in omit]
         focused = step_of(focus, steps)
         if focused and felt:
             focused = felt_by_caller(focused, steps)
@@ -107,7 +114,7 @@ class Storyboard:
             steps = steps[skipped : skipped + MAX_STEPS]
             opened = opened - skipped
         else:
-            until = self._until
+            until = min(self._until, _before_effects(omitted, steps))
         states = [self._visible(self._states.first, -inf)]
         states += map(self._visible, self._states.at(steps, until), (step.end.at for step in steps))
         states[0] = states[0] | {"callers": {}}
@@ -115,14 +122,18 @@ class Storyboard:
             states[number] = states[number] | {"callers": waiting_at(calls, step.end)}
         if "placement" in self._stage.get("layers", ()):
             steps, states = self._with_placements(steps, states)
-        halls = seat_maps(tickets_in(calls) if self._seats else [], steps)
+        states[1:] = shown_starting(steps, states[1:])
+        states = list(with_ties(states, self._stage.get("notes", {})))
+        halls = seat_maps(
+            calls if self._seats else [], steps, always="seats" in self._stage.get("layers", ())
+        )
         lanes, places = self._lanes([mark for step in steps for mark in step.marks])
         view = {
             "title": self._title,
             "real": self._recording.real,
             "live": live,
             "note": " ".join(notes),
-            "start": states[0] | self._labels(states) | self._stage,
+            "start": self._stage | states[0] | self._labels(states) | {"vacant": self._vacant(states)},
             "lanes": lanes,
             "opened": opened,
             "steps": [
@@ -139,6 +150,17 @@ class Storyboard:
         }
         return dict(json.loads(self._shorten(json.dumps(view))))
 
+    def _vacant(self, states: Sequence[State]) -> list[str]:
+        """Return the nodes that never have anything to show but their status."""
+        nodes = {name for state in states for name in state["nodes"]}
+        for state in states:
+            nodes -= {name for name in nodes if captions.note(state, f"@{name}")}
+            for row in [*state["sandboxes"].values(), *state["left"].values()]:
+                nodes -= {row["node"], row.get("target")}
+                if captions.shows(self._stage, "checkpoints"):
+                    nodes -= {name for saved in row.get("saved", ()) for name in saved["nodes"]}
+        return sorted(nodes)
+
     def _with_placements(
         self, steps: Sequence[ReplayStep], states: Sequence[State]
     ) -> tuple[list[ReplayStep], list[State]]:
@@ -150,7 +172,7 @@ class Storyboard:
         ]
         return list(map(placements.with_reason, steps)), noted
 
-    def _steps(self, *, live: bool) -> tuple[list[ReplayStep], list[Call], list[str]]:
+    def _steps(self, omit: Container[str], *, live: bool) -> tuple[list[ReplayStep], list[Call], list[str]]:
         """Return all steps in the order of time, their calls, and notes about what is missing."""
         if (wanted := self._only()) != self._chosen:
             self._chosen = wanted
@@ -170,7 +192,9 @@ class Storyboard:
             for call in calls
             if self._shown(call.source, call.request.at) and self._shown(call.target, call.request.at)
         ]
-        chosen = list(notable([event for event in events if self._shown(lane_of(event), event.at)]))
+        shown = [event for event in events if self._shown(lane_of(event), event.at)]
+        ordered = [(orders[id(event)], event) for event in shown]
+        chosen = list(notable(shown, list(early_starts(ordered, calls))))
         lifetimes = Lifetimes((orders[id(event)], event) for event, _ in chosen)
         for call in calls:
             lifetimes.align(call)
@@ -194,14 +218,16 @@ class Storyboard:
         steps += [
             event_step(earlier, None, orders[id(event)]._replace(at=earlier.at), name)
             for event, _ in chosen
-            if (earlier := suspension(event))
+            if (earlier := self._states.suspension(event))
         ]
-        steps += call_steps(calls, name, complete, live=live)
+        steps += call_steps(
+            (call for call in calls if call.request.id not in omit), name, complete, live=live
+        )
         notes = [f"Too many messages in {', '.join(sorted(busy))}: some are not shown."] if busy else []
         if self._recording.truncated:
             notes.append("The recording reached its size limit, so its end is incomplete.")
         steps = sorted((step for step in steps if step.end.at <= self._until), key=lambda step: step.start)
-        return join_round_trips(steps), calls, notes
+        return join_round_trips(with_inits(steps, calls, ordered, self._states.names, name)), calls, notes
 
     # -- Which sandboxes are shown
 
@@ -304,6 +330,12 @@ class Storyboard:
             dict.fromkeys([*talking, *rows.values()]), key=lambda row: {CLIENT: -1, CLUSTER: 1}.get(row, 0)
         )
         return list(map(self._namer(order), order)), {lane: order.index(row) for lane, row in rows.items()}
+
+
+def _before_effects(calls: Iterable[Call], steps: Sequence[ReplayStep]) -> float:
+    """Return the last time before one of these calls is delivered after all the steps."""
+    deliveries = (one.delivery.order.at for call in calls for one in call.attempts if one.delivery)
+    return min((nextafter(at, -inf) for at in deliveries if steps and at > steps[-1].end.at), default=inf)
 
 
 def _weight(step: ReplayStep, *, is_evidence: bool) -> str:
