@@ -20,8 +20,10 @@ from superlearner.views.stage.playback import Playback
 from tests.support.teaching.judge_solution import LESSONS
 from tests.support.teaching.lesson_kit import cells_of
 from tests.support.views import lab
+from tests.support.views.replay_invariant import assert_only_the_running_act
 
-#: For each experiment: a label of its cause, the label at which it rests, and the tickets for seats 1 to 5.
+#: For each experiment: a label of its cause, the label at which it rests, and the tickets for seats 1 to 5 if it
+#: has a seat map.
 POINTS = {
     "06": {
         "next": ("checkpoint", "'seat 4'", [1, 1, 1, 2, 1]),
@@ -29,8 +31,8 @@ POINTS = {
         "twice": ("id 'order 17'", "'seat 1'", [1]),
     },
     "11": {
-        "cable": ("lease expired", "'seat 2'", [1, 1]),
-        "alone": ("partition", "NoQuorum", [1]),
+        "cable": ("lease expired", "'seat 2'", []),
+        "alone": ("partition", "NoQuorum", []),
         "four": ("partition", "NoQuorum", []),
     },
     "05": {
@@ -55,9 +57,9 @@ POINTS = {
         "finished": ("killed", "'printing'", []),
     },
     "07": {
-        "note": ("call by old pid", "ProcessDied", [1]),
-        "thanks": ("cast by old pid", "'seat 1'", [1]),
-        "node": ("killed", "'seat 2'", [1, 1]),
+        "note": ("call by old pid", "ProcessDied", []),
+        "thanks": ("cast by old pid", "'seat 1'", []),
+        "node": ("killed", "'seat 2'", []),
     },
     "08": {
         "empty": ("gamma killed", "gamma joined", []),
@@ -70,11 +72,11 @@ POINTS = {
         "file": ("an open file", "'seat 4'", [1] * 4),
     },
     "10": {
-        "short": ("frozen", "'seat 1'", [1]),
-        "long": ("lease expired", "fenced", [1, 1]),
-        "late": ("frozen", "'98 seats are free'", [1]),
+        "short": ("frozen", "'seat 1'", []),
+        "long": ("lease expired", "fenced", []),
+        "late": ("frozen", "'98 seats are free'", []),
     },
-    "12": {"ann": ("'receipt 2'", "'seat 2'", [0, 1]), "repair": ("killed", "'seat 2'", [1, 1])},
+    "12": {"ann": ("'receipt 2'", "'seat 2'", [0, 1]), "repair": ("killed", "'seat 2'", [])},
 }
 #: The labels that the sequence diagram shows without scrolling.
 IN_VIEW = """scroller => {
@@ -116,6 +118,7 @@ def test_each_experiment_rests_on_its_answer(cluster, number):
     assert views.keys() == POINTS[number].keys()
     for about, (_, answer, tickets) in POINTS[number].items():
         view = views[about]
+        assert_only_the_running_act(view)
         assert answer in view["steps"][view["opened"]]["marks"][-1]["label"], transcript(view)
         assert tickets_at_rest(view)[:5] == tickets, transcript(view)
         state = opened_state(view)
@@ -143,8 +146,29 @@ def test_the_cause_is_in_view_and_play_starts_over(cluster, number):
             tickets = tickets_at_rest(views[about])
             assert page.locator(".seat.sold").count() == tickets.count(1)
             assert page.locator(".seat.oversold").count() == tickets.count(2)
+            assert page.locator(".seat.unconfirmed").count() == tickets.count(0)
+            assert page.locator(".tie-top").count() == len(opened_state(views[about])["ties"])
+            for node in views[about]["start"]["vacant"] if number < "06" else ():
+                assert page.locator(f"[data-node={node}]").bounding_box()["width"] < 120
             play = "button => (button.click(), button.parentNode.textContent)"
             assert "Step 1 of" in page.get_by_role("button", name="Play").evaluate(play)
+
+
+def test_a_seat_whose_reply_was_lost_is_shown_as_sold(cluster):
+    [hall] = resting_views("06")["lost"]["steps"][-1]["seats"]
+    assert hall["text"] == "1 ticket for 2 seats. Seat 1 was sold, but not confirmed to a customer."
+
+
+def test_the_lesson_on_links_shows_them_and_who_holds_the_seat(cluster):
+    views = resting_views("02")
+    assert "ann>" in opened_state(views["unwatched"])["processes"]["sandbox/hall"]["value"]
+    assert opened_state(views["unwatched"])["ties"] == []
+    state = opened_state(views["linked"])
+    assert [(tie["kind"], tie["broken"]) for tie in state["ties"]] == [("link", True)] * 2
+    assert captions.note(state, "sandbox/hall") == "was linked to ann, bob"
+    assert state["vacant"] == ["beta", "gamma"]
+    restarted = opened_state(views["linked"] | {"opened": len(views["linked"]["steps"])})
+    assert restarted["ties"] == []
 
 
 def test_a_waiting_call_is_drawn_until_its_reply(cluster):

@@ -135,16 +135,20 @@ def _at_rest(board: Storyboard, evidence: Evidence, *, felt: bool) -> dict[str, 
 
 def _failed_case(run: RecordedRun, evidence: Evidence, layers: Sequence[str] | None) -> dict[str, Any]:
     """Return the view of the case that the evidence ends in, without the probes that it does not cite."""
-    if (case := _sandbox_of(evidence[-1])) in run.cases:
+    if (case := _sandbox_of(evidence[-1], run)) in run.cases:
+        evidence = [one for one in evidence if _sandbox_of(one, run) == case]
         run = replace(run, id=f"{run.id}-{case}")
-        evidence = [one for one in evidence if _sandbox_of(one) == case]
     cited = {one.number for one in evidence if isinstance(one, Operation)}
     probes = {id for id, number in run.probes.items() if number not in cited}
     return storyboard(run, "the check", layers).view(evidence[-1], causes=evidence, omit=probes)
 
 
-def _sandbox_of(step: Event | Operation) -> str | None:
-    return step.sandbox if isinstance(step, Event) else step.subject.rpartition("/")[0]
+def _sandbox_of(step: Event | Operation, run: RecordedRun) -> str:
+    if isinstance(step, Operation):
+        return step.subject.rpartition("/")[0]
+    # A finder may have removed the name from its copy of the event.
+    ids = (one.sandbox for one in run.recording.events if isinstance(one, Event) and one.seq == step.seq)
+    return next(filter(None, ids), "").removeprefix(f"{run.id}-")
 
 
 def storyboard(run: RecordedRun, caller: str, layers: Sequence[str] | None = None) -> Storyboard:

@@ -50,6 +50,8 @@ class Call:
     to_old_pid: bool = False
     #: Whether an exit or a fault came between its reply and that reply's arrival.
     overtaken: bool = False
+    #: Whether its callee had exited, and was not yet replaced, at its outcome.
+    callee_down: bool = False
 
 
 def sandbox_of(address: str) -> str:
@@ -264,7 +266,10 @@ def _outcome(call: Call, outcome: Observation, name: Callable[[str], str]) -> Re
         if stored:
             text = f"The request id is known, so {source} gets the stored reply {label}{after}."
         mark = DiagramMark("reply", call.target, label, call.source, repeated=stored, call=call.request.id)
-    return ReplayStep(outcome.order, outcome.order, text, (replace(mark, note=after.strip()),))
+        if stored and call.callee_down:
+            text = f"{target} is down, but its sandbox knows the request id and repeats the stored reply {label}."
+            mark = replace(mark, lane=f"{sandbox_of(call.target)}/", note="by the sandbox")
+    return ReplayStep(outcome.order, outcome.order, text, (replace(mark, note=mark.note or after.strip()),))
 
 
 def waiting_at(calls: Iterable[Call], position: Position) -> dict[str, dict[str, float]]:

@@ -49,9 +49,16 @@ class Lifetimes:
                     for lane in (call.target, sandbox)
                 )
         self._put_reply_before_exit(call, sandbox)
+        call.callee_down = call.outcome is not None and self._is_down(call.target, call.outcome.order)
         if (reply := call.attempts[-1].reply) and call.outcome:
             stops = self._exits[call.target], self._halts[sandbox], self._halts[CLUSTER]
             call.overtaken = any(_first_between(one, reply.order, call.outcome.order) for one in stops)
+
+    def _is_down(self, lane: str, at: Position) -> bool:
+        exits = self._exits[lane]
+        earlier = bisect(exits, at)
+        starts = self._starts[lane], self._starts[f"{sandbox_of(lane)}/"]
+        return earlier > 0 and not any(_first_between(one, exits[earlier - 1], at) for one in starts)
 
     def _put_reply_before_exit(self, call: Call, sandbox: str) -> None:
         """Move a reply that was in transit when its sender exited, unless it was slow or a checkpoint came first."""

@@ -127,7 +127,8 @@ class Storyboard:
         halls = seat_maps(
             calls if self._seats else [], steps, always="seats" in self._stage.get("layers", ())
         )
-        lanes, places = self._lanes([mark for step in steps for mark in step.marks])
+        cited = {mark.lane for step in steps if step.end in explaining for mark in step.marks}
+        lanes, places = self._lanes([mark for step in steps for mark in step.marks], cited)
         view = {
             "title": self._title,
             "real": self._recording.real,
@@ -303,8 +304,11 @@ class Storyboard:
 
         return name
 
-    def _lanes(self, marks: Sequence[DiagramMark]) -> tuple[list[str], dict[str, int]]:
-        """Return the names of the diagram's rows, and the row of each lane; lanes share a row if there are many."""
+    def _lanes(self, marks: Sequence[DiagramMark], cited: Iterable[str]) -> tuple[list[str], dict[str, int]]:
+        """Return the names of the diagram's rows, and the row of each lane.
+
+        Lanes share a row if there are many, and those that a verdict has `cited` do so last.
+        """
         used = list(dict.fromkeys(lane for mark in marks for lane in (mark.lane, mark.to) if lane))
         inside = [lane for lane in used if lane not in self._special]
         rows = {lane: lane for lane in used}
@@ -322,7 +326,9 @@ class Storyboard:
         traffic = Counter(rows[lane] for mark in marks for lane in (mark.lane, mark.to) if lane in inside)
         if len(traffic) > MAX_LANES + 1:
             arrows = {rows[lane] for mark in marks if mark.to for lane in (mark.lane, mark.to)}
-            busiest = sorted(traffic, key=lambda row: (row not in arrows, -traffic[row]))[:MAX_LANES]
+            evidence = {rows[lane] for lane in cited}
+            ranked = sorted(traffic, key=lambda row: (row not in arrows, row not in evidence, -traffic[row]))
+            busiest = ranked[:MAX_LANES]
             rows |= {lane: "others/" for lane in inside if rows[lane] not in busiest}
         # Callers go above their callees.
         talking = [rows[lane] for mark in marks if mark.to for lane in (mark.lane, mark.to)]

@@ -8,6 +8,7 @@ from superlearner.teaching.definition.check import Exercise, Observation, known_
 from superlearner.teaching.grading.failure_explanation import explained
 from superlearner.teaching.ui.feedback import show_verdict
 from superlearner.teaching.ui.replay import ChartReplay, Replay, replay_of
+from tests.support.views.replay_invariant import assert_only_the_running_act
 
 #: Internal terms that a learner does not know.
 INTERNALS = re.compile(r"when the explored block|check0explored|\bprove-\w|\bRig\b|Invoke\(")
@@ -33,6 +34,7 @@ def assert_explains_itself(exercise: Exercise, seen: Observation) -> None:
         assert all(any(len(series.x) for series in plot.series) for plot in replay.plots), text
     if isinstance(replay, Replay) and verdict.evidence:
         view = replay.view()
+        assert_only_the_running_act(view)
         opened = view["steps"][view["opened"]]
         assert not INTERNALS.search(" ".join([*view["lanes"], opened["text"]])), view["lanes"]
         assert abs(opened["at"] - known_at(verdict.evidence)) < 0.1, f"It opens at: {opened['text']}\n{text}"

@@ -7,8 +7,10 @@ import re
 from superlearner.views.replay.storyboard import transcript
 from superlearner.views.stage.playback import merged
 
-#: What was sent before may still arrive, and a folded step spans many lives.
-_NO_SINGLE_ACT = re.compile(r"sent earlier|^The waiting call| receives .* about |^Earlier steps repeat")
+#: What was sent before may still arrive, a sandbox repeats stored replies, and a folded step spans many lives.
+_NO_SINGLE_ACT = re.compile(
+    r"sent earlier|^The waiting call| receives .* about |but its sandbox|^Earlier steps repeat"
+)
 
 
 def assert_only_the_running_act(view):
