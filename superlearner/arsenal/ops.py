@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any, Protocol, TypeVar
 
 from superlearner._util.call_mode import HasMode, Mode, awaitable_if_async
+from superlearner._util.sandbox_references import referent
 from superlearner.arsenal import registry as registries
 from superlearner.arsenal.access import Caller
 from superlearner.arsenal.errors import InvalidParameters, NoOperation
@@ -154,6 +155,8 @@ def method(operation: Operation, cluster: OperationRunner) -> Callable[..., Any]
             bound = signature.bind(*args, **kwargs).arguments
         except TypeError as error:
             raise InvalidParameters(operation.name, (("", str(error)),)) from None
+        for name in bound.keys() & {"id", "ids", "sandbox", "sandboxes"}:
+            bound[name] = _with_ids(bound[name], cluster)
         confirm = bound.pop("confirm", False) is True
         caller = Caller(user(), "admin", "python")
         work = run_operation(operation, cluster.awaited(), bound, caller, confirm=confirm, strict=False)
@@ -164,6 +167,13 @@ def method(operation: Operation, cluster: OperationRunner) -> Callable[..., Any]
     call.__doc__ = docstring_of(operation)
     call.__signature__ = signature  # type: ignore[attr-defined]
     return call
+
+
+def _with_ids(value: Any, cluster: Any) -> Any:
+    """Replace a handle or a proxy by its sandbox's id, also in a list."""
+    if type(value) is list:
+        return [item if referent(item) is None else cluster.sandbox(item).id for item in value]
+    return value if referent(value) is None else cluster.sandbox(value).id
 
 
 def signature_of(operation: Operation) -> inspect.Signature:

@@ -217,4 +217,14 @@ def doctor(*, as_json: bool) -> None:
     else:
         for check in checks:
             echo(check.line())
+        echo(f"\n{_conclusion(checks)}")
     raise SystemExit(0 if healthy else 1)
+
+
+def _conclusion(checks: list[Check]) -> str:
+    missing = [check for check in checks if not check.ok]
+    if needed := [check.name for check in missing if check.needed]:
+        return f"Not ready. Follow the advice above for {', '.join(needed)}, then run this command again."
+    if missing:
+        return f"Ready. Only optional items are missing: {', '.join(check.name for check in missing)}."
+    return "Ready. Nothing is missing."

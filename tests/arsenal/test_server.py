@@ -198,6 +198,17 @@ def test_invalid_body_is_rejected(small_server, raw, kind, status, code):
         headers={"Content-Type": kind},
     )
     is_failure(answer, status, code)
+
+
+def test_an_import_path_cannot_name_a_plain_class(small_server, tmp_path):
+    """With any class and arguments, such as ``subprocess:Popen``, the role `operate` would have a shell."""
+    file = tmp_path / "created"
+    body = {"id": "plain", "application": "io:FileIO", "arguments": [str(file), "w"]}
+    answer = fetch(
+        small_server.url + SANDBOXES, token=small_server.tokens["operate"], method="POST", body=body
+    )
+    is_failure(answer, 409, "start_failed")
+    assert not file.exists()
     assert answer.json["error"]["definite"]
 
 

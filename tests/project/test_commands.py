@@ -71,6 +71,15 @@ def test_every_command_in_the_overview_exists_and_explains_itself(name: str, run
     assert "Usage:" in done.output
 
 
+@pytest.mark.parametrize(
+    "words", [(), ("stop",), ("lessons", "build"), ("op", "list_nodes"), ("sotp",)], ids=str
+)
+def test_help_is_also_a_command(run, words):
+    done = run("help", *words)
+    expected = run(*words, "--help")
+    assert (done.exit_code, done.output) == (expected.exit_code, expected.output)
+
+
 def test_an_unknown_command_is_a_usage_error(run):
     done = run("nonsense")
     assert done.exit_code == 2
@@ -398,12 +407,10 @@ def findings() -> dict[str, doctor.Check]:
 
 
 def test_doctor_prints_a_line_per_finding_or_one_document(run):
-    done = run("doctor")
-    assert {line.split()[0] for line in done.stdout.splitlines()} <= {"ok", "missing"}
+    findings = run("doctor").stdout.splitlines()[:-2]
+    assert {line.split()[0] for line in findings} <= {"ok", "missing"}
     document = json.loads(run("doctor", "--json").stdout)
-    assert [line.split(":")[0][9:] for line in done.stdout.splitlines()] == [
-        c["name"] for c in document["checks"]
-    ]
+    assert [line.split(":")[0][9:] for line in findings] == [c["name"] for c in document["checks"]]
 
 
 def test_doctor_fails_when_something_needed_is_missing(run, monkeypatch):
@@ -411,13 +418,15 @@ def test_doctor_fails_when_something_needed_is_missing(run, monkeypatch):
     monkeypatch.setattr(doctor, "PROBES", (lambda: iter([missing]),))
     done = run("doctor")
     assert done.exit_code == 1
-    assert done.output == "missing  prctl: refused -> run on Linux\n"
+    assert done.output.startswith("missing  prctl: refused -> run on Linux\n\nNot ready.")
 
 
 def test_doctor_passes_when_only_something_optional_is_missing(run, monkeypatch):
     missing = doctor.Check("Chromium", ok=False, found="not found", advice="get it", needed=False)
     monkeypatch.setattr(doctor, "PROBES", (lambda: iter([missing]),))
-    assert run("doctor").exit_code == 0
+    done = run("doctor")
+    assert done.exit_code == 0
+    assert done.output.endswith("Ready. Only optional items are missing: Chromium.\n")
 
 
 def test_doctor_refuses_a_runtime_directory_that_is_not_a_directory(monkeypatch, tmp_path):

@@ -22,6 +22,7 @@ from typing import Any, NoReturn
 from weakref import WeakKeyDictionary
 
 from superlearner._util.cpython_compat.event_loops import running_loop
+from superlearner._util.sandbox_references import Referent
 from superlearner.cluster.client.actor_future import ActorCalls, ActorFuture, blocking_calls
 from superlearner.cluster.client.dask_arguments import (
     HeldCalls,
@@ -232,6 +233,9 @@ class Actor:
             f"The attributes of {self._described.name} live in its sandbox; {name!r} was not set. "
             "Set it in a method."
         )
+
+    def __sandbox__(self) -> Referent:
+        return Referent(self._sandbox, self._cluster_id, self._address)
 
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_"):

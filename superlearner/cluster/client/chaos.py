@@ -9,8 +9,10 @@ from typing import Any, Concatenate, Self, cast
 
 from superlearner._util.call_mode import Async, HasMode, ModalMethod, Mode, P, awaitable_if_async
 from superlearner._util.durations import Duration, in_seconds
+from superlearner._util.sandbox_references import SandboxLike
 from superlearner._util.signal_numbers import SIGKILL
 from superlearner.cluster.client.chaos_schedule import ScheduleRunner
+from superlearner.cluster.client.names import id_in
 from superlearner.cluster.client.sandbox_handle import SandboxHandle
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.client.validation import check_names, split_target
@@ -110,13 +112,13 @@ class Chaos(HasMode[Mode]):
         return SandboxHandle(self._session, sandbox).kill(process, reason)
 
     @awaitable_if_async
-    def kill_sandbox(self, id: str) -> int:
+    def kill_sandbox(self, id: SandboxLike) -> int:
         """Kill the OS process of a sandbox with SIGKILL and return its pid; its node restarts it.
 
         Parameters
         ----------
         id
-            The id of a sandbox, or the name of an actor.
+            The id or handle of a sandbox, or the name or proxy of an actor.
 
         Examples
         --------
@@ -125,7 +127,7 @@ class Chaos(HasMode[Mode]):
         >>> counter.increment().result()                                        # doctest: +SKIP
         42
         """
-        return self._ask("signal_sandbox", sandbox=id, number=int(SIGKILL))
+        return self._ask("signal_sandbox", sandbox=id_in(self._session, id), number=int(SIGKILL))
 
     @awaitable_if_async
     def kill_node(self, node: str) -> int:
@@ -173,9 +175,9 @@ class Chaos(HasMode[Mode]):
         return self._inject("pause_node", node=node, seconds=seconds, sandboxes=sandboxes)
 
     @_injection_if_async
-    def pause_sandbox(self, id: str, seconds: Duration | None = None) -> Fault:
+    def pause_sandbox(self, id: SandboxLike, seconds: Duration | None = None) -> Fault:
         """Freeze the OS process of a sandbox, for `seconds` or until the fault is reverted."""
-        return self._inject("pause_sandbox", sandbox=id, seconds=seconds)
+        return self._inject("pause_sandbox", sandbox=id_in(self._session, id), seconds=seconds)
 
     # -- Links ---------------------------------------------------------------------------------------
 

@@ -9,6 +9,8 @@ from pathlib import Path
 from typing import Any
 
 from superlearner._util.paths import local_path, state_dir
+from superlearner._util.sandbox_references import SandboxLike, sandbox_id
+from superlearner.cluster.client.names import warn_of_unknown
 from superlearner.cluster.storage.journal import read_changes, read_journal, read_recent_start, read_samples
 from superlearner.core.event_kinds import KINDS, validate_kind
 from superlearner.core.health.samples import expand_sample
@@ -44,14 +46,28 @@ class History:
         return displayed(self)
 
     def events(
-        self, since: int = 0, kind: str | None = None, sandbox: str | None = None, *, node: str | None = None
+        self,
+        since: int = 0,
+        kind: str | None = None,
+        sandbox: SandboxLike | None = None,
+        *,
+        node: str | None = None,
     ) -> list[Event]:
         """Return events after sequence number `since`, oldest first, optionally filtered by kind, sandbox or node."""
         # The journal may be of another version, with other kinds.
         foreign = isinstance(kind, str) and kind not in KINDS and any(read_journal(self.path, kind=kind))
         if not foreign:
             validate_kind(kind)
-        return list(read_journal(self.path, sandbox=sandbox, since=since, kind=kind, node=node))
+        id = sandbox_id(sandbox)
+        found = list(read_journal(self.path, sandbox=id, since=since, kind=kind, node=node))
+        if not found:
+            self._check_filter("sandbox", id)
+            self._check_filter("node", node)
+        return found
+
+    def _check_filter(self, what: str, name: Any) -> None:
+        if name is not None and not any(read_journal(self.path, **{what: name})):
+            warn_of_unknown(what, name, {getattr(event, what) for event in read_journal(self.path)} - {None})
 
     def at(self, time: float) -> ClusterSnapshot:
         """Return a snapshot of the cluster at a Unix time in seconds, such as an event's ``at``.

@@ -14,12 +14,14 @@ from superlearner import setting
 from superlearner._util.call_mode import Async, Blocking, HasMode, Mode, awaitable_if_async
 from superlearner._util.durations import Duration, in_seconds, wait_seconds
 from superlearner._util.node_names import GREEK
+from superlearner._util.sandbox_references import Referent, SandboxLike
 from superlearner._util.signatures import shows
 from superlearner.cluster.client import new_actor, sandbox_options, validation
 from superlearner.cluster.client.actor import Actor
 from superlearner.cluster.client.chaos import Chaos
 from superlearner.cluster.client.declaration import Declaration
 from superlearner.cluster.client.live_snapshot import LiveSnapshot
+from superlearner.cluster.client.names import Filters, id_in
 from superlearner.cluster.client.new_actor import NewActor
 from superlearner.cluster.client.offers import Offers
 from superlearner.cluster.client.sandbox_handle import SandboxHandle
@@ -69,6 +71,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 #: Seconds to wait for an actor to describe itself before falling back to its stored application.
 _DESCRIBED_WITHIN = 1.0
+ABOUT_DASHBOARD = "For the live view in a notebook, write sl.dashboard(cluster)."
 
 
 class Sandbox(SandboxHandle[Mode]):
@@ -87,6 +90,18 @@ class Sandbox(SandboxHandle[Mode]):
         """The sandbox's cluster or other manager, over the same connection."""
         manager: type[Manager[Mode]] = self._session.manager
         return manager.of(self._session)
+
+    def __sandbox__(self) -> Referent:
+        session = self._session.original
+        address = None if session.closed else location(session.transport.address)
+        return Referent(self.id, session.cluster_id, address)
+
+
+def handle_of(subject: Any) -> Any:
+    """Return the handle of a proxy's sandbox, over the proxy's connection; any other value unchanged."""
+    if isinstance(subject, Actor) and isinstance(calls := subject._route(), SessionCalls):  # noqa: SLF001
+        return Sandbox(calls.session, subject.__sandbox__().id)
+    return subject
 
 
 class Manager(HasMode[Mode]):
@@ -126,6 +141,11 @@ class Manager(HasMode[Mode]):
     def address(self) -> str:
         """The scheduler's address, for any Dask client; without a scheduler, a unique name of this manager."""
         return plain_address(self._session.transport.address)
+
+    @property
+    def dashboard(self) -> str | None:
+        """Only a `Cluster` has this link. For the live view of any manager, use `superlearner.dashboard`."""
+        raise AttributeError(f"A {type(self).__name__} has no attribute 'dashboard'. {ABOUT_DASHBOARD}")
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self._session}>"
@@ -197,7 +217,7 @@ class Manager(HasMode[Mode]):
 
     @awaitable_if_async
     def sandboxes(self, node: str | None = None, status: str | None = None) -> list[SandboxInfo]:
-        """Return the sandboxes sorted by id, optionally filtered by node or status; an unknown node has none.
+        """Return the sandboxes sorted by id, optionally filtered by node or status; an unknown node logs a warning.
 
         Parameters
         ----------
@@ -218,21 +238,22 @@ class Manager(HasMode[Mode]):
         """
         if status is not None:
             choice(status, "status", get_args(SandboxStatus))
-        return self._session.ask("sandboxes", node=node, status=status)
+        return self._session.run(Filters(self._session).ask("sandboxes", node=node, status=status))
 
-    def sandbox(self, id: str) -> Sandbox[Mode]:
+    def sandbox(self, id: SandboxLike) -> Sandbox[Mode]:
         """Return a handle to a sandbox; its methods raise `NoSandbox` if there is none with that id.
 
         Parameters
         ----------
         id
-            The id of a sandbox, or the name of an actor.
+            The id or handle of a sandbox, or the name or proxy of an actor.
 
         Examples
         --------
         >>> cluster.sandbox("shop").info().status                               # doctest: +SKIP
         'running'
         """
+        id = id_in(self._session, id)
         if not isinstance(id, str):
             raise InvalidSpec(f"The sandbox id {id!r} is not valid: pass a string such as 'shop-1'.")
         self._session.state_warnings.watch(id)
@@ -240,13 +261,13 @@ class Manager(HasMode[Mode]):
         return Sandbox(self._session, id)
 
     @awaitable_if_async
-    def whereis(self, target: str) -> Location | None:
+    def whereis(self, target: SandboxLike) -> Location | None:
         """Return the location of a sandbox or of a named process; None if it is not running.
 
         Parameters
         ----------
         target
-            A sandbox's id, or ``"sandbox/process"`` for a process with a registered name.
+            A sandbox's id, handle or proxy, or ``"sandbox/process"`` for a process with a registered name.
 
         Returns
         -------
@@ -260,6 +281,7 @@ class Manager(HasMode[Mode]):
         >>> cluster.whereis("shop/unknown") is None                             # doctest: +SKIP
         True
         """
+        target = id_in(self._session, target)
         if not isinstance(target, str):
             raise InvalidSpec(f'{target!r} is not a valid name: use "sandbox" or "sandbox/process".')
         return self._session.run(self._whereis(target))
@@ -286,7 +308,7 @@ class Manager(HasMode[Mode]):
         self,
         since: int = 0,
         kind: str | None = None,
-        sandbox: str | None = None,
+        sandbox: SandboxLike | None = None,
         *,
         node: str | None = None,
         limit: int | None = None,
@@ -313,16 +335,19 @@ class Manager(HasMode[Mode]):
         ['shop']
         """
         validate_filter(since, kind, limit)
-        return self._session.ask("events", since=since, kind=kind, sandbox=sandbox, node=node, limit=limit)
+        id = id_in(self._session, sandbox)
+        return self._session.run(
+            Filters(self._session).ask("events", since=since, kind=kind, sandbox=id, node=node, limit=limit)
+        )
 
     @awaitable_if_async
-    def story(self, sandbox: str) -> Story:
+    def story(self, sandbox: SandboxLike) -> Story:
         """Return a sandbox's events and their causes in time order; print the result to read it.
 
         Parameters
         ----------
         sandbox
-            The id of a sandbox, or the name of an actor.
+            The id or handle of a sandbox, or the name or proxy of an actor.
 
         Examples
         --------
@@ -553,33 +578,33 @@ class Manager(HasMode[Mode]):
         return self._session.run_steps(self._declare_sandbox(declaration, fields))
 
     @awaitable_if_async
-    def destroy_sandbox(self, id: str) -> None:
+    def destroy_sandbox(self, id: SandboxLike) -> None:
         """Stop a sandbox permanently and delete its checkpoints; return once cleanup is complete.
 
         Parameters
         ----------
         id
-            The id of a sandbox, or the name of an actor.
+            The id or handle of a sandbox, or the name or proxy of an actor.
 
         Examples
         --------
         >>> cluster.destroy_sandbox("shop")                                     # doctest: +SKIP
         """
-        return self._session.ask("destroy", sandbox=id)
+        return self._session.ask("destroy", sandbox=id_in(self._session, id))
 
     @awaitable_if_async
-    def restart_sandbox(self, id: str) -> SandboxInfo:
+    def restart_sandbox(self, id: SandboxLike) -> SandboxInfo:
         """Restart a sandbox's OS process from its newest checkpoint; this also starts one that has failed."""
-        return self._session.ask("restart", sandbox=id)
+        return self._session.ask("restart", sandbox=id_in(self._session, id))
 
     @awaitable_if_async
-    def migrate_sandbox(self, id: str, node: str = "auto") -> Migration:
+    def migrate_sandbox(self, id: SandboxLike, node: str = "auto") -> Migration:
         """Migrate a sandbox with its state. On failure it keeps running on its node, and `MoveFailed` is raised.
 
         Parameters
         ----------
         id
-            The id of a sandbox, or the name of an actor.
+            The id or handle of a sandbox, or the name or proxy of an actor.
         node
             The name of the target node, or ``"auto"`` to choose one by the sandbox's placement strategy.
 
@@ -599,7 +624,7 @@ class Manager(HasMode[Mode]):
         >>> cluster.migrate_sandbox("shop", "beta").target                      # doctest: +SKIP
         'beta'
         """
-        return self._session.ask("move", sandbox=id, node=node)
+        return self._session.ask("move", sandbox=id_in(self._session, id), node=node)
 
     @awaitable_if_async
     def call(
@@ -980,4 +1005,4 @@ class Manager(HasMode[Mode]):
         return [alert for alert in found if state in {None, alert.state}]
 
     async def _story(self, sandbox: str) -> Story:
-        return Story(await self._session.transport.ask("story", sandbox=sandbox))
+        return Story(await Filters(self._session).ask("story", sandbox=sandbox))

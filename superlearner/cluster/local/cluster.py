@@ -6,12 +6,14 @@ This process imports Dask, which takes a second, while the cluster starts.
 from __future__ import annotations
 
 import asyncio
+import functools
+import logging
 import os
 import sys
 from collections.abc import Mapping
 from functools import partial
 from numbers import Integral
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, NoReturn, cast
 
 from superlearner import setting
 from superlearner._util.call_mode import Async, Blocking, Mode, awaitable_if_async
@@ -20,7 +22,7 @@ from superlearner._util.durations import Duration, in_seconds
 from superlearner._util.node_names import GREEK
 from superlearner.cluster.client.adapt import Adaptation
 from superlearner.cluster.client.current_session import in_sandbox, scheduler_of, session_of, this_worker
-from superlearner.cluster.client.manager import Manager
+from superlearner.cluster.client.manager import ABOUT_DASHBOARD, Manager
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.local import async_launch
 from superlearner.cluster.local.launch import stop_daemon
@@ -36,6 +38,28 @@ if TYPE_CHECKING:
     from distributed.deploy.cluster import Cluster as DaskCluster
 
     from superlearner.cluster.client.actor import Actor
+
+
+class _Link(str):
+    """A URL that says what to write if it is mistaken for a method."""
+
+    __slots__ = ()
+
+    def __call__(self, *_: object, **__: object) -> NoReturn:
+        raise TypeError(f"cluster.dashboard is the URL of Dask's dashboard, not a method. {ABOUT_DASHBOARD}")
+
+    def __reduce__(self) -> tuple[type[str], tuple[str]]:
+        return str, (str(self),)
+
+
+@functools.cache
+def _explain_missing_link() -> None:
+    """Warn once, before a possible call: programs may test for None, and calling that explains nothing."""
+    logging.getLogger(__name__).warning(
+        "superlearner: cluster.dashboard is None: like dashboard_link, it is the URL of Dask's dashboard, which this "
+        "cluster does not serve. %s",
+        ABOUT_DASHBOARD,
+    )
 
 
 class Cluster(Manager[Mode]):
@@ -135,7 +159,10 @@ class Cluster(Manager[Mode]):
     @property
     def dashboard(self) -> str | None:
         """An alias of `dashboard_link`."""
-        return self.dashboard_link
+        if (link := self.dashboard_link) is None:
+            _explain_missing_link()
+            return None
+        return _Link(link)
 
     def get_client(self) -> Client:
         """Return a Dask client for running tasks on this cluster; with ``asynchronous=True``, await it."""
@@ -261,9 +288,9 @@ def connect(
     ----------
     target
         None: the local cluster of this machine; if none is running, a new one is started, which outlives this process
-        (``superlearner stop`` stops it), except from a sandbox. In a Dask task, None is the task's own cluster. A
-        scheduler's address, a Dask client or a Dask cluster such as ``LocalCluster`` or ``GatewayCluster``: that
-        cluster, whose scheduler and workers need superlearner installed.
+        (``superlearner stop --keep`` stops it, and keeps its sandboxes), except from a sandbox. In a Dask task, None
+        is the task's own cluster. A scheduler's address, a Dask client or a Dask cluster such as ``LocalCluster`` or
+        ``GatewayCluster``: that cluster, whose scheduler and workers need superlearner installed.
     security
         Dask's security object, for a TLS address.
     nodes

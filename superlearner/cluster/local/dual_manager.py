@@ -10,7 +10,9 @@ from distributed import Client, Security
 
 from superlearner import setting
 from superlearner._util.call_mode import Mode, awaitable_if_async
+from superlearner._util.sandbox_references import SandboxLike
 from superlearner.cluster.client.manager import Manager
+from superlearner.cluster.client.names import id_in
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.control.install import install
 from superlearner.cluster.dask_compat.helpers import get_address_host_port
@@ -96,7 +98,7 @@ class DualSandboxManager(Manager[Mode]):
         self._begin(DualSession(cluster, security, directory, asynchronous=asynchronous))
 
     @awaitable_if_async
-    def promote(self, id: str, node: str = "auto") -> Migration:
+    def promote(self, id: SandboxLike, node: str = "auto") -> Migration:
         """Migrate a local sandbox and its state into the cluster; calls wait until the migration is complete.
 
         Parameters
@@ -113,7 +115,7 @@ class DualSandboxManager(Manager[Mode]):
         MoveFailed
             The sandbox keeps running here; the error says why, for example that no cluster responds.
         """
-        return self._session.ask("promote", sandbox=id, node=node)
+        return self._session.ask("promote", sandbox=id_in(self._session, id), node=node)
 
 
 def _address(target: Target, security: Security | None) -> SchedulerAddress | None:

@@ -79,8 +79,8 @@ class AlreadyRuns(DaemonFailed):
 
     code = "already_runs"
     template = "A local cluster is already running (process {pid}); no new one was started."
-    advice = "connect() to it, or stop it with `superlearner stop`."
-    plain_advice = "Use it, or stop it with `superlearner stop`."
+    advice = "connect() to it, or stop it with `superlearner stop --keep`."
+    plain_advice = "Use it, or stop it with `superlearner stop --keep`."
 
     pid: int = 0
 

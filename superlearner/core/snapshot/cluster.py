@@ -13,6 +13,7 @@ from typing import Any
 
 from superlearner._util.fast_dataclass import changed
 from superlearner._util.immutable import immutable
+from superlearner._util.sandbox_references import SandboxLike, sandbox_id
 from superlearner.core.health.alerts import Alert
 from superlearner.core.health.findings import Finding, finding
 from superlearner.core.health.scores import ClusterScore
@@ -215,11 +216,11 @@ class ClusterSnapshot:
             if node in {None, row.node} and status in {None, row.status}
         ]
 
-    def sandbox(self, id: str) -> SandboxInfo:
+    def sandbox(self, id: SandboxLike) -> SandboxInfo:
         """Return one sandbox; raise `NoSandbox` if there is none with that id."""
-        row = self.sandbox_rows.get(id)
+        row = self.sandbox_rows.get(sandbox_id(id))
         if row is None:
-            raise NoSandbox(id, self.sandbox_rows)
+            raise NoSandbox(sandbox_id(id), self.sandbox_rows)
         return self.with_measurements(row)
 
     def findings(self) -> list[Finding]:
@@ -244,13 +245,14 @@ class ClusterSnapshot:
             raise NoGroup(id)
         return row
 
-    def tree(self, sandbox: str) -> ProcessInfo | None:
+    def tree(self, sandbox: SandboxLike) -> ProcessInfo | None:
         """Return the supervision tree of a sandbox; None if it is unknown.
 
         For a sandbox that is not running, this is its last tree, with every process marked as exited.
         """
-        row = self.sandbox_rows.get(sandbox)
-        tree = self.tree_rows.get(sandbox, {})
+        id = sandbox_id(sandbox)
+        row = self.sandbox_rows.get(id)
+        tree = self.tree_rows.get(id, {})
         if row is None or row.status not in _ALIVE or self.ended:
             tree = {path: replace(process, status="exited", pid=None) for path, process in tree.items()}
         return trees.nested(tree)

@@ -136,12 +136,13 @@ class MisuseReporter:
         if self._kernel.aliases or len(self._names) >= _MAX_NAMES:
             return
         place = _at_caller("")  # once per line, because one line may compute any number of names
-        if not self.is_new(place):
+        key = place if current.get(None) else target[:_NAME_LENGTH]  # a client's line is unknown here
+        if not self.is_new(key):
             return
         near = get_close_matches(target[:_NAME_LENGTH], self._names, n=1)
         advice = f"Did you mean {near[0]!r}?" if near else _ABOUT_ADDRESSES
         text = f"No process in this sandbox has registered the name {target[:_NAME_LENGTH]!r}. {advice}"
-        self.report(place._replace(text=text), place, logs=logs)
+        self.report(place._replace(text=text), key, logs=logs)
 
 
 def why_not_address(target: Any) -> str:

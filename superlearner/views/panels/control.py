@@ -11,7 +11,7 @@ from typing import Any
 
 import ipywidgets
 
-from superlearner.cluster.client.manager import Sandbox
+from superlearner.cluster.client.manager import Sandbox, handle_of
 from superlearner.errors import ClusterClosed, InvalidSpec
 from superlearner.views.charts.chart import Chart
 from superlearner.views.charts.plot import PALETTE, Band, Plot, Series
@@ -42,6 +42,7 @@ class ControlPanel(Panel):
     """The panel that `control_panel` returns; `load`, `delay` and `loss` are its sliders."""
 
     def __init__(self, sandbox: Sandbox, process: str, request: Any) -> None:
+        sandbox = handle_of(sandbox)
         if not isinstance(sandbox, Sandbox):
             raise InvalidSpec(f"{sandbox!r} is not a sandbox; no panel was opened. Pass cluster.sandbox(id).")
         self._cluster = cluster = sandbox.cluster

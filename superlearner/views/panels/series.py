@@ -13,8 +13,9 @@ from typing import Any
 import ipywidgets
 
 from superlearner._util.durations import Duration, in_seconds
+from superlearner._util.sandbox_references import SandboxLike, sandbox_id
 from superlearner.cluster.client.history import History
-from superlearner.cluster.client.manager import Sandbox
+from superlearner.cluster.client.manager import Sandbox, handle_of
 from superlearner.core.health.samples import KEPT, CompactSample, expand_sample
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
@@ -40,10 +41,11 @@ class SeriesPanel(Board):
         cluster: Any,
         metrics: Iterable[str] | None = None,
         *,
-        sandboxes: Iterable[str] | None = None,
+        sandboxes: Iterable[SandboxLike] | None = None,
         window: Duration = 60.0,
         owner: str = "",
     ) -> None:
+        cluster = handle_of(cluster)
         if isinstance(cluster, Sandbox):
             sandboxes = [cluster.id]
             cluster = cluster.cluster
@@ -54,9 +56,9 @@ class SeriesPanel(Board):
         window = in_seconds(window, "window")
         if not 0 < window < math.inf:
             raise InvalidSpec(f"window={window!r} must be a positive number of seconds.")
-        if isinstance(sandboxes, str):
-            sandboxes = [sandboxes]
-        ids = None if sandboxes is None else sorted(sandboxes)
+        if isinstance(only := sandbox_id(sandboxes), str):
+            sandboxes = [only]
+        ids = None if sandboxes is None else sorted(map(sandbox_id, sandboxes))
         self.real = is_real(cluster)
         self._names = choose_metrics(metrics, physical=self.real and ids is None)
         self._window = None if self._recorded else window
@@ -207,7 +209,7 @@ def series_panel(
     cluster: Any,
     metrics: Iterable[str] | None = None,
     *,
-    sandboxes: Iterable[str] | None = None,
+    sandboxes: Iterable[SandboxLike] | None = None,
     window: Duration = 60.0,
 ) -> SeriesPanel:
     """Return Bokeh charts of a cluster's metrics.

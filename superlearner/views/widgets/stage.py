@@ -11,7 +11,7 @@ import traitlets
 from superlearner._util.assets import asset
 from superlearner.cluster.client.checkpoint_watch import CheckpointWatch
 from superlearner.cluster.client.history import History
-from superlearner.cluster.client.manager import Sandbox
+from superlearner.cluster.client.manager import Sandbox, handle_of
 from superlearner.core.health.samples import CompactSample
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
@@ -445,6 +445,7 @@ class SandboxPanel(StageBoard):
     """
 
     def __init__(self, sandbox: Any) -> None:
+        sandbox = handle_of(sandbox)
         refuse_async(sandbox.cluster, "A panel")
         super().__init__(("sandbox", f"{sandbox.cluster.address}/{sandbox.id}"), sandbox.cluster, sandbox.id)
 
@@ -464,6 +465,7 @@ def watch(sandbox: Any) -> StageBoard:
     """
     from IPython.display import display
 
+    sandbox = handle_of(sandbox)
     panel = SandboxPanel(sandbox) if isinstance(sandbox, Sandbox) else Dashboard(sandbox)
     panel.stage.part = "events"
     display(panel)
