@@ -21,6 +21,7 @@ from superlearner.setting import malformed_file
 COMMANDS = {
     "demo": ("demo.recovery", "Demonstrate recovery from three crashes. With --chaos: from other faults."),
     "doctor": ("doctor", "Check this machine, or a Dask cluster, for missing requirements."),
+    "help": ("help", "List the commands, or explain one."),
     "history": ("history", "Print the event log of the cluster."),
     "lab": ("lab", "Start JupyterLab with a cluster, the lessons and the dashboard."),
     "lessons": ("lessons", "List, build or check the lessons."),

@@ -58,7 +58,7 @@ def history(
             return History(journal_path()).events(*filters)
         return ask(scheduler, lambda cluster: cluster.events(*filters))
 
-    events = read(since, kind, sandbox)
+    events = [event for event in read(since, kind) if sandbox in {None, event.sandbox}]
     if as_json:
         print_json([event.as_dict() for event in events])
         return

@@ -324,6 +324,7 @@ class Chaos(HasMode[Mode]):
                 f"{unavailable(fault, cluster)}; no fault was injected. Valid faults: {', '.join(valid)}."
             )
         arguments = with_seconds(bind(fault, arguments))
+        arguments = {name: id_in(self._session, value) for name, value in arguments.items()}
         check_arguments(fault, arguments)
         return Step(seconds, fault, arguments)
 

@@ -142,6 +142,14 @@ class StateWarnings:
                 f"Casts or sends to sandbox {event.sandbox} were dropped, because it was migrating, restarting or not "
                 "running. Its story has the numbers. Use calls for messages that must arrive."
             )
+        elif event.kind == "long_method" and (reason := str(event.reason)) not in logged:
+            logged.add(reason)
+            self._log(f"In actor {event.sandbox!r}, {reason}. {event.detail['advice']}")
+        elif (
+            event.kind == "misuse" and event.pid is None and self._real and event.sandbox not in self._output
+        ):
+            # A client's mistake, such as a cast to an unknown name. The sandbox's output has it too.
+            self._log(f"Sandbox {event.sandbox}: {event.detail['text']}")
         elif event.kind == "checkpoint_failed" and event.detail.get("final"):
             self._log(f"Sandbox {event.sandbox} resumes from an earlier checkpoint: {event.reason}.")
         elif (risk := risk_of(event)) is not None and risk.key not in logged:

@@ -7,6 +7,7 @@ import pytest
 import superlearner as sl
 from superlearner import views
 from superlearner.testing import VirtualCluster
+from tests.support.cluster.power_cut import wait_until
 from tests.support.manual_kit import PAGES, ROOT
 
 
@@ -39,6 +40,7 @@ def test_whatever_takes_a_sandbox_takes_its_handle_or_proxy(cluster, target):
     assert cluster.migrate_sandbox(target, "beta").target == "beta"
     cluster.chaos.pause_sandbox(target).revert()
     assert cluster.whereis("tally").pid == cluster.chaos.kill_sandbox(target)
+    cluster.chaos.run([(2, "kill_sandbox", [target])])
     cluster.sleep(2)
     assert cluster.restart_sandbox(target).id == "tally"
     cluster.ops.migrate_sandbox(target, node="gamma")
@@ -52,8 +54,9 @@ def test_a_panel_takes_a_handle_or_proxy(target):
         assert "tally" in repr(panel)
 
 
+@pytest.mark.slow
 def test_a_sandbox_of_another_cluster_does_not_stand_for_its_namesake(target):
-    with VirtualCluster(nodes=1) as other:
+    with sl.LocalSandboxManager() as other:
         other.actor(Tally, name="tally")
         with pytest.raises(sl.InvalidSpec, match="another cluster"):
             other.destroy_sandbox(target)
@@ -94,8 +97,7 @@ def test_a_real_cluster_explains_mistyped_casts_and_its_dashboard(caplog):
         box = cluster.sandbox(owner.create_sandbox("box", Idle))
         box.cast("Idel", "hello")
         box.send("idle", "hello")
-        while not all(f"{name!r}. Did you mean 'Idle'?" in caplog.text for name in ("Idel", "idle")):
-            cluster.sleep(0.02)
+        wait_until(lambda: all(f"{name!r}. Did you mean 'Idle'?" in caplog.text for name in ("Idel", "idle")))
         assert owner.dashboard is None
     assert "sl.dashboard(cluster)" in caplog.text
 
