@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any, Protocol, TypeVar
 
 from superlearner._util.call_mode import HasMode, Mode, awaitable_if_async
-from superlearner._util.sandbox_references import referent
+from superlearner.core.sandbox_references import referent
 from superlearner.arsenal import registry as registries
 from superlearner.arsenal.access import Caller
 from superlearner.arsenal.errors import InvalidParameters, NoOperation

@@ -22,7 +22,7 @@ from typing import Any, NoReturn
 from weakref import WeakKeyDictionary
 
 from superlearner._util.cpython_compat.event_loops import running_loop
-from superlearner._util.sandbox_references import Referent
+from superlearner.core.sandbox_references import Referent
 from superlearner.cluster.client.actor_future import ActorCalls, ActorFuture, blocking_calls
 from superlearner.cluster.client.dask_arguments import (
     HeldCalls,

@@ -9,7 +9,7 @@ from typing import Any, Concatenate, Self, cast
 
 from superlearner._util.call_mode import Async, HasMode, ModalMethod, Mode, P, awaitable_if_async
 from superlearner._util.durations import Duration, in_seconds
-from superlearner._util.sandbox_references import SandboxLike
+from superlearner.core.sandbox_references import SandboxLike
 from superlearner._util.signal_numbers import SIGKILL
 from superlearner.cluster.client.chaos_schedule import ScheduleRunner
 from superlearner.cluster.client.names import id_in

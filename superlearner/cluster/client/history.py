@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from superlearner._util.paths import local_path, state_dir
-from superlearner._util.sandbox_references import SandboxLike, sandbox_id
+from superlearner.core.sandbox_references import SandboxLike, sandbox_id
 from superlearner.cluster.client.names import warn_of_unknown
 from superlearner.cluster.storage.journal import read_changes, read_journal, read_recent_start, read_samples
 from superlearner.core.event_kinds import KINDS, validate_kind

@@ -14,7 +14,7 @@ from superlearner import setting
 from superlearner._util.call_mode import Async, Blocking, HasMode, Mode, awaitable_if_async
 from superlearner._util.durations import Duration, in_seconds, wait_seconds
 from superlearner._util.node_names import GREEK
-from superlearner._util.sandbox_references import Referent, SandboxLike
+from superlearner.core.sandbox_references import Referent, SandboxLike
 from superlearner._util.signatures import shows
 from superlearner.cluster.client import new_actor, sandbox_options, validation
 from superlearner.cluster.client.actor import Actor

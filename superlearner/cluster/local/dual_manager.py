@@ -10,7 +10,7 @@ from distributed import Client, Security
 
 from superlearner import setting
 from superlearner._util.call_mode import Mode, awaitable_if_async
-from superlearner._util.sandbox_references import SandboxLike
+from superlearner.core.sandbox_references import SandboxLike
 from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.names import id_in
 from superlearner.cluster.client.session import Session

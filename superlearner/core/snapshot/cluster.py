@@ -13,7 +13,7 @@ from typing import Any
 
 from superlearner._util.fast_dataclass import changed
 from superlearner._util.immutable import immutable
-from superlearner._util.sandbox_references import SandboxLike, sandbox_id
+from superlearner.core.sandbox_references import SandboxLike, sandbox_id
 from superlearner.core.health.alerts import Alert
 from superlearner.core.health.findings import Finding, finding
 from superlearner.core.health.scores import ClusterScore

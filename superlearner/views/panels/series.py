@@ -13,7 +13,7 @@ from typing import Any
 import ipywidgets
 
 from superlearner._util.durations import Duration, in_seconds
-from superlearner._util.sandbox_references import SandboxLike, sandbox_id
+from superlearner.core.sandbox_references import SandboxLike, sandbox_id
 from superlearner.cluster.client.history import History
 from superlearner.cluster.client.manager import Sandbox, handle_of
 from superlearner.core.health.samples import KEPT, CompactSample, expand_sample
