@@ -1,4 +1,5 @@
 // Renders figures that Bokeh serialised in Python, and fills their named models with data from the kernel.
+import { legendItem, sharedEntries } from "./legend.js";
 
 /** @typedef {any} Model A BokehJS or widget model; neither library's types are installed. */
 /** @typedef {Record<string, Record<string, any>>} Properties Property values by model name. */
@@ -127,6 +128,7 @@ class Figure {
     this.highlighted = -1;
     this.dragging = false;
     this.isDark = false;
+    this.sharesLegend = false;
     this.dispose = () => {};
   }
 
@@ -140,7 +142,7 @@ class Figure {
     if (template + theme === this.loaded) return;
     const doc = Bokeh.require("document").Document.from_json(JSON.parse(template));
     const [plot] = doc.roots();
-    Object.assign(this, { plot, view: null, loaded: template + theme, properties: {} });
+    Object.assign(this, { plot, view: null, loaded: template + theme, properties: {}, sharesLegend: false });
     this.named = new Map([...plot.references()].map((model) => [model.name, model]));
     plot.on_event("tap", (/** @type {Model} */ event) => this.onTap(event));
     if (!this.named.has("cursor")) return;
@@ -202,8 +204,11 @@ class Figure {
     this.named.get("x_axis")?.ticker.setv({ desired_num_ticks: 2 });
   }
 
-  /** Wrap the legend to the width of the figure. */
-  fitLegend() {
+  /**
+   * Wrap the legend to the width of the figure.
+   * @param {boolean} isShared Hides it, unless the user has added an item to those of the lines and the bands.
+   */
+  fitLegend(isShared) {
     const sources = this.properties.band_legend?.visible ? ["entries", "bands"] : ["entries"];
     const labels = new Set(sources.flatMap((name) => this.properties[name]?.data.label ?? []));
     const widths = [...labels].map((label) => 36 + 6 * label.length).sort((a, b) => b - a);
@@ -214,6 +219,8 @@ class Figure {
     });
     const legend = this.plot.below.find((/** @type {Model} */ model) => model.type === "Legend");
     legend?.setv({ ncols: Math.max(1, fitting.length) });
+    if (isShared !== this.sharesLegend) legend?.setv({ visible: !isShared || legend.items.length > 2 });
+    this.sharesLegend = isShared;
   }
 
   /**
@@ -305,7 +312,8 @@ function render({ model, el }) {
   const grid = Object.assign(document.createElement("div"), { className: "sl-plots" });
   const note = Object.assign(document.createElement("p"), { textContent: "Loading charts…" });
   const status = Object.assign(document.createElement("p"), { role: "status" });
-  root.append(grid, note, status);
+  const legend = Object.assign(document.createElement("div"), { className: "sl-legend" });
+  root.append(grid, legend, note, status);
   el.append(root);
 
   /** @type {Figure[]} */
@@ -356,13 +364,17 @@ function render({ model, el }) {
       figures.push(figure);
       grid.append(figure.element);
     }
+    const shared = featured
+      ? sharedEntries(content.map((plot) => crop(plot, zoom ?? linked).properties))
+      : null;
+    legend.replaceChildren(...(shared ?? []).map(legendItem));
     for (const [index, plot] of content.entries()) {
       const figure = /** @type {Figure} */ (figures[index]);
       if (!style.color) return; // detached meanwhile
       figure.load(Bokeh, templates[plot.template], style.color + style.backgroundColor);
       await figure.fill(figure.named.has("cursor") ? crop(plot, zoom ?? linked) : plot);
       if (slot) figure.compact();
-      figure.fitLegend();
+      figure.fitLegend(Boolean(shared));
       figure.paint(style);
       figure.showCursor(time);
       await figure.embed(Bokeh);

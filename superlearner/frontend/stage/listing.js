@@ -1,7 +1,7 @@
 // Decides which sandboxes a node lists, and whether they are folded to one line each.
 import { part } from "./patch.js";
 import { arrivingCard, oldCard, sandboxCard, stoppedProcesses, symptom } from "./sandboxes.js";
-import { inOrder, labelOf, processesOf, shows } from "./state.js";
+import { entry, inOrder, labelOf, processesOf, shows } from "./state.js";
 import { sandboxStatus } from "./words.js";
 
 /** @import { Optional } from "./patch.js" */
@@ -31,6 +31,7 @@ function mustShow(frame, id) {
 
 /** @type {(frame: Frame, id: string) => number} */
 function openHeight({ state }, id) {
+  if (entry(state.sandboxes, id)?.actor) return CARD + PROCESS;
   const rows = processesOf(state, id).filter(
     ({ row }) => row.type !== "supervisor" || shows(state, "supervisors"),
   );

@@ -29,9 +29,10 @@ function load({ samples, now }, name) {
 }
 
 /** @type {(frame: Frame, node: string) => Part[]} */
-function checkpoints({ state, followed, several, now, recorded }, node) {
+function checkpoints({ state, followed, several, chosen, selected, now, recorded }, node) {
   if (!shows(state, "checkpoints")) return [];
-  return followed.flatMap((id) => {
+  const labelled = several && chosen !== undefined ? followed.filter((id) => id === selected) : followed;
+  return labelled.flatMap((id) => {
     const { saved, restored } = state.sandboxes[id];
     const held = saved?.find(({ nodes }) => nodes.includes(node));
     if (!held) return [];

@@ -40,6 +40,13 @@ export function processTree(frame, id) {
   return roots.flatMap(draw);
 }
 
+/** What an actor's card shows instead of a tree. @type {(frame: Frame, id: string) => Part[]} */
+export function actorState(frame, id) {
+  return processesOf(frame.state, id)
+    .filter(({ row }) => row.type !== "supervisor")
+    .map((branch) => process(frame, id, branch));
+}
+
 /** @type {(branch: Branch) => string[]} */
 const keysFrom = ({ key, children }) => [key, ...children.flatMap(keysFrom)];
 
@@ -77,6 +84,7 @@ function cells(frame, leaves) {
 /** @type {(frame: Frame, id: string, branch: Branch, ties?: Optional) => Part} */
 function process(frame, id, branch, ties) {
   const { name, status, value, was, type, strategy, restarts, mailbox } = branch.row;
+  const { actor } = frame.state.sandboxes[id];
   const isAlive = status === "up" || status === "suspended";
   const prediction = PREDICTIONS[entry(entry(frame.marks, id), name) ?? ""];
   const remark = joined([
@@ -85,13 +93,15 @@ function process(frame, id, branch, ties) {
     entry(frame.state.notes, branch.key),
     isAlive && restarts && `↻ ${restarts}`,
     isAlive && was && was !== value && `was ${was}`,
-    mailbox && `${mailbox} queued`,
+    mailbox && !(actor && frame.samples) && `${mailbox} queued`, // its card has the sampled length
   ]);
   const last = status !== "starting" && (value ?? was);
   const shown = isAlive ? value : last && `was ${last}`;
   const content = [part("name", name), caption("value", shown)];
   return part("process", [
-    shaped(frame, branch, type === "supervisor" ? "supervisor" : "pill", content, prediction?.[1]),
+    actor
+      ? caption("value", shown)
+      : shaped(frame, branch, type === "supervisor" ? "supervisor" : "pill", content, prediction?.[1]),
     ties,
     caption(status === "died" ? "remark alarm" : "remark", remark),
     caption("remark yours", prediction?.join(" ")),

@@ -1,6 +1,6 @@
 // The cards of sandboxes: open with their processes, folded to one line with their traffic, or as an outline.
 import { caption, part, selectable } from "./patch.js";
-import { processTree } from "./processes.js";
+import { actorState, processTree } from "./processes.js";
 import { entry, labelOf, metric, processesOf, shows, whyOf } from "./state.js";
 import { duration, FATES, joined, rounded, sandboxStatus } from "./words.js";
 
@@ -9,23 +9,30 @@ import { duration, FATES, joined, rounded, sandboxStatus } from "./words.js";
 
 /** The share of one core from which a sandbox shows its CPU use, as in `cluster.bottlenecks`. */
 const HOT = 0.7;
-/** The length from which a queue is trouble, as in `superlearner.views.text.summary`. */
+/** The length of a queue, and the seconds without a reply, from which a card states them. */
 const LONG_QUEUE = 20;
+const LONG_WAIT = 5;
 /** The calls per second that fill a traffic bar. Its scale is logarithmic, so it need not change with the load. */
 const FULL_BAR = 1000;
 const FAILED = ["stuck", "ended", "gone", "failed", "lost"];
 
-/** What the metrics or the alerts say is wrong. @type {(frame: Frame, id: string) => string} */
-export function symptom(frame, id) {
+/** The most notable fact in the latest sample, which need not be a problem. @type {(frame: Frame, id: string) => string} */
+function fact(frame, id) {
   const errors = metric(frame, id, "errors");
-  if (errors) return `✕ ${rounded(errors)} errors/s`;
+  if (errors) return `${rounded(errors)} errors/s`;
   const queue = metric(frame, id, "queue") ?? 0;
-  if (queue >= LONG_QUEUE) return `▲ ${queue} queued`;
+  if (queue >= LONG_QUEUE) return `${queue} queued`;
   const cpu = metric(frame, id, "cpu") ?? 0;
   if (cpu >= HOT) return `CPU ${Math.round(cpu * 100)} %`;
-  const waited = entry(frame.state.callers, id)?.waited;
-  if (waited && frame.flagged.has(id)) return `▲ no reply for ${duration(waited)}`;
-  return frame.flagged.get(id) ?? "";
+  const waited = entry(frame.state.callers, id)?.waited ?? 0;
+  return waited >= LONG_WAIT ? `a call waits for ${duration(waited)}` : "";
+}
+
+/** That fact, marked only if a problem or an alert names the sandbox. @type {(frame: Frame, id: string) => string} */
+export function symptom(frame, id) {
+  const stated = fact(frame, id);
+  const flag = frame.flagged.get(id);
+  return flag && stated ? `▲ ${stated}` : (flag ?? stated);
 }
 
 /** What a folded card would hide. @type {(frame: Frame, id: string) => string} */
@@ -66,11 +73,16 @@ export function sandboxCard(frame, id, isFolded) {
   const { status, epoch, restored } = sandbox;
   const name = labelOf(state, id);
   const word = sandboxStatus(sandbox);
-  const trouble = word ? "" : symptom(frame, id) || (isFolded ? stoppedProcesses(frame, id) : "");
-  const isAlarming = trouble || sandbox.crashing || sandbox.frozen || FAILED.includes(status);
+  const stopped = isFolded ? stoppedProcesses(frame, id) : "";
+  const trouble = word ? "" : symptom(frame, id) || stopped;
+  const isFlagged = !word && (frame.flagged.has(id) || stopped);
+  const isAlarming = isFlagged || sandbox.crashing || sandbox.frozen || FAILED.includes(status);
   const why = whyOf(sandbox);
   const note = entry(state.notes, id);
-  const label = joined([`sandbox ${name}`, word || status, why, trouble, `epoch ${epoch}`], ", ");
+  const label = joined(
+    [`sandbox ${name}`, word || status, why, trouble, `epoch ${epoch}`, sandbox.actor && values(frame, id)],
+    ", ",
+  );
   const title = part(
     joined(["thing card-title", status, chosen === id && "chosen"], " "),
     [
@@ -79,10 +91,11 @@ export function sandboxCard(frame, id, isFolded) {
       ...(word || trouble ? [] : traffic(frame, id, isFolded)),
       isFolded ? !frame.samples && caption("remark", note ?? values(frame, id)) : epochOf(frame, epoch),
       why && part("remark why", why, { title: why }),
+      ...(sandbox.actor && !isFolded ? actorState(frame, id) : []),
     ],
     { ...selectable(chosen, id, label), "data-status": status, "data-epoch": epoch },
   );
-  const isSelected = chosen === id || (isFolded && frame.selected === id);
+  const isSelected = chosen === id || ((isFolded || sandbox.actor) && frame.selected === id);
   const classes = joined(
     ["sandbox", status, isAlarming && "troubled", isSelected && "selected", sandbox.frozen && "frozen"],
     " ",
@@ -92,7 +105,7 @@ export function sandboxCard(frame, id, isFolded) {
     `${classes} open`,
     [
       title,
-      ...processTree(frame, id),
+      ...(sandbox.actor ? [] : processTree(frame, id)),
       caption("remark", state.nodes[sandbox.node ?? ""]?.unheard && "as last reported"),
       shows(state, "checkpoints") &&
         caption(`remark restored ${restored?.at ? "yours" : "alarm"}`, restored?.text),

@@ -1,4 +1,5 @@
 // Reads and updates the stage's data. Nothing here touches the page.
+import { shortNames } from "../shared/names.js";
 
 /** @import { Branch, ProcessRow, State, View } from "./types.js" */
 
@@ -42,8 +43,13 @@ export const shows = (state, layer) => state.layers?.includes(layer) ?? true;
  */
 export const entry = (table, name) => (table && Object.hasOwn(table, name) ? table[name] : undefined);
 
-/** @type {(state: State, id: string) => string} */
-export const labelOf = (state, id) => entry(state.labels, id) ?? id;
+/** A generated name is shortened, unless it could then be mistaken. @type {(state: State, id: string) => string} */
+export function labelOf(state, id) {
+  const label = entry(state.labels, id) ?? id;
+  const short = shortNames(label);
+  const isRival = (/** @type {string} */ other) => other !== id && other.startsWith(short);
+  return short === label || Object.keys(state.sandboxes).some(isRival) ? label : short;
+}
 
 /** @type {(view: View, id: string, name: keyof typeof SANDBOX_METRICS) => number | null} */
 export const metric = ({ samples, now }, id, name) =>

@@ -26,6 +26,8 @@ export interface SandboxRow {
   why?: string;
   frozen?: boolean;
   crashing?: boolean;
+  /** Whether it holds only an actor, which is drawn without its tree. */
+  actor?: boolean;
   /** Of a migration in progress. */
   phase?: string;
   source?: string;

@@ -136,10 +136,12 @@ def reach(state: Row) -> str:
 
 
 def checkpoint_marks(state: Row, node: str, now: float) -> Iterator[str]:
-    """Yield a line for each checkpoint that a node holds."""
+    """Yield a line for each checkpoint that a node holds; if one of several can be selected, only for that one."""
     if not shows(state, "checkpoints"):
         return
     for id, sandbox in followed(state).items():
+        if len(state["sandboxes"]) > 1 and state.get("selected", id).partition("/")[0] != id:
+            continue
         for saved in sandbox.get("saved", ()):
             if node in saved["nodes"]:
                 whose = f"{label(state, id)} " if len(state["sandboxes"]) > 1 else ""

@@ -20,6 +20,7 @@ from superlearner.core.info import NodeInfo, ProcessInfo, SandboxInfo
 from superlearner.core.link_faults import SCHEDULER, cut_off, frozen
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.trees import Tree
+from superlearner.sandbox.host.actor_messages import PROCESS as ACTOR_PROCESS
 from superlearner.views.stage import captions
 from superlearner.views.stage.checkpoints import replicas, restore
 from superlearner.views.stage.network import cut_links, faulty_links, sides
@@ -159,6 +160,8 @@ def _sandbox(
     if (old := recent.aftermath.left.get(row.id)) and (old.node, old.epoch) == (row.node, row.epoch):
         status = "gone"  # its node has just been lost, and it has no other yet
     fields: dict[str, Any] = {"node": row.node, "epoch": row.epoch, "status": status}
+    if _is_actor(snapshot.tree_rows.get(row.id, {})):
+        fields["actor"] = True
     if row.restarts:
         fields["restarts"] = row.restarts
     if row.move is not None:
@@ -175,6 +178,13 @@ def _sandbox(
     if row.reason is not None and row.status not in {"running", "migrating"}:
         fields["why"] = str(row.reason)
     return fields
+
+
+def _is_actor(tree: Tree) -> bool:
+    """Return whether a tree is only an actor, below the supervisor that every actor gets and that restarts nothing."""
+    if len(tree) != 2 or () not in tree or tree[()].max_restarts != 0:
+        return False
+    return any(process.name == ACTOR_PROCESS for process in tree.values())
 
 
 def _arrival(event: Event, snapshot: ClusterSnapshot) -> dict[str, Any]:
@@ -289,7 +299,9 @@ def trees(state: Mapping[str, Any]) -> dict[str, list[tuple[int, dict[str, Any]]
             process = state["processes"][child]
             if note := captions.note(state, child):
                 process = process | {"note": note}
-            shown = process.get("type") != "supervisor" or captions.shows(state, "supervisors")
+            is_actor = state["sandboxes"][child.partition("/")[0]].get("actor")
+            has_supervisors = captions.shows(state, "supervisors") and not is_actor
+            shown = process.get("type") != "supervisor" or has_supervisors
             if shown:
                 yield depth, process
             yield from walk(child, depth + shown)

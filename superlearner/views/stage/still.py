@@ -8,6 +8,7 @@ True
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from html import escape
 from itertools import accumulate
@@ -283,6 +284,19 @@ def _tree(processes: Processes, x: int, y: int, width: int) -> Iterator[str]:
         yield _process(process, left, top, x + width - 8 - left)
 
 
+def _fit(label: str, width: int) -> str:
+    """Truncate a label, but not within a number, which would then read as another.
+
+    >>> _fit("sold=148, left=2", 8), _fit("sold=148, left=2", 12)
+    ('sold=…', 'sold=148, l…')
+    """
+    if len(label) <= width:
+        return label
+    numbers = re.finditer(r"-?\d+(?:[.,]\d+|e[+-]?\d+)*", label)
+    end = next((one.start() for one in numbers if one.start() < width - 1 <= one.end()), width - 1)
+    return shorten(label, end + 1)
+
+
 def _process(process: Mapping[str, Any], x: int, y: int, room: int) -> str:
     up = process["status"] == "up"
     supervisor = process.get("type") == "supervisor"
@@ -296,7 +310,7 @@ def _process(process: Mapping[str, Any], x: int, y: int, room: int) -> str:
         f"<g><title>{escape(process.get('description', label))}</title>"
         f'<rect x="{x}" y="{y}" width="{width}" height="22" rx="{2 if supervisor else 11}" '
         f'fill="#fff" stroke="{_INK if up else _LINE}"{dashes}/>'
-        f"{_text(x + 11, y + 15, shorten(label, (width - 17) // _CHAR_WIDTH), fill=_INK if up else _SOFT)}</g>"
+        f"{_text(x + 11, y + 15, _fit(label, (width - 17) // _CHAR_WIDTH), fill=_INK if up else _SOFT)}</g>"
     )
 
 
