@@ -22,7 +22,7 @@ from superlearner.arsenal.json_output import to_json
 from superlearner.arsenal.operation import Operation
 from superlearner.arsenal.pipeline import run_operation
 from superlearner.arsenal.reference.openapi import API_ROOT, JSON
-from superlearner.errors import SuperlearnerError
+from superlearner.errors import ClusterSilent, SuperlearnerError
 
 #: Maximum bytes of a refused body that are still read, so that the client can read the response.
 MAX_DISCARDED = 16 * 2**20
@@ -293,6 +293,8 @@ class Operations(BaseHandler):
             cluster = await self.context.connection.cluster()
             result = await run_operation(operation, cluster, given, self.current_caller, confirm=confirm)
             self._succeed(operation, result)
+        except ClusterSilent as error:  # the connection stays: open pages and streams share it
+            self.fail(error, operation.errors)
         except CLOSED_ERRORS as error:
             if cluster is not None:
                 await self.context.connection.lost(cluster)

@@ -65,6 +65,8 @@ class Events(BaseHandler):
             if since is not None:
                 try:
                     earlier = await cluster.events(since, kind, sandbox)
+                except ClusterSilent:
+                    raise  # the connection stays: open pages and streams share it
                 except CLOSED_ERRORS:
                     await self.context.connection.lost(cluster)
                     raise
