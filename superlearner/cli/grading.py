@@ -270,7 +270,7 @@ def _report(lesson: Lesson, path: Path, one: Grade, *, quiet: bool) -> None:
     from superlearner.teaching.learner.progress import Progress
 
     if not quiet:
-        echo(f"{one.feedback}\n".encode(errors="replace"))
+        echo(f"{one.feedback}\n", utf8=True)
     try:
         if one.judged and _is_plain_file(path):  # a folder or an archive is somebody else's work
             Progress().checked(lesson.name, one.id, one.outcome, mistake=one.mistake)
