@@ -29,7 +29,7 @@ def quick_to_send(of: type[T]) -> type[T]:
     return of
 
 
-def changed(value: T, **changes: Any) -> T:
+def changed(value: T, /, **changes: Any) -> T:
     """Like `dataclasses.replace`, but without calling ``__init__``.
 
     >>> from superlearner.core.info import LeaseInfo
@@ -39,7 +39,7 @@ def changed(value: T, **changes: Any) -> T:
     return copy_as(type(value), value, **changes)
 
 
-def copy_as(of: type[T], value: object, **changes: Any) -> T:
+def copy_as(of: type[T], value: object, /, **changes: Any) -> T:
     """Copy `value` into the class `of`, which has all its fields; `changes` supplies the rest."""
     made = object.__new__(of)
     read, setters = _access(cast("Any", type(value)))
