@@ -9,13 +9,13 @@ from functools import partial
 from typing import Any, Protocol, TypeVar
 
 from superlearner._util.call_mode import HasMode, Mode, awaitable_if_async
-from superlearner.core.sandbox_references import referent
 from superlearner.arsenal import registry as registries
 from superlearner.arsenal.access import Caller
 from superlearner.arsenal.errors import InvalidParameters, NoOperation
 from superlearner.arsenal.operation import AwaitedCluster, Operation
 from superlearner.arsenal.pipeline import run_operation
 from superlearner.arsenal.remote_operations import OperationTable, answer, to_offer
+from superlearner.core.sandbox_references import referent
 
 T = TypeVar("T")
 

@@ -31,6 +31,7 @@ KINDS = frozenset(
         *("slow_call", "sandbox_overloaded", "messages_dropped"),
         *("checkpoint_stored", "checkpoint_written", "checkpoint_complete", "checkpoint_incomplete"),
         *("checkpoint_failed", "checkpoint_delayed", "checkpoint_refused", "checkpoint_downloading"),
+        "long_method",
         *("stale_checkpoint", "state_on_self", "state_at_risk", "state_safe", "state_lost", "sandbox_reset"),
         "class_mismatch",
         # Processes

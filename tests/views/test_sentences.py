@@ -186,6 +186,10 @@ CASES = {
         Event("state_at_risk", sandbox="shop", reason="its checkpoint is overdue"),
         "The state of shop is at risk (its checkpoint is overdue).",
     ),
+    "long_method": (
+        Event("long_method", sandbox="trainer", detail={"method": "run"}),
+        "trainer cannot be saved until run() returns.",
+    ),
     "checkpoint_delayed": (
         Event("checkpoint_delayed", sandbox="shop", reason="a method is still running"),
         "The checkpoint of shop is delayed (a method is still running).",

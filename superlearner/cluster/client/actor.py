@@ -22,7 +22,6 @@ from typing import Any, NoReturn
 from weakref import WeakKeyDictionary
 
 from superlearner._util.cpython_compat.event_loops import running_loop
-from superlearner.core.sandbox_references import Referent
 from superlearner.cluster.client.actor_future import ActorCalls, ActorFuture, blocking_calls
 from superlearner.cluster.client.dask_arguments import (
     HeldCalls,
@@ -30,6 +29,7 @@ from superlearner.cluster.client.dask_arguments import (
     results_of,
     with_results,
 )
+from superlearner.core.sandbox_references import Referent
 from superlearner.errors import CallsItself, MessageTooLarge, SuperlearnerError
 from superlearner.otp.lowlevel import current
 from superlearner.sandbox.host.actor import PROCESS, ActorClass, ActorServer, Invoke, MethodResult, Read

@@ -9,7 +9,6 @@ from typing import Any, Concatenate, Self, cast
 
 from superlearner._util.call_mode import Async, HasMode, ModalMethod, Mode, P, awaitable_if_async
 from superlearner._util.durations import Duration, in_seconds
-from superlearner.core.sandbox_references import SandboxLike
 from superlearner._util.signal_numbers import SIGKILL
 from superlearner.cluster.client.chaos_schedule import ScheduleRunner
 from superlearner.cluster.client.names import id_in
@@ -18,6 +17,7 @@ from superlearner.cluster.client.session import Session
 from superlearner.cluster.client.validation import check_names, split_target
 from superlearner.core.fault_kinds import FAULTS, Step, bind, check_arguments, unavailable, with_seconds
 from superlearner.core.link_faults import FaultRecord
+from superlearner.core.sandbox_references import SandboxLike
 from superlearner.errors import InvalidSpec, NoConnection, SuperlearnerError, Unsupported
 
 

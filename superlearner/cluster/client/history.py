@@ -9,12 +9,12 @@ from pathlib import Path
 from typing import Any
 
 from superlearner._util.paths import local_path, state_dir
-from superlearner.core.sandbox_references import SandboxLike, sandbox_id
 from superlearner.cluster.client.names import warn_of_unknown
 from superlearner.cluster.storage.journal import read_changes, read_journal, read_recent_start, read_samples
 from superlearner.core.event_kinds import KINDS, validate_kind
 from superlearner.core.health.samples import expand_sample
 from superlearner.core.history import Event
+from superlearner.core.sandbox_references import SandboxLike, sandbox_id
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.legacy_journal import rows_for
 from superlearner.core.snapshot.rows import EventWithRows, with_rows

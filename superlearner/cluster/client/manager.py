@@ -14,7 +14,6 @@ from superlearner import setting
 from superlearner._util.call_mode import Async, Blocking, HasMode, Mode, awaitable_if_async
 from superlearner._util.durations import Duration, in_seconds, wait_seconds
 from superlearner._util.node_names import GREEK
-from superlearner.core.sandbox_references import Referent, SandboxLike
 from superlearner._util.signatures import shows
 from superlearner.cluster.client import new_actor, sandbox_options, validation
 from superlearner.cluster.client.actor import Actor
@@ -48,6 +47,7 @@ from superlearner.core.info import (
     SandboxStatus,
 )
 from superlearner.core.message_reports import TRACED
+from superlearner.core.sandbox_references import Referent, SandboxLike
 from superlearner.core.scheduling.rebalance import Suggestion
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.spec import GroupSpec, Resources, validate_id
@@ -408,7 +408,7 @@ class Manager(HasMode[Mode]):
         - a state cannot be pickled, or would not load;
         - a GenServer keeps data on ``self`` instead of in its state;
         - the state directory cannot be written or synced;
-        - changes are unsaved for 10 s, or five times the checkpoint interval if that is longer;
+        - the changes of finished calls are unsaved for 10 s, or five times the checkpoint interval if that is longer;
         - a thread or task survives a reload.
 
         ``lost_state`` fires when:

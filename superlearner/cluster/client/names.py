@@ -7,10 +7,10 @@ from collections.abc import Collection
 from typing import Any
 
 from superlearner._util.running_cell import CellLogger
-from superlearner.core.sandbox_references import referent
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.client.validation import check_names
 from superlearner.cluster.wire.addresses import location
+from superlearner.core.sandbox_references import referent
 from superlearner.errors import InvalidSpec, did_you_mean
 
 logger = CellLogger(__name__)

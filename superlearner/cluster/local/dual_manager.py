@@ -10,7 +10,6 @@ from distributed import Client, Security
 
 from superlearner import setting
 from superlearner._util.call_mode import Mode, awaitable_if_async
-from superlearner.core.sandbox_references import SandboxLike
 from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.names import id_in
 from superlearner.cluster.client.session import Session
@@ -23,6 +22,7 @@ from superlearner.cluster.local.transport import LocalTransport
 from superlearner.cluster.storage.connection_file import ConnectionInfo, SchedulerAddress, find_connection
 from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.core.info import Migration
+from superlearner.core.sandbox_references import SandboxLike
 from superlearner.errors import ClusterNotFound, InvalidSpec
 
 #: The ways to specify a cluster.

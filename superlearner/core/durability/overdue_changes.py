@@ -7,6 +7,11 @@ INTERVALS = 5
 MINIMUM = 10.0
 
 
+def overdue_after(every: float | None) -> float:
+    """Return the seconds after which changes are overdue, given the checkpoint interval."""
+    return max(MINIMUM, INTERVALS * (every or 0))
+
+
 class OverdueChanges:
     """Tracks the age of the oldest change that is in no stored checkpoint.
 
@@ -17,7 +22,7 @@ class OverdueChanges:
     """
 
     def __init__(self, every: float | None) -> None:
-        self._limit = max(MINIMUM, INTERVALS * (every or 0))
+        self._limit = overdue_after(every)
         self._since: float | None = None
         self._cause = ""
         self._reported = False

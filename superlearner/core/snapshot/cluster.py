@@ -13,7 +13,6 @@ from typing import Any
 
 from superlearner._util.fast_dataclass import changed
 from superlearner._util.immutable import immutable
-from superlearner.core.sandbox_references import SandboxLike, sandbox_id
 from superlearner.core.health.alerts import Alert
 from superlearner.core.health.findings import Finding, finding
 from superlearner.core.health.scores import ClusterScore
@@ -28,6 +27,7 @@ from superlearner.core.info import (
     SandboxInfo,
 )
 from superlearner.core.link_faults import FaultRecord
+from superlearner.core.sandbox_references import SandboxLike, sandbox_id
 from superlearner.core.scheduling.lease import safe_expiry
 from superlearner.core.scheduling.quorum import can_decide
 from superlearner.core.snapshot import trees

@@ -40,6 +40,7 @@ from superlearner.otp.lowlevel import (
     class_identity,
     converted_object,
     current,
+    find_definition,
     is_read_only,
     this_process,
     timed_out,
@@ -280,7 +281,7 @@ class ActorServer(ClassHost):
         if isinstance(state, _Unmade):
             return state
         if not inspect.isclass(cls):
-            raise TypeError(f"{cls.__name__} is a factory function; reload the actor with a class instead")
+            cls = _class_made_by(cls, type(state))
         if self._concurrent is not None and not await self._concurrent.drained(_DRAIN_TIMEOUT):
             raise TimeoutError(f"calls of {self._concurrent.describe()} are still running; retry after them")
         check_hooks(cls)
@@ -589,6 +590,18 @@ class ActorServer(ClassHost):
 
 
 _actor_thread = threading.local()
+
+
+def _class_made_by(factory: Any, old: type) -> type:
+    """Return the new class of an object that a function has made, which a reload does not call again."""
+    name = old.__module__, old.__qualname__
+    reload = class_identity.registry().reload
+    definitions = {} if reload is None else reload.definitions or {}
+    is_imported = find_definition(name) is old
+    new = definitions.get(name, old if is_imported else None)
+    if not isinstance(new, type):
+        raise TypeError(f"{factory.__name__} is a factory function; reload the actor with a class instead")
+    return new
 
 
 def _this_server() -> ServerProcess:

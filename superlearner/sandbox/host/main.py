@@ -93,6 +93,7 @@ from superlearner.sandbox.host.event_sender import EventSender
 from superlearner.sandbox.host.halting import Halting
 from superlearner.sandbox.host.held_actors import held_actors
 from superlearner.sandbox.host.inspector import Inspector
+from superlearner.sandbox.host.long_methods import LongMethods
 from superlearner.sandbox.host.message_reporter import MessageReporter, trace_for
 from superlearner.sandbox.host.response_encoder import ResponseEncoder
 from superlearner.sandbox.host.state_losses import actor_of, check_restore, report_dropped, report_reset
@@ -201,6 +202,8 @@ def _show_blocking(host: Host, directory: str, _number: int, frame: FrameType | 
         )
     elif (blocking := blocking_at(frame)) is not None:
         write_output(f"This sandbox does not respond until {blocking} returns:\n{blocking.stack}")
+        if host.long_methods is not None and (warning := host.long_methods.blocked()):
+            write_output(warning)
 
 
 def _on_loop_error(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
@@ -254,6 +257,7 @@ class Host:
         #: None until the tree has started.
         self._trees: TreeReports | None = None
         self._checkpointer: Checkpointer
+        self.long_methods: LongMethods | None = None
         self._halting: Halting
         #: The message count at the last ping.
         self._seen = 0
@@ -422,6 +426,8 @@ class Host:
             self._kernel.send(target, message)
 
     def _pong(self, mark: Any) -> None:
+        if self.long_methods is not None:
+            self.long_methods.sample()
         if self._trees is not None and self._rt.handled != self._seen:
             self._trees.schedule_states()  # caused by internal messages or timers
             self._seen = self._rt.handled
@@ -505,6 +511,7 @@ class Host:
 
     def _attach(self, config: dict[str, Any], once_calls: OnceCalls, encoder: ResponseEncoder) -> None:
         kernel = self._kernel
+        self.long_methods = LongMethods(kernel, config["every"])
         self._checkpointer = Checkpointer(kernel, once_calls, config, self._stream, self.write)
         if config.get("traced_for") and not config["traced"]:
             trace_for(kernel, config["traced_for"])

@@ -13,11 +13,11 @@ from typing import Any
 import ipywidgets
 
 from superlearner._util.durations import Duration, in_seconds
-from superlearner.core.sandbox_references import SandboxLike, sandbox_id
 from superlearner.cluster.client.history import History
 from superlearner.cluster.client.manager import Sandbox, handle_of
 from superlearner.core.health.samples import KEPT, CompactSample, expand_sample
 from superlearner.core.history import Event
+from superlearner.core.sandbox_references import SandboxLike, sandbox_id
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import InvalidSpec
 from superlearner.views.charts.chart import Chart

@@ -1,0 +1,72 @@
+"""Reports an actor's method that runs for so long that a crash would undo much of its work.
+
+It samples at the node's pings, so calls do no work for it. It raises no alert: no caller has been told that those
+changes took effect, and the method may only be waiting.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+
+from superlearner.core.durability.overdue_changes import overdue_after
+from superlearner.otp.lowlevel import Kernel, ServerProcess, is_read_only
+from superlearner.sandbox.host.actor import ActorServer
+
+_ADVICE = (
+    "Split the work into shorter calls, for example by ending each step with sl.call_later(0, self.step). If the "
+    "method changes nothing, mark it with @sl.read_only."
+)
+
+
+class LongMethods:
+    """Watches the actor of one host, if it has one; `every` is its checkpoint interval."""
+
+    def __init__(self, kernel: Kernel, every: float | None) -> None:
+        self._kernel = kernel
+        self._limit = overdue_after(every)
+        #: When each running call was first seen.
+        self._since: dict[Hashable, float] = {}
+        self._reported: set[str] = set()
+
+    def sample(self) -> None:
+        """Record an event for each method that exceeds the limit for the first time."""
+        now = self._kernel.loop.time()
+        running = self._unreported()
+        self._since = {call: self._since.get(call, now) for call in running}
+        for call, method in running.items():
+            if now - self._since[call] >= self._limit and method not in self._reported:
+                self._reported.add(method)
+                detail = {"method": method, "advice": _ADVICE}
+                self._kernel.record("long_method", reason=_reason(method), detail=detail)
+
+    def blocked(self) -> str:
+        """Return the warning as lines of output, for a method that blocks the event loop and so prevents `sample`."""
+        methods = set(self._unreported().values())
+        self._reported |= methods
+        return "".join(f"{_reason(method)}. {_ADVICE}\n" for method in sorted(methods))
+
+    def _unreported(self) -> dict[Hashable, str]:
+        """Return the methods that may be changing the object while they prevent a checkpoint, by call."""
+        if not self._kernel.in_place:
+            return {}
+        for process in self._kernel.processes.values():
+            if isinstance(process, ServerProcess) and isinstance(process.server, ActorServer):
+                calls: dict[Hashable, str] = {
+                    (name, began): name for name, began in process.server.concurrent_calls().values()
+                }
+                return {
+                    call: name
+                    for call, name in (calls or {process.handled: process.current or ""}).items()
+                    if name not in self._reported and _may_change(type(process.state), name)
+                }
+        return {}
+
+
+def _may_change(cls: type, name: str) -> bool:
+    """Return whether a name is a method that may change the object. Hooks run again after a crash."""
+    method = getattr(cls, name, None)
+    return callable(method) and not name.startswith("__") and not is_read_only(method)
+
+
+def _reason(method: str) -> str:
+    return f"{method}() is still running, and what it changes is not saved until it returns, so a crash would undo it"
