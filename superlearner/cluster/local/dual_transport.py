@@ -253,13 +253,9 @@ class DualTransport:
             remote = LOCAL if spec.node == LOCAL else await self._ready_cluster()
             if isinstance(remote, ClusterTransport):
                 try:
-                    made = await remote.ask("create", spec=spec, checkpoint=checkpoint)
+                    return await remote.ask("create", spec=spec, checkpoint=checkpoint)
                 except NoQuorum as error:
                     return await self._create_locally(spec, checkpoint, error.what())
-                # Otherwise the next reconnect would destroy this sandbox as the leftover of a failed promotion.
-                if self._local.plane.unfinished_moves.get(spec.id) == "here":
-                    self._local.plane.mark_move(spec.id, None)
-                return made
             why = "its spec names this node" if spec.node == LOCAL else remote
             return await self._create_locally(spec, checkpoint, why)
         finally:

@@ -82,7 +82,8 @@ class LocalPlane(ControlDriver):
         certain = []
         for kept in directory.load_sandboxes():
             self.node.load(kept.spec)
-            if self.unfinished_moves.get(kept.spec.id) == "open":
+            move = self.unfinished_moves.get(kept.spec.id)
+            if move is not None and move.state == "open":
                 self.undecided[kept.spec.id] = kept
                 reason = "it was migrating into a cluster, and only the cluster knows whether the migration completed"
                 self.not_restored(kept.spec.id, reason)
@@ -91,14 +92,14 @@ class LocalPlane(ControlDriver):
         self.restore_sandboxes(certain, directory.load_groups())
         self.report_unreadable(directory)
 
-    def mark_move(self, sandbox: str, state: UnfinishedMove | None) -> None:
+    def mark_move(self, sandbox: str, move: UnfinishedMove | None) -> None:
         """Store the state of a sandbox's unfinished promotion; None marks it finished."""
-        if state is None:
+        if move is None:
             self.unfinished_moves.pop(sandbox, None)
         else:
-            self.unfinished_moves[sandbox] = state
-        if self._directory is not None and (state or self._directory.folder(sandbox).exists()):
-            self._directory.mark_move(sandbox, state)
+            self.unfinished_moves[sandbox] = move
+        if self._directory is not None and (move or self._directory.folder(sandbox).exists()):
+            self._directory.mark_move(sandbox, move)
 
     def resolve_move(self, sandbox: str, *, start: bool) -> None:
         """Start a sandbox whose promotion is resolved, or delete it if it runs in the cluster."""

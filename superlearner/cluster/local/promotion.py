@@ -7,6 +7,8 @@ confirms that it runs there, the local sandbox stays the owner and continues aft
 from __future__ import annotations
 
 import asyncio
+import uuid
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
@@ -15,6 +17,7 @@ from superlearner._util.running_cell import CellLogger
 from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.local.transport import LocalTransport
 from superlearner.cluster.node.commands import InstanceGone
+from superlearner.cluster.storage.state_dir import UnfinishedMove
 from superlearner.core.control.records import SandboxRecord
 from superlearner.core.history import Event
 from superlearner.core.info import Migration, SandboxInfo
@@ -23,6 +26,24 @@ from superlearner.errors import CheckpointFailed, MoveFailed, NoSandbox, Superle
 logger = CellLogger(__name__)
 #: Timeout in seconds for undoing a failed creation in the cluster.
 UNDO_TIMEOUT = 10.0
+#: The label of a promoted sandbox, whose value is the promotion's token.
+PROMOTION = "superlearner-promotion"
+
+
+async def has_copy(remote: ClusterTransport, sandbox: str, token: str) -> bool:
+    """Return whether the cluster has the sandbox that a promotion created, and not just one with the same id."""
+    try:
+        info: SandboxInfo = await remote.ask("sandbox", sandbox=sandbox)
+    except NoSandbox:
+        return False
+    return not token or info.labels.get(PROMOTION) == token
+
+
+async def destroy_copy(remote: ClusterTransport, sandbox: str, token: str) -> None:
+    """Destroy the sandbox that a failed promotion has left in the cluster, if there is one."""
+    if await has_copy(remote, sandbox, token):
+        with suppress(NoSandbox):
+            await remote.ask("destroy", sandbox=sandbox)
 
 
 class Promotion:
@@ -33,6 +54,7 @@ class Promotion:
         self._remote = remote
         self._sandbox = sandbox
         self._node = node
+        self._token = uuid.uuid4().hex
 
     async def run(self) -> Migration:
         """Migrate the sandbox; the cluster then serves it, and `leave` must remove the local one.
@@ -57,7 +79,7 @@ class Promotion:
         rested = plane.now()
         try:
             # From here until `leave`, a crash of this process leaves ownership undecided.
-            plane.mark_move(self._sandbox, "open")
+            plane.mark_move(self._sandbox, UnfinishedMove("open", self._token))
             made = await self._create(record)
         except BaseException as error:
             certain = await asyncio.shield(self._undo(record, error))
@@ -96,8 +118,9 @@ class Promotion:
     async def _create(self, record: SandboxRecord) -> SandboxInfo:
         plane = self._local.plane
         newest = plane.node.checkpoints.newest(self._sandbox)[0]
+        labels = {**record.spec.labels, PROMOTION: self._token}
         # Its group is local, so it joins the cluster without one.
-        spec = replace(record.spec, node=self._node, group=None)
+        spec = replace(record.spec, node=self._node, group=None, labels=labels)
         async with asyncio.timeout(setting.get("move-timeout") + spec.start_timeout):
             made: SandboxInfo = await self._remote.ask("create", spec=spec, checkpoint=newest)
             await self._store_there()
@@ -126,15 +149,13 @@ class Promotion:
             await self._instance(record, "resume")
         except InstanceGone:  # it has exited; its successor serves requests
             logger.info("superlearner: %s exited while it was quiesced", self._sandbox)
-        self._local.plane.mark_move(self._sandbox, None if certain else "here")
+        self._local.plane.mark_move(self._sandbox, None if certain else UnfinishedMove("here", self._token))
         return certain
 
     async def _destroy_there(self) -> bool:
         try:
             async with asyncio.timeout(UNDO_TIMEOUT):
-                await self._remote.ask("destroy", sandbox=self._sandbox)
-        except NoSandbox:
-            return True
+                await destroy_copy(self._remote, self._sandbox, self._token)
         except (SuperlearnerError, TimeoutError):
             return False
         return True

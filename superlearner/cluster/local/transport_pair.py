@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from collections.abc import Awaitable, Callable
 
 from superlearner import setting
 from superlearner.cluster.client.event_handlers import EventHandlers
 from superlearner.cluster.client.sandbox_output import SandboxOutput
 from superlearner.cluster.client.transport import ClusterTransport
+from superlearner.cluster.local.promotion import destroy_copy, has_copy
 from superlearner.cluster.local.transport import LocalTransport
 from superlearner.cluster.storage.connection_file import ConnectionInfo, SchedulerAddress
 from superlearner.core.history import Event, EventLog
 from superlearner.core.snapshot.rows import without_rows
-from superlearner.errors import ClusterClosed, ClusterNotFound, NoConnection, NoSandbox
+from superlearner.errors import ClusterClosed, ClusterNotFound, NoConnection
 
 #: Seconds after a failed connection in which monitoring requests do not try again.
 RETRY_DELAY = 5.0
@@ -124,16 +124,14 @@ class TransportPair:
     async def _resolve_unfinished_moves(self, transport: ClusterTransport) -> None:
         """Decide where the sandboxes run whose promotion was interrupted."""
         plane = self.local.plane
-        for sandbox, state in list(plane.unfinished_moves.items()):
+        for sandbox, move in list(plane.unfinished_moves.items()):
             if sandbox in self.promotions:
                 continue
-            if state == "here":
-                with contextlib.suppress(NoSandbox):
-                    await transport.ask("destroy", sandbox=sandbox)
+            if move.state == "here":
+                await destroy_copy(transport, sandbox, move.token)
                 plane.mark_move(sandbox, None)
             elif sandbox in plane.undecided:
-                there = {info.id for info in await transport.ask("sandboxes")}
-                plane.resolve_move(sandbox, start=sandbox not in there)
+                plane.resolve_move(sandbox, start=not await has_copy(transport, sandbox, move.token))
 
     def _on_cluster_event(self, event: Event) -> None:
         if event.seq > self._last_cluster_seq:

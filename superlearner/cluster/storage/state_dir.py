@@ -28,7 +28,7 @@ import pickle
 import socket
 import uuid
 from pathlib import Path
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from superlearner._util.os_compat.file_io import delete_folder, when_free
 from superlearner._util.os_compat.file_locks import FileLock
@@ -52,9 +52,15 @@ _MOVING = "moving"
 _RUNNING = "running"
 _CLUSTER_ID = "cluster-id"
 
-#: The state of an unfinished promotion. ``open``: only the cluster knows where the sandbox is. ``here``: the local
-#: sandbox has served requests since, so any copy in the cluster must be destroyed.
-UnfinishedMove = Literal["open", "here"]
+
+class UnfinishedMove(NamedTuple):
+    """A promotion whose outcome is unknown."""
+
+    #: ``open``: only the cluster knows where the sandbox is. ``here``: the local sandbox has served requests since, so
+    #: any copy in the cluster must be destroyed.
+    state: Literal["open", "here"]
+    #: Distinguishes that copy from a namesake. Empty if the file is unreadable, or from release 0.6.0 or earlier.
+    token: str = ""
 
 
 class StateDirectory:
@@ -252,24 +258,26 @@ class StateDirectory:
         for folder in (self._sandboxes, self._groups, self._set_aside):
             delete_folder(folder)
 
-    def mark_move(self, sandbox: str, state: UnfinishedMove | None) -> None:
+    def mark_move(self, sandbox: str, move: UnfinishedMove | None) -> None:
         """Store the state of a sandbox's unfinished promotion; None marks it finished."""
         path = self.folder(sandbox) / _MOVING
-        if state is None:
+        if move is None:
             self._files.remove(path)
         else:
-            self._files.write(path, state.encode())
+            self._files.write(path, f"{move.state} {move.token}".encode())
 
     def unfinished_moves(self) -> dict[str, UnfinishedMove]:
         """Return the unfinished promotions, by sandbox; an unreadable file counts as ``open``."""
         found: dict[str, UnfinishedMove] = {}
         for folder in self.folders():
             try:
-                found[id_of(folder.name)] = "here" if read_newest(folder / _MOVING) == b"here" else "open"
+                content = read_newest(folder / _MOVING).decode()
             except FileNotFoundError:
                 continue
             except SuperlearnerError:
-                found[id_of(folder.name)] = "open"
+                content = "open"
+            state, _, token = content.partition(" ")
+            found[id_of(folder.name)] = UnfinishedMove("here" if state == "here" else "open", token)
         return found
 
     def forget(self, sandbox: str, epoch: int | None) -> None:

@@ -12,7 +12,7 @@ from superlearner.cluster.control.registry_files import RegistryFiles
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.cluster.storage.file_format import read_file, sealed, unsealed, write_file
 from superlearner.cluster.storage.staged_files import read_newest, recover, stages
-from superlearner.cluster.storage.state_dir import StateDirectory
+from superlearner.cluster.storage.state_dir import StateDirectory, UnfinishedMove
 from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.durability.checkpoints import DamagedCheckpoint, UnreadableCheckpoint
 from superlearner.core.durability.set_aside import SetAside
@@ -219,8 +219,8 @@ def test_a_failed_write_of_new_segments_costs_none_that_are_needed_again(files):
 def test_an_unfinished_promotion_is_found_among_other_sandboxes(next_run):
     with next_run() as directory:
         directory.save_sandbox(SavedSandbox(SandboxSpec("hall"), epoch=1))
-        directory.mark_move("shop", "open")
-    assert directory.unfinished_moves() == {"shop": "open"}
+        directory.mark_move("shop", UnfinishedMove("open"))
+    assert directory.unfinished_moves() == {"shop": UnfinishedMove("open")}
 
 
 def test_a_cleared_directory_restores_nothing(next_run):
@@ -252,12 +252,12 @@ def test_a_retry_writes_the_newest_spec_and_revives_nothing(next_run, failing, d
 
 
 def test_a_damaged_record_of_a_promotion_leaves_the_decision_to_the_cluster(next_run):
-    for state in ("open", None, "here"):
+    for state in (UnfinishedMove("open", "a1"), None, UnfinishedMove("here", "b2")):
         with next_run() as directory:
             directory.mark_move("shop", state)
         assert directory.unfinished_moves().get("shop") == state
     flip_last_bit(directory.folder("shop") / "moving")
-    assert directory.unfinished_moves() == {"shop": "open"}
+    assert directory.unfinished_moves() == {"shop": UnfinishedMove("open")}
 
 
 @pytest.mark.parametrize(("torn", "expected"), [(0, b"newest"), (1, b"newer"), (2, b"synced")])

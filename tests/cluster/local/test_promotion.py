@@ -11,7 +11,9 @@ from superlearner._util.signal_numbers import SIGKILL
 from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.local import transport_pair
 from superlearner.cluster.local.dual_manager import DualSession
-from superlearner.cluster.storage.state_dir import StateDirectory
+from superlearner.cluster.local.promotion import PROMOTION
+from superlearner.cluster.storage.state_dir import StateDirectory, UnfinishedMove
+from superlearner.core.spec import SandboxSpec
 from superlearner.errors import CheckpointFailed
 from tests.support.cluster.apps import Counter, shop
 from tests.support.cluster.replica_kit import until
@@ -47,6 +49,8 @@ class Remote(ClusterTransport):
             del self.sandboxes[sandbox]
         if verb in self.after and (response := await self.after[verb]()):
             return response
+        if verb == "sandbox":
+            return self.sandboxes[sandbox][0]
         listed = [SimpleNamespace(id=id) for id in self.sandboxes]
         info = SimpleNamespace(quorum=True, node="alpha", epoch=2)
         return {"events": [], "alerts": [], "checkpoint": {}, "sandboxes": listed}.get(verb, info)
@@ -105,7 +109,7 @@ def test_the_cluster_gets_the_final_checkpoint_while_a_crash_would_leave_it_the_
     spec, checkpoint = remote.sandboxes[fresh]
     assert spec.node == "beta"
     assert checkpoint.seq > earlier["seq"]
-    assert marks == [{fresh: "open"}]
+    assert marks == [{fresh: UnfinishedMove("open", spec.labels[PROMOTION])}]
     assert fresh not in directory.ids()
 
 
@@ -159,16 +163,15 @@ def test_a_copy_that_is_left_is_destroyed_once(manager, remote, directory, fresh
     leave_copy(manager, remote, fresh)
     reconnect(manager, remote)
     assert fresh not in remote.sandboxes
-    remote.sandboxes[fresh] = "of another client"
+    remote.sandboxes[fresh] = SandboxSpec(fresh), None
     reconnect(manager, remote)
     assert fresh in remote.sandboxes
 
 
 def test_a_namesake_is_not_taken_for_a_copy_that_is_left(manager, remote, fresh):
     sandbox = counted_once(manager, fresh)
-    remote.unreachable |= {"create", "destroy"}
-    with pytest.raises(sl.MoveFailed):
-        manager.promote(fresh)
+    leave_copy(manager, remote, fresh)
+    remote.after.clear()
     remote.unreachable.clear()
     sandbox.stop()
     manager.create_sandbox(fresh, shop())
@@ -176,23 +179,47 @@ def test_a_namesake_is_not_taken_for_a_copy_that_is_left(manager, remote, fresh)
     assert fresh in remote.sandboxes
 
 
+def test_a_reconnect_spares_the_namesake_of_another_client(manager, remote, directory, fresh):
+    counted_once(manager, fresh)
+    leave_copy(manager, remote, fresh)
+    remote.sandboxes[fresh] = SandboxSpec(fresh), None
+    reconnect(manager, remote)
+    assert fresh in remote.sandboxes
+    assert directory.unfinished_moves() == {}
+
+
+def test_a_lost_refusal_spares_the_namesake_of_another_client(manager, remote, fresh):
+    async def lose_the_race():
+        remote.sandboxes[fresh] = SandboxSpec(fresh), None
+        raise CUT
+
+    counted_once(manager, fresh)
+    remote.after["create"] = lose_the_race
+    with pytest.raises(sl.MoveFailed):
+        manager.promote(fresh)
+    assert fresh in remote.sandboxes
+
+
 def test_the_next_run_keeps_the_copy_that_may_have_served_requests(remote, tmp_path):
     with sl.DualSandboxManager(state_dir=tmp_path) as manager:
-        for id in ("resumed", "arrived", "stayed"):
+        for id in ("resumed", "arrived", "older", "stayed", "taken"):
             counted_once(manager, id)
         leave_copy(manager, remote, "resumed")
     directory = StateDirectory(tmp_path)
-    for id in ("arrived", "stayed"):
-        directory.mark_move(id, "open")
+    for id in ("arrived", "stayed", "taken"):
+        directory.mark_move(id, UnfinishedMove("open", "ours"))
+    directory._files.write(directory.folder("older") / "moving", b"open")  # as release 0.6.0 wrote it
     directory.close()
-    remote.sandboxes["arrived"] = "promoted before the crash"
+    remote.sandboxes["arrived"] = SandboxSpec("arrived", labels={PROMOTION: "ours"}), None
+    remote.sandboxes["taken"] = SandboxSpec("taken", labels={PROMOTION: "theirs"}), None
+    remote.sandboxes["older"] = SandboxSpec("older"), None
     remote.unreachable.clear()
 
     with sl.DualSandboxManager(state_dir=tmp_path) as manager:
-        assert directory.ids() == ["resumed", "stayed"]
+        assert directory.ids() == ["resumed", "stayed", "taken"]
         assert directory.unfinished_moves() == {}
         assert remote.sandboxes.keys() & {"resumed", "arrived"} == {"arrived"}
-        assert [manager.call(f"{id}/counter", "value", 60) for id in directory.ids()] == [1, 1]
+        assert [manager.call(f"{id}/counter", "value", 60) for id in directory.ids()] == [1, 1, 1]
 
 
 class Locks(Counter):
