@@ -9,7 +9,7 @@ import sys
 import time
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 
@@ -189,36 +189,55 @@ def _unsaved() -> list[str]:
     return [alert.summary for alert in known if alert.rule == "unsaved_state"]
 
 
-def _stop(connection: ConnectionInfo, *, keep: bool) -> dict[str, float | None]:
-    """Stop a cluster; return the age of each kept state that was not stored at the stop, or None if none exists."""
-    from superlearner.cluster.local.launch import stop_daemon
-    from superlearner.cluster.storage.state_dir import StateDirectory
+class _Missing(NamedTuple):
+    """What the state directory lacks after a stop, by sandbox."""
 
+    #: The age of a state that was not stored at the stop; None if there is none.
+    older: dict[str, float | None]
+    #: What the newest state lacks.
+    incomplete: dict[str, str]
+    #: The warning about a failed final checkpoint, or about dropped messages.
+    losses: dict[str, str]
+
+
+def _stop(connection: ConnectionInfo, *, keep: bool) -> _Missing:
+    """Stop a cluster; return what it should have kept, but has not."""
+    from superlearner.cluster.local.launch import stop_daemon
+
+    sandboxes = _stored(connection)
     began = time.time()
     stop_daemon(connection, keep=keep)
-    if not (keep and connection.state):
-        return {}
-    # The last checkpoint is missing if the sandbox is down, or too large for a busy machine to save in time.
-    directory = StateDirectory(connection.state)
-    stored = {id: directory.stored_at(id) for id in _restorable(connection.state)}
-    return {id: None if at is None else began - at for id, at in stored.items() if at is None or at < began}
+    return _missing(connection.state, sandboxes, began) if keep and connection.state else _Missing({}, {}, {})
 
 
-def _incomplete(connection: ConnectionInfo, sandboxes: list[str]) -> dict[str, str]:
-    """Return what the newest states of a stopped cluster lack, by sandbox."""
+def _missing(state: str, sandboxes: list[str], began: float) -> _Missing:
     from superlearner.cluster.storage.connection_file import journal_path
     from superlearner.cluster.storage.journal import read_newest_run
+    from superlearner.cluster.storage.state_dir import StateDirectory
     from superlearner.core.health.alert_rules import STATE_KINDS, UnsavedStates
+    from superlearner.core.health.close_losses import LOSS_KINDS, losses_at_close
 
-    known = UnsavedStates()
-    if connection.state is not None:
-        with suppress(SuperlearnerError):  # without a journal this is not known
-            for event in read_newest_run(Path(connection.state).with_name(journal_path().name), STATE_KINDS):
-                known.note(event)
-    return {id: lacks for id in sandboxes if (lacks := known.of(id)) is not None}
+    events = []
+    with suppress(SuperlearnerError):  # without a journal, only the ages are known
+        events = list(
+            read_newest_run(Path(state).with_name(journal_path().name), {*STATE_KINDS, *LOSS_KINDS})
+        )
+    risks = UnsavedStates()
+    for event in events:
+        risks.note(event)
+    # The last checkpoint is missing if the sandbox is down, or too large for a busy machine to save in time.
+    directory = StateDirectory(state)
+    stored = {id: directory.stored_at(id) for id in _restorable(state)}
+    return _Missing(
+        older={
+            id: None if at is None else began - at for id, at in stored.items() if at is None or at < began
+        },
+        incomplete={id: lacks for id in sandboxes if (lacks := risks.of(id)) is not None},
+        losses=losses_at_close(event for event in events if event.at >= began and event.sandbox in stored),
+    )
 
 
-def _kept(connection: ConnectionInfo, sandboxes: list[str], older: dict[str, float | None]) -> list[str]:
+def _kept(connection: ConnectionInfo, sandboxes: list[str], missing: _Missing) -> list[str]:
     """Return the lines that list the kept sandboxes, and those whose state is outdated or incomplete."""
     lost = unreadable(connection.state)
     sandboxes = [id for id in sandboxes if id not in lost]
@@ -228,8 +247,9 @@ def _kept(connection: ConnectionInfo, sandboxes: list[str], older: dict[str, flo
     return [
         *lines,
         f"{_named(sandboxes)}: kept; the next start restores them.",
-        *(f"  {line}" for line in state_ages(older, "stop")),
-        *(f"  {id}: not fully saved: {lacks}" for id, lacks in _incomplete(connection, sandboxes).items()),
+        *(f"  {line}" for line in state_ages(missing.older, "stop")),
+        *(f"  {id}: not fully saved: {lacks}" for id, lacks in missing.incomplete.items()),
+        *(f"  {warning}" for warning in missing.losses.values()),
     ]
 
 
@@ -269,19 +289,24 @@ def stop(*, keep: bool, yes: bool, as_json: bool) -> None:
         if not click.confirm(what):
             echo("Nothing was stopped.")
             return
-    older = _stop(connection, keep=keep)
+    missing = _stop(connection, keep=keep)
     if as_json:
         fate: dict[str, Any] = {"deleted": sandboxes}
         if keep:
-            lacks = _incomplete(connection, sandboxes)
             lost = unreadable(connection.state)
             kept = [id for id in sandboxes if id not in lost]
-            fate = {"kept": kept, "not_kept": lost, "before_stop": older, "not_whole": lacks}
+            fate = {
+                "kept": kept,
+                "not_kept": lost,
+                "before_stop": missing.older,
+                "not_whole": missing.incomplete,
+                "losses": missing.losses,
+            }
         print_json(described(connection) | {"stopped": True} | fate)
         return
     echo(f"The cluster (process {connection.pid}) has stopped.")
     if keep:
-        for line in _kept(connection, sandboxes, older):
+        for line in _kept(connection, sandboxes, missing):
             echo(line)
     elif sandboxes:
         echo(f"{_named(sandboxes)}: deleted, with all checkpoints.")

@@ -19,17 +19,6 @@ logger = CellLogger(__name__)
 _LOST = "lost_state"
 
 
-def warn_dropped_at_close(sandbox: str, count: int) -> None:
-    """Warn about messages that closing left unhandled; by then, no session receives events."""
-    logger.warning(
-        "superlearner: sandbox %r was closed before it had handled %d of its casts, sends and timer messages. "
-        "Unhandled messages are dropped. If they matter, stop their senders and timers before closing, then call the "
-        "receiving process to wait for it.",
-        sandbox,
-        count,
-    )
-
-
 class StateWarnings:
     """Logs the events behind the alerts ``lost_state`` and ``unsaved_state``: every loss, and each risk once."""
 

@@ -9,7 +9,6 @@ from typing import Any
 
 from superlearner import setting
 from superlearner._util.running_cell import CellLogger
-from superlearner.cluster.client.state_warnings import warn_dropped_at_close
 from superlearner.cluster.dask_compat.helpers import CPU_COUNT, MEMORY_LIMIT
 from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
 from superlearner.cluster.node.commands import Commands
@@ -19,6 +18,7 @@ from superlearner.cluster.node.node import Node
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion
 from superlearner.core.durability.replies import Replication
+from superlearner.core.health.close_losses import losses_at_close
 from superlearner.core.history import Event
 from superlearner.core.spec import SandboxSpec, validate_labels
 from superlearner.errors import CheckpointFailed
@@ -83,7 +83,8 @@ class LocalNode(Node):
             self.undelivered.update(await self.message_router.close())
             if keep:
                 self.report_refusals()
-                _warn_about_losses(self._last_events)
+                for warning in losses_at_close(self._last_events).values():
+                    logger.warning("superlearner: %s", warning)
         if self.writer is not None:
             await self.writer.close()
         await self.fork_server.close()
@@ -123,14 +124,6 @@ class LocalNode(Node):
         for version in sorted(self.writer.files.others(spec.id, ())):
             if version.intact:
                 self.checkpoints.put(version, spec.checkpoint.keep)
-
-
-def _warn_about_losses(events: list[Event]) -> None:
-    for event in events:
-        if event.kind == "messages_dropped":
-            warn_dropped_at_close(str(event.sandbox), event.detail["dropped"])
-        elif event.detail.get("final"):
-            logger.warning("superlearner: sandbox %r was closed, but %s.", event.sandbox, event.reason)
 
 
 def _require_stored(sandbox: str, stored: dict[str, Any]) -> None:
