@@ -300,9 +300,41 @@ def test_running_group_restarts_as_a_whole():
     sim.restart_group("shop")
     sim.restart_group("shop")
     assert steps(sim) == [
+        *[("winddown", id) for id in IDS],
         *[("stop", id) for id in reversed(IDS)],
         *[("start", id) for id in IDS],
     ]
+    assert all(sim.answers[cause] for cause in sim.asked)
+
+
+def test_a_requested_restart_saves_the_members_once_all_have_wound_down():
+    sim = group()
+    sim.group("another")
+    sim.restart_group("shop")
+    for _ in IDS:
+        assert statuses(sim) == dict.fromkeys(IDS, "running")
+        sim.perform(0)
+        sim.deliver(0)
+    assert sim.orders == [StopInstance.match(sandbox="mail", keep=True)]
+
+
+def test_a_restart_after_a_crash_saves_no_member():
+    sim = group()
+    end(sim, "db")
+    assert StopInstance.match(sandbox="mail", keep=False) in sim.orders
+
+
+@pytest.mark.parametrize(
+    "interrupt", [lambda sim: sim.lose("beta"), lambda sim: sim.destroy("web")], ids=["lost", "destroyed"]
+)
+def test_a_restart_does_not_wait_for_a_member_that_is_gone(interrupt):
+    sim = group(members={"mail": {"restart": "transient"}})
+    end(sim, "mail", "normal")
+    sim.rest()
+    sim.restart_group("shop")
+    interrupt(sim)
+    sim.rest()
+    assert set(statuses(sim).values()) == {"running"}
     assert all(sim.answers[cause] for cause in sim.asked)
 
 

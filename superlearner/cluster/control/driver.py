@@ -60,6 +60,7 @@ from superlearner.core.control.instructions import (
     SetTimer,
     StartInstance,
     StopInstance,
+    WindDownInstance,
 )
 from superlearner.core.control.records import ControlPolicy, SandboxRecord
 from superlearner.core.durability.checkpoints import CheckpointVersion
@@ -495,6 +496,8 @@ class ControlDriver(Effects):
                         self.node_facts[logged.node]["reason"] = logged.reason
                 case StartInstance():
                     self._spawn(self._start(instruction), instruction.address)
+                case WindDownInstance():
+                    self._spawn(self._wind_down(instruction), instruction.address)
                 case StopInstance():
                     self._spawn(self._stop(instruction), instruction.address)
                 case RestartInstance():

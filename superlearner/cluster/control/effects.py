@@ -26,6 +26,7 @@ from superlearner.core.control.events import (
     InstanceRestarted,
     InstanceStartFailed,
     InstanceStopped,
+    InstanceWoundDown,
     Quiesced,
     QuiesceFailed,
     RegistryRestored,
@@ -40,6 +41,7 @@ from superlearner.core.control.instructions import (
     SetPeers,
     StartInstance,
     StopInstance,
+    WindDownInstance,
 )
 from superlearner.core.control.machine import ControlState
 from superlearner.core.control.records import ControlPolicy
@@ -354,12 +356,17 @@ class Effects:
         self.release(sandbox, epoch)
         self.handle(InstanceStartFailed(sandbox, node, epoch, reason, cause=cause, at=self.now()))
 
+    async def _wind_down(self, i: WindDownInstance) -> None:
+        with suppress(InstanceGone, SuperlearnerError):  # the stop that follows reports any loss
+            await self._retry_until_done(i, "wind_down")
+        self.handle(InstanceWoundDown(i.sandbox, i.epoch, cause=i.cause, at=self.now()))
+
     async def _stop(self, i: StopInstance) -> None:
         if (waiting := self._fencing.get((i.sandbox, i.epoch))) is not None:
             waiting.cancel()
         buffered = 0
         with suppress(InstanceGone, SuperlearnerError):  # a missing instance counts as stopped
-            buffered = (await self._retry_until_done(i, "stop", i.reason))["turned_away"]
+            buffered = (await self._retry_until_done(i, "stop", i.reason, i.keep))["turned_away"]
         self.release(i.sandbox, i.epoch)
         self.handle(InstanceStopped(i.sandbox, i.epoch, buffered, cause=i.cause, at=self.now()))
 

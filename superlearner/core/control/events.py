@@ -240,6 +240,14 @@ class InstanceStopped(ControlEvent):
 
 
 @immutable
+class InstanceWoundDown(ControlEvent):
+    """An instance has finished as much of its work as it can before it is stopped."""
+
+    sandbox: str
+    epoch: int
+
+
+@immutable
 class Quiesced(ControlEvent):
     """An instance accepts no more requests, and has stored this checkpoint.
 

@@ -103,6 +103,8 @@ class GroupStopCommand(NamedTuple):
     """The sandbox's group stops it, to restart it later or to give up."""
 
     reason: str
+    #: Whether it takes a final checkpoint: the restart was requested, and not caused by a failure.
+    keep: bool = False
 
 
 Fact: TypeAlias = (

@@ -87,6 +87,8 @@ class Group:
         self.starts: dict[str, None] = {}
         #: The member whose instances must be gone before the next action.
         self.awaiting_stop: str | None = None
+        #: The epochs of the members that are finishing their work before a requested restart.
+        self.winding_down: dict[str, int] = {}
         #: Numbers the successful starts.
         self.serial = 0
         #: The cause of the actions in progress.
@@ -173,6 +175,7 @@ class Group:
         self._reply_to_restarts(NoGroup(self.spec.id))
         self.inbox.clear()
         self.starts.clear()
+        self.winding_down.clear()
         self.awaiting_stop = None
         self.actions.clear()
         self.actions.extend(Remove(key) for key in reversed(self.members))
@@ -255,6 +258,7 @@ class Group:
         del self.members[id]
         self.save()
         self.starts.pop(id, None)
+        self.winding_down.pop(id, None)
         if self.awaiting_stop == id:
             self.awaiting_stop = None
         about_one = (decisions.StartChild, decisions.StopChild, decisions.Retry, Remove)
@@ -269,6 +273,9 @@ class Group:
 
     def step(self, event: ControlEvent) -> bool:
         """Execute the next action unless one is still in progress; return whether another may follow immediately."""
+        if any(self._is_owner(key, epoch) for key, epoch in self.winding_down.items()):
+            return False
+        self.winding_down.clear()
         if self.awaiting_stop is not None:
             entry = self._registry.entries.get(self.awaiting_stop)
             if entry is not None and entry.stopping:
@@ -292,11 +299,15 @@ class Group:
             return True
         return False if self.starts else self._on_idle(event)
 
+    def _is_owner(self, key: str, epoch: int) -> bool:
+        entry = self._registry.entries[key]
+        return entry.phase in OWNED and entry.record.epoch == epoch
+
     def _do(self, step: GroupAction, event: ControlEvent) -> None:
         entries = self._registry.entries
         match step:
             case decisions.StopChild(key):
-                stop = GroupStopCommand(f"group {self.spec.id!r} restarts")
+                stop = GroupStopCommand(f"group {self.spec.id!r} restarts", keep=self.stopping)
                 self._lifecycle.apply(entries[str(key)], stop, event)
                 self.awaiting_stop = str(key)
             case decisions.StartChild(key):
@@ -453,6 +464,12 @@ class Group:
             self._start_all(event)
         else:
             self.stopping = True
+            # All finish their work before the first one stops, since any member may need any other for that.
+            for key in self.members:
+                entry = self._registry.entries[key]
+                if entry.phase in OWNED:
+                    self.winding_down[key] = entry.record.epoch
+                    self._sandboxes.wind_down(entry, event)
             self.actions.extend(self.sup.handle(events.StopRequested("shutdown")))
 
     def _start_all(self, event: ControlEvent) -> None:

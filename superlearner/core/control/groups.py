@@ -10,6 +10,7 @@ from superlearner.core.control.events import (
     GroupCreateRequested,
     GroupDestroyRequested,
     GroupRestartRequested,
+    InstanceWoundDown,
 )
 from superlearner.core.control.group import Group
 from superlearner.core.control.instructions import Refuse, Reply
@@ -98,6 +99,13 @@ class Groups:
             self._outbox.add(Refuse(event.cause, refusal))  # stopped members could not restart
         else:
             group.restart(event)
+
+    def wound_down(self, event: InstanceWoundDown) -> None:
+        """Continue the restart that waits for this instance."""
+        for group in self.by_id.values():
+            if group.winding_down.get(event.sandbox) == event.epoch:
+                del group.winding_down[event.sandbox]
+                group.wake()
 
     # -- An earlier run --
 

@@ -7,6 +7,7 @@ instruction         always results in one of
 ==================  ===================================================================================
 `StartInstance`     `InstanceStarted`, `InstanceStartFailed`, or the node's `NodeLost`
 `StopInstance`      `InstanceStopped` (also when there was nothing to stop), or `NodeLost`
+`WindDownInstance`  `InstanceWoundDown` (also when it failed), or `NodeLost`
 `RestartInstance`   `InstanceRestarted`, `InstanceExited`, `InstanceStartFailed`, or `NodeLost`
 `QuiesceInstance`   `Quiesced`, `QuiesceFailed`, or `NodeLost`
 `ForgetNode`        `NodeForgotten`
@@ -127,6 +128,15 @@ class StopInstance(InstanceInstruction):
     """Stop an instance, even a starting one: gracefully, then by force. An absent one counts as stopped."""
 
     reason: str = "shutdown"
+    cause: str = ""
+    #: Whether it takes a final checkpoint first.
+    keep: bool = False
+
+
+@immutable
+class WindDownInstance(InstanceInstruction):
+    """Have an instance finish its work, but still serve the sandboxes that stop with it. `StopInstance` follows."""
+
     cause: str = ""
 
 

@@ -120,6 +120,7 @@ class ControlState:
             events.InstanceRestarted: reports.restarted,
             events.InstanceExited: reports.exited,
             events.InstanceStopped: reports.stopped,
+            events.InstanceWoundDown: groups.wound_down,
             events.Quiesced: reports.quiesced,
             events.QuiesceFailed: reports.quiesce_failed,
             events.CheckpointStored: reports.checkpoint_stored,

@@ -16,6 +16,7 @@ from superlearner.core.control.instructions import (
     SaveSandbox,
     StartInstance,
     StopInstance,
+    WindDownInstance,
 )
 from superlearner.core.control.nodes import ROWS, Nodes
 from superlearner.core.control.outbox import Outbox
@@ -140,19 +141,35 @@ class Sandboxes:
 
     # -- Stop --
 
+    def wind_down(self, entry: SandboxEntry, event: ControlEvent) -> None:
+        """Order the owner to finish its work; it stays the owner until `stop_owner`."""
+        record = entry.record
+        self._outbox.add(
+            WindDownInstance(entry.id, str(record.node), str(record.address), record.epoch, event.cause)
+        )
+
     def stop_instance(
-        self, entry: SandboxEntry, epoch: int, node: str, event: ControlEvent, reason: str
+        self,
+        entry: SandboxEntry,
+        epoch: int,
+        node: str,
+        event: ControlEvent,
+        reason: str,
+        *,
+        keep: bool = False,
     ) -> None:
         """Order an instance to stop, unless its node is lost; `SandboxEntry.stopping` tracks it until it is gone."""
         record = self._nodes.records.get(node)
         if record is not None and epoch not in entry.stopping:
             entry.stopping[epoch] = node
             self._registry.by_stop.add(node, (entry.id, epoch))
-            self._outbox.add(StopInstance(entry.id, node, record.address, epoch, reason, event.cause))
+            self._outbox.add(StopInstance(entry.id, node, record.address, epoch, reason, event.cause, keep))
 
-    def stop_owner(self, entry: SandboxEntry, event: ControlEvent, reason: str) -> None:
+    def stop_owner(
+        self, entry: SandboxEntry, event: ControlEvent, reason: str, *, keep: bool = False
+    ) -> None:
         """Order the instance that owns the sandbox to stop."""
-        self.stop_instance(entry, entry.record.epoch, str(entry.record.node), event, reason)
+        self.stop_instance(entry, entry.record.epoch, str(entry.record.node), event, reason, keep=keep)
 
     def leave_node(self, entry: SandboxEntry, reason: Any, phase: Phase = "waiting") -> None:
         """Remove a sandbox from its node: its owner has exited, was lost, or was ordered to stop."""

@@ -244,7 +244,7 @@ class Lifecycle:
         """Stop the instance; its group decides when it restarts."""
         node = str(entry.record.node)
         self._outbox.record("sandbox_exited", event, entry, reason=fact.reason, detail={"gave_up": False})
-        self._sandboxes.stop_owner(entry, event, fact.reason)
+        self._sandboxes.stop_owner(entry, event, fact.reason, keep=fact.keep)
         self._sandboxes.leave_node(entry, fact.reason, "held")
         entry.prefer = node
 

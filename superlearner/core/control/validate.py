@@ -159,7 +159,7 @@ def _check_group(registry: Registry, group: Group) -> Iterator[str]:
     phases = {id: registry.entries[id].phase for id in group.members if id in registry.entries}
     if missing := set(group.members) - set(phases):
         yield f"has unknown members: {missing}"
-    if (group.actions or group.inbox) and not group.awaiting_stop and not group.starts:
+    if (group.actions or group.inbox) and not (group.awaiting_stop or group.starts or group.winding_down):
         yield "has pending work, but is idle"
     if wrong := [id for id in group.starts if phases.get(id) != "starting"]:
         yield f"waits for starts that are not in progress: {wrong}"

@@ -24,6 +24,7 @@ from superlearner.core.control.events import (
     InstanceStarted,
     InstanceStartFailed,
     InstanceStopped,
+    InstanceWoundDown,
     MigrationRequested,
     NodeJoined,
     NodeLost,
@@ -53,6 +54,7 @@ from superlearner.core.control.instructions import (
     SetTimer,
     StartInstance,
     StopInstance,
+    WindDownInstance,
 )
 from superlearner.core.control.machine import ControlState
 from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
@@ -157,7 +159,7 @@ class Driver:
                 self.orders.append(instruction)
             case AbandonNode() | GrantLease() | Rejoin():
                 pass  # nothing is in flight to a node here
-            case StopInstance() | RestartInstance() | QuiesceInstance():
+            case StopInstance() | RestartInstance() | QuiesceInstance() | WindDownInstance():
                 self.orders.append(instruction)
             case _:
                 raise AssertionError(instruction)
@@ -261,6 +263,12 @@ class Driver:
                         if not (isinstance(o, StartInstance) and (o.spec.id, o.epoch) == key)
                     ]
                 self.reports.append(InstanceStopped(*key, **common))
+            case WindDownInstance():
+                if (
+                    living := self.instances.get((order.sandbox, order.epoch))
+                ) and living.status == "serving":
+                    living.status = "wound down"
+                self.reports.append(InstanceWoundDown(order.sandbox, order.epoch, **common))
             case RestartInstance() if (order.sandbox, order.epoch) in self.instances:
                 living = self.instances[order.sandbox, order.epoch]
                 if well and living.status != "ended":

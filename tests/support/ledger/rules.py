@@ -151,7 +151,7 @@ class FromClient(Account):
         yield "undead", [number for number in self.applied if self.must_be_removed(number)]
         failed = self.with_outcome("refused", "unknown")
         has_id = self.stream.verb == "once" or (self.box.kind in ACTORS and self.box.durable)
-        if has_id and not self.rewinds and "reopen" not in self.run.plan.verbs:
+        if has_id and not (self.rewinds or self.run.group_failed or "reopen" in self.run.plan.verbs):
             yield "retry", failed
         if self.is_lossless:
             yield "lossless", failed + self.lost("ok")

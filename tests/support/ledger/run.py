@@ -12,7 +12,7 @@ from typing import NamedTuple
 from unittest import mock
 
 import superlearner as sl
-from superlearner.errors import DurabilityWarning, SuperlearnerError
+from superlearner.errors import DurabilityWarning, GroupFailed, SuperlearnerError
 from superlearner.testing import VirtualCluster
 from tests.support.ledger.books import application, outcome_of
 from tests.support.ledger.deployments import Simulated
@@ -90,6 +90,7 @@ class Run:
         self.broken = []
         #: The sandboxes that a kill may have hit.
         self.crashed = set()
+        self.group_failed = False
         self.rewinds = defaultdict(list)
         #: The releases of each sandbox's code; None if the outcome of a reload is unknown.
         self.releases = {name: [0] for name in self.boxes}
@@ -248,7 +249,7 @@ class Run:
             case "promote":
                 await cluster.promote(op.box)
             case "restart_group":
-                await cluster.restart_group("all")
+                await self.restart_group(cluster)
             case "rebalance":
                 await cluster.rebalance(dry_run=False)
             case "add_node":
@@ -271,6 +272,16 @@ class Run:
             case "recreate":
                 async with self._busy[op.box], self._busy["existence"]:
                     await self.recreate(self.clients[op.client], self.boxes[op.box])
+
+    async def restart_group(self, cluster):
+        try:
+            await cluster.restart_group("all")
+        except GroupFailed:
+            if self.crashed:  # a member could not start, so follow the error's advice
+                self.group_failed = True
+                await asyncio.sleep(10)
+                await cluster.restart_group("all")
+            raise
 
     async def reopen(self):
         async with self._busy["existence"]:

@@ -1,0 +1,67 @@
+"""Planned operations break no rule of the ledger; see `tests.support.ledger`."""
+
+import pytest
+
+from tests.support.ledger.deployments import DEPLOYMENTS
+from tests.support.ledger.plans import Box, Op, Plan, Stream, generate, shrink
+from tests.support.ledger.rules import violations
+from tests.support.ledger.run import play
+
+pytestmark = pytest.mark.timeout(600)
+REAL = [name for name in DEPLOYMENTS if name != "simulated"]
+
+
+def assert_no_violation(run):
+    assert not violations(run), "\n".join([str(run.plan), *run.history])
+
+
+@pytest.mark.parametrize(
+    ("deployment", "seed"),
+    [
+        *(("simulated", seed) for seed in range(1, 5)),
+        *(pytest.param(name, 2, marks=pytest.mark.slow) for name in ("local", "manager")),
+        *(pytest.param("simulated", seed, marks=pytest.mark.full) for seed in range(5, 200)),
+        *(pytest.param(name, seed, marks=pytest.mark.full) for name in REAL for seed in range(5, 9)),
+    ],
+)
+def test_a_generated_plan_breaks_no_rule(deployment, seed):
+    kind = DEPLOYMENTS[deployment]
+    assert_no_violation(play(generate(seed, kind.verbs, kind.crashes), kind))
+
+
+RELAY = Plan(
+    seed=0,
+    boxes=(Box("a", "sync_server", 0, 0), Box("b", "sync_server", 1, 0)),
+    streams=(Stream(0, "a", "call", 3, 0.01, "unawaited", "b/back"),),
+    ops=(Op(0.01, 0, "migrate", "a"),),
+    calm=True,
+)
+
+
+@pytest.fixture(scope="module")
+def relayed():
+    return play(RELAY)
+
+
+@pytest.mark.parametrize(
+    ("book", "numbers", "reported", "rules"),
+    [
+        ("a/front", [0, 1, 2], 0, set()),
+        ("a/front", [0, 1], 0, {"lost-call", "lossless", "phantom"}),
+        ("a/front", [0, 1, 1, 2], 0, {"twice"}),
+        ("b/back", [0, 1, 1, 2], 0, {"resent"}),
+        ("b/back", [0, 2, 1], 0, {"order"}),
+        ("b/back", [0, 1], 0, {"lost-cast", "lossless"}),
+        ("b/back", [0, 1], 1, {"lossless"}),
+        ("b/back", [0, 1, 2], 1, {"false-loss"}),
+    ],
+)
+def test_the_rules_detect_a_falsified_book(relayed, monkeypatch, book, numbers, reported, rules):
+    monkeypatch.setitem(relayed.books, book, (0, [(0, number, "sent") for number in numbers]))
+    monkeypatch.setitem(relayed.reports.dropped, "b", reported)
+    assert violations(relayed).keys() == rules
+
+
+def test_shrinking_keeps_only_what_the_failure_needs():
+    smallest = shrink(RELAY, lambda plan: "migrate" in plan.verbs)
+    assert smallest == RELAY._replace(boxes=RELAY.boxes[:1], streams=())
