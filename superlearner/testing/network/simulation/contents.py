@@ -32,7 +32,7 @@ def content_of(value: Any) -> Hashable:
     def content(part: Any) -> Hashable:
         kind = type(part)
         if kind in (NoneType, bool, int, str, bytes):
-            return kind, part
+            return kind.__name__, part
         if kind is float:
             return repr(part)  # NaN is unequal to itself
         if id(part) not in seen:
