@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import json
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from typing import Any
 
+from tornado.ioloop import PeriodicCallback
 from tornado.websocket import WebSocketClosedError, WebSocketHandler
 
 from superlearner.arsenal import errors as r
+from superlearner.arsenal.access import sees_attributes
 from superlearner.arsenal.http.context import ServerContext
-from superlearner.arsenal.http.handlers import BaseHandler
+from superlearner.arsenal.http.handlers import RECHECK_INTERVAL, BaseHandler
 from superlearner.errors import SuperlearnerError
+
+#: The WebSocket close code after which a page does not reconnect.
+_POLICY_VIOLATION = 1008
 
 
 class DashboardPage(BaseHandler):
@@ -40,6 +45,7 @@ class DashboardSocket(BaseHandler, WebSocketHandler):
         super().initialize(context)
         self._page: Any = None
         self._showing: asyncio.Task[None] | None = None
+        self._recheck = PeriodicCallback(self._on_recheck, 1000 * RECHECK_INTERVAL)
 
     async def get(self, *args: Any, **kwargs: Any) -> None:
         """Open the WebSocket."""
@@ -56,13 +62,15 @@ class DashboardSocket(BaseHandler, WebSocketHandler):
         """Start sending updates."""
         self.context.streams += 1
         self._showing = asyncio.create_task(self._show())
+        self._recheck.start()
 
     def on_message(self, message: str | bytes) -> None:
         """Handle a message from the page, if the caller still has access."""
+        if self._close_if_revoked():
+            return
         try:
             self.authorize()
             if self._page is not None:
-                self._page.access.caller = self.current_caller
                 self._page.receive(json.loads(message))
         except (SuperlearnerError, ValueError, RecursionError):
             self.close()
@@ -72,16 +80,32 @@ class DashboardSocket(BaseHandler, WebSocketHandler):
         if self._showing is not None:
             self.context.streams -= 1
             self._showing.cancel()
+            self._recheck.stop()
+
+    def _on_recheck(self) -> None:
+        self._close_if_revoked()
+
+    def _close_if_revoked(self) -> bool:
+        """If the caller has lost its access, tell the page why, and return True."""
+        error = self.revocation()
+        if error is not None:
+            with suppress(WebSocketClosedError):
+                # Not awaited: a page that has stopped reading must be closed too.
+                self.write_message(json.dumps({"error": f"{error.what()} Reload the page to log in again."}))
+            self.close(_POLICY_VIOLATION)
+        return error is not None
 
     async def _show(self) -> None:
         from superlearner.views.web.broadcast import Broadcast, Page
 
+        reader = not sees_attributes(self.current_caller.access)
+        broadcasts = self.context.broadcasts
         try:
             cluster = await self.context.connection.cluster()
-            if self.context.broadcast is None or self.context.broadcast.awaited is not cluster:
-                self.context.broadcast = Broadcast(cluster)
+            if reader not in broadcasts or broadcasts[reader].awaited is not cluster:
+                broadcasts[reader] = Broadcast(cluster, reader=reader)
             self._page = Page(
-                self.context.broadcast, self.current_caller, self.get_query_argument("selected", "")
+                broadcasts[reader], self.current_caller, self.get_query_argument("selected", "")
             )
             async with aclosing(self._page.messages()) as messages:
                 async for message in messages:
@@ -90,7 +114,7 @@ class DashboardSocket(BaseHandler, WebSocketHandler):
         except WebSocketClosedError:
             pass
         except SuperlearnerError as error:
-            broadcast = self.context.broadcast
+            broadcast = broadcasts.get(reader)
             first_visit = broadcast is not None and not self.get_query_argument("shown", "")
             if first_visit and (last := await asyncio.to_thread(broadcast.last)):
                 await self.write_message(last)

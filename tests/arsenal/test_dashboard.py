@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import json
 import re
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack
 from typing import get_args
-from urllib.parse import quote
 
 import pytest
 from tornado.httpclient import HTTPClientError, HTTPRequest
@@ -20,66 +18,9 @@ from superlearner.errors import ClusterNotFound
 from superlearner.views.controls.actions import ActionName
 from superlearner.views.web.broadcast import OPERATIONS
 from tests.support.arsenal.arsenal_kit import BASE, JUPYTER_TOKEN, Running, fetch
+from tests.support.arsenal.served_page import page, runs
 from tests.support.views import lab
 from tests.support.views.accessibility import violations, violations_in_both_themes
-
-
-class Page:
-    """What a page has been sent so far."""
-
-    def __init__(self, socket) -> None:
-        self.socket, self.traits, self.records, self.closed = socket, {}, [], False
-
-    async def read(self):
-        """Return the next message, None when the connection is closed."""
-        text = None if self.closed else await self.socket.read_message()
-        self.closed = text is None
-        return text
-
-    async def until(self, holds):
-        """Receive messages until the traits satisfy a condition."""
-        async with asyncio.timeout(20):
-            while not holds(self.traits):
-                text = await self.read()
-                assert text is not None, "the server has closed the connection"
-                news = json.loads(text)
-                self.records += [news.pop("record")] if "record" in news else []
-                self.traits |= news
-        return self.traits
-
-    async def send(self, **message):
-        await self.socket.write_message(json.dumps(message))
-
-    async def press(self, name, target, **more):
-        turn = self.traits["toolbar"]["turn"]
-        await self.send(press=name, target=target, turn=turn, **{"choice": "", "answer": ""} | more)
-
-    async def ask(self, kind, **fields):
-        self.traits.pop("answer", None)
-        await self.send(ask=kind, id="request", **fields)
-        return json.loads((await self.until(lambda traits: "answer" in traits))["body"])
-
-    async def says(self, text):
-        await self.until(lambda traits: text in traits["toolbar"]["status"]["text"])
-
-
-@asynccontextmanager
-async def page(url, token, selected=""):
-    """Open a page as its script does, and wait until it shows something."""
-    address = f"{url.replace('http', 'ws', 1)}/dashboard/live?selected={quote(selected)}"
-    socket = await websocket_connect(HTTPRequest(address, headers={"Authorization": f"Bearer {token}"}))
-    opened = Page(socket)
-    try:
-        await opened.until(lambda traits: "toolbar" in traits)
-        yield opened
-    finally:
-        socket.close()
-        while await opened.read() is not None:
-            pass
-
-
-def runs(id):
-    return lambda traits: traits["view"]["state"]["sandboxes"].get(id, {}).get("status") == "running"
 
 
 def test_pages_share_one_subscription_and_release_it(server, world):
@@ -88,7 +29,7 @@ def test_pages_share_one_subscription_and_release_it(server, world):
             opened = [
                 await stack.enter_async_context(page(server.url, server.tokens["read"])) for _ in range(10)
             ]
-            broadcast = server.served.context.broadcast
+            broadcast = server.served.context.broadcasts[True]
             sandbox = await asyncio.to_thread(world.sandbox)
             await asyncio.gather(*(one.until(runs(sandbox.id)) for one in opened))
             assert len(broadcast.cluster.live_snapshot._watchers) == 1
@@ -370,6 +311,7 @@ def test_every_tab_shows_text_as_text_and_only_while_live(server, world):
         shown.get_by_label("Search the log").fill("LAT")
         content.get_by_text("1 of 2 lines").wait_for()
         tab("Processes", "root")
+        tab("Options", "durability")
         tab("Story", "It was created on")
         tab("Checkpoints", "Restore")
         content.get_by_role("button", name="Restore").first.click()

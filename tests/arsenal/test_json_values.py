@@ -2,17 +2,27 @@
 
 from __future__ import annotations
 
+import datetime as dt
 import json
 import logging
+import tracemalloc
+from collections import Counter, OrderedDict, defaultdict, deque
+from dataclasses import dataclass
 from enum import IntEnum
+from types import SimpleNamespace
 from typing import NamedTuple
 
+import numpy as np
+import pydantic
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from superlearner import DurableDict
 from superlearner.arsenal.json_values import from_json_value
-from superlearner.sandbox.host.json_values import to_json_value
+from superlearner.errors import MessageTooLarge
+from superlearner.sandbox.host.json_values import state_as_json, to_json_value
+from tests.support.arsenal.planted_secret import SECRET, Database
 
 plain = (
     st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False) | st.text()
@@ -97,3 +107,78 @@ def test_objects_of_the_server_are_not_opened():
 
     shown = to_json_value(Actor(), attributes=True).value
     assert [type(value) for value in shown.values()] == [str] * 3
+
+
+def read(state, *, attributes, limit=10**9):
+    return state_as_json(SimpleNamespace(state=state), attributes=attributes, limit=limit).value
+
+
+@pytest.mark.parametrize(
+    "state",
+    [
+        {1: [2.5, None, b"x"]},
+        Counter("hello"),
+        OrderedDict(a=1),
+        defaultdict(list, a=[1]),
+        deque([1], maxlen=3),
+        DurableDict({"a": 1}),
+        {dt.date(2027, 1, 1): frozenset({1})},
+        np.arange(3),
+    ],
+)
+def test_reader_sees_plain_data_without_a_json_form(state):
+    assert read(state, attributes=False) == read(state, attributes=True) == str(state)
+
+
+@pytest.mark.parametrize(
+    "state",
+    [
+        {"a": [(Database(),)]},
+        {Database(): 1},
+        {Database()},
+        Pair(SECRET, 1),
+        defaultdict(Database().copy),
+        DurableDict({"a": Database()}),
+        np.array([Database()]),
+    ],
+)
+def test_reader_sees_no_object_within_plain_data(state):
+    assert SECRET in str(read(state, attributes=True))
+    assert SECRET not in str(read(state, attributes=False))
+
+
+def test_plain_data_stays_whole_up_to_the_limit():
+    state = {"rows": list(range(50_000)), "text": "é" * 50_000}
+    assert read(state, attributes=False) == state
+    with pytest.raises(MessageTooLarge):
+        read(state, attributes=False, limit=1000)
+
+
+def test_large_value_is_described_without_a_copy():
+    state = {1: bytes(10**7), 2: set(range(10**5))}
+    tracemalloc.start()
+    try:
+        read(state, attributes=True)
+        assert tracemalloc.get_traced_memory()[1] < 10**6
+    finally:
+        tracemalloc.stop()
+
+
+def test_state_has_the_attributes_that_are_saved():
+    class Cached:
+        def __init__(self):
+            self.count = 1
+            self.cache = "omitted"
+
+        def __getstate__(self):
+            return {"count": self.count}
+
+    @dataclass(frozen=True, slots=True)
+    class Frozen:
+        count: int = 1
+
+    class Model(pydantic.BaseModel):
+        count: int = 1
+
+    assert read([Cached(), Frozen()], attributes=True) == [{"count": 1}] * 2
+    assert read(Model(), attributes=True)["count"] == 1

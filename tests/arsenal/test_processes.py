@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import queue
 import threading
 import time
@@ -252,6 +253,26 @@ class TestActors:
         assert state["value"]["buyers"] == {"seat 1": "Ann"}
         assert state["in_words"] == ["$", "$.itself"]
         assert fetch(url, token=server.tokens["read"]).json["value"] == "Tickets"
+
+    def test_reading_a_state_builds_no_copy(self, world, cluster, server, tmp_path):
+        class Embedder:
+            def __init__(self, loads):
+                self.loads = loads
+                with loads.open("a") as file:
+                    print(os.getpid(), file=file)
+
+            def __reduce__(self):
+                return type(self), (self.loads,)
+
+        name = world.fresh()
+        loads = tmp_path / "loads"
+        cluster.actor(Embedder, loads, name=name)
+        url = f"{server.url}/api/v1/distributed/sandboxes/{name}/processes/actor/state"
+        for token in server.tokens.values():
+            assert "Embedder" in fetch(url, token=token).json["value"]
+        assert str(os.getpid()) not in loads.read_text().split()
+        assert cluster.sandbox(name).get_state("actor").loads == loads
+        assert str(os.getpid()) in loads.read_text().split()
 
     def test_only_operate_gets_the_summary_of_an_unpicklable_actor(self, cluster, server, tickets):
         cluster.ops.call_actor(tickets, method="lock")

@@ -229,7 +229,9 @@ async def test_forked_checkpoint_has_values_while_watched(node):
     assert pickled_by(version) != box.instance._host.pid
     reported = (await node.heard("values_stored"))["saved"].values
     assert "hangs=False" in reported["counter"]
-    assert read_snapshot(version.payload.path, version.checksum)["values"] == reported
+    assert (
+        read_snapshot(version.payload.path, version.checksum)["values"]["counter"][0] == reported["counter"]
+    )
 
 
 class Slow:

@@ -104,8 +104,8 @@ class ServerContext:
         self.rate = RateLimit(self.limits.rate, self.limits.burst)
         self.unauthenticated_rate = RateLimit(self.limits.stranger_rate, self.limits.stranger_burst)
         self.streams = 0
-        #: What the dashboard's pages share: `superlearner.views.web.broadcast.Broadcast`; None before the first one.
-        self.broadcast: Any = None
+        #: The `superlearner.views.web.broadcast.Broadcast` that the dashboard's pages share, by whether it is redacted.
+        self.broadcasts: dict[bool, Any] = {}
         #: Set when the server stops, to end event streams.
         self.stopping = asyncio.Event()
         self._working = 0
@@ -170,8 +170,8 @@ class ServerContext:
     async def close(self) -> None:
         """End streams and the cluster connection; give running requests time to send their failure."""
         self.stopping.set()
-        if self.broadcast is not None:
-            await self.broadcast.close()
+        for broadcast in list(self.broadcasts.values()):
+            await broadcast.close()
         await self.connection.close()
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(CLOSE_TIMEOUT):

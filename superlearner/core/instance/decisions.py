@@ -20,6 +20,7 @@ from superlearner._util.immutable import immutable
 from superlearner.core.control.instructions import Addresses
 from superlearner.core.durability.checkpoints import CheckpointVersion, Content
 from superlearner.core.instance.admission import Admits
+from superlearner.core.snapshot.saved_values import HostValues
 from superlearner.errors import StartFailed
 
 T = TypeVar("T")
@@ -49,7 +50,7 @@ class HostCheckpoint:
     manifest: bytes = b""
     segments: tuple[Content, ...] = ()
     #: A summary of each state by process name; None unless the sandbox is traced or watched.
-    values: Mapping[str, str] | None = None
+    values: HostValues | None = None
     #: The number of casts and sends that were queued or being handled; counted only for `SaveState`.
     unhandled: int = 0
 
@@ -76,7 +77,7 @@ class StartedHost:
     #: Which states of the checkpoint were not restored, and why; None if all were.
     dropped: str | None = None
     #: The `HostCheckpoint.values` of the checkpoint, and where it was read.
-    values: Mapping[str, str] | None = None
+    values: HostValues | None = None
     source: str | None = None
 
 

@@ -23,6 +23,9 @@ def process_info(process: Process) -> ProcessInfo:
             "max_seconds": options.max_seconds,
             "paused": process.state.paused,
         }
+    elif isinstance(process, ServerProcess) and not process.dead:
+        value, public_value = process.state_summaries()
+        extra = {"value": value, "public_value": public_value}
     return ProcessInfo(
         id=str(process.id),
         pid=None if process.dead else str(process.pid),
@@ -37,7 +40,6 @@ def process_info(process: Process) -> ProcessInfo:
         links=tuple(str(other.pid) for other in process.links),
         monitors=tuple(str(other.pid) for other in process.monitors.values()),
         path=None if process.path is None else tuple(map(str, process.path)),
-        value=process.shown_state() if isinstance(process, ServerProcess) and not process.dead else "",
         **extra,
     )
 

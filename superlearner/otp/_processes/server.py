@@ -23,6 +23,7 @@ from superlearner.otp._processes.brief import brief, head
 from superlearner.otp._processes.callback_check import class_findings, explain_refusal, explain_state
 from superlearner.otp._processes.class_host import ClassHost
 from superlearner.otp._processes.code_change import after_code_change, converts, why_doubtful, why_unfit
+from superlearner.otp._processes.excerpts import public_repr
 from superlearner.otp._processes.kernel import Kernel, label
 from superlearner.otp._processes.private_calls import PrivateCaller, PrivateExit
 from superlearner.otp._processes.process import (
@@ -50,7 +51,6 @@ from superlearner.otp.messages import (
     exit_reason,
     normalize_reason,
     one_line,
-    short_repr,
 )
 
 #: Maximum number of messages that a process handles before it yields to others.
@@ -456,7 +456,7 @@ class ServerProcess(Process):
             # In call(name, "add", 5), the 5 is the timeout.
             if handler == "handle_call" and type(message) is str:
                 allowed = f"{allowed}. {_ONE_VALUE}"
-        self.crash(BadReturn(f"{self.behaviour}.{handler}", short_repr(result), allowed), message)
+        self.crash(BadReturn(f"{self.behaviour}.{handler}", public_repr(result), allowed), message)
 
     # -- Exit -------------------------------------------------------------------------------------
 
@@ -487,13 +487,26 @@ class ServerProcess(Process):
             message = argument_of(error, handler)
         if message is not ABSENT:
             kind = handler.removeprefix("handle_")
-            self.failure = {"message": f"{kind} {head(message)}", "state": self.shown_state()}
+            state, public_state = self.state_summaries()
+            self.failure = {
+                "message": f"{kind} {head(message)}",
+                "state": state,
+                "public_state": public_state,
+            }
 
-    def shown_state(self) -> str:
+    def state_summaries(self) -> tuple[str, str]:
+        """Return the summary of the state, and its counterpart for `superlearner.core.redaction`."""
         try:
-            return brief(self.server.format_status(self.state), self.kernel.pid_text)
+            status = self.server.format_status(self.state)
+            full = brief(status, self.kernel.pid_text)
         except Exception as error:
-            return f"format_status: {type(error).__name__}"
+            failed = f"format_status: {type(error).__name__}"
+            return failed, failed
+        if isinstance(self.server, ClassHost):
+            return full, full and self.behaviour
+        if type(self.server).format_status is not GenServer.format_status:
+            return full, full  # its author has chosen what to show
+        return full, brief(status, self.kernel.pid_text, attributes=False)
 
     def _end(self, reason: Any, then: Callable[[], None] | None = None) -> None:
         """Call `terminate`, then `then`, and exit; if `terminate` raises, that becomes the reason."""
@@ -546,7 +559,7 @@ def changed_state(cls: type[GenServer], result: Any) -> Any:
     if isinstance(result, Stop):
         raise Exit(result.reason)
     if is_invalid_state(result):
-        raise Exit(BadReturn(f"{cls.__name__}.code_change", short_repr(result), _CHANGED))
+        raise Exit(BadReturn(f"{cls.__name__}.code_change", public_repr(result), _CHANGED))
     return result
 
 

@@ -16,7 +16,7 @@ from typing import Any
 from superlearner._util.os_compat.file_io import delete
 from superlearner.core.durability.checkpoint_pace import CheckpointPace
 from superlearner.core.durability.checkpoints import LARGE
-from superlearner.core.snapshot.saved_values import INCOMPLETE, WATCH_SECONDS
+from superlearner.core.snapshot.saved_values import INCOMPLETE, WATCH_SECONDS, HostValues
 from superlearner.otp.lowlevel import (
     CAST,
     INFO,
@@ -468,14 +468,14 @@ def _unhandled(process: Process) -> int:
     return queued + (is_awaiting or process.current == "handle_continue")
 
 
-def _values(kernel: Kernel, saved: Container[Any]) -> dict[str, str]:
-    """Return a summary of the states whose paths are in `saved`, by process name."""
+def _values(kernel: Kernel, saved: Container[Any]) -> HostValues:
+    """Return the summaries of the states whose paths are in `saved`, by process name."""
     servers = (
         one for one in kernel.processes.values() if isinstance(one, ServerProcess) and one.path in saved
     )
     # A lone surrogate could not be sent, and would fail the checkpoint.
     return {
-        label(server): server.shown_state().encode(errors="replace").decode()
+        label(server): [text.encode(errors="replace").decode() for text in server.state_summaries()]
         for server in itertools.islice(servers, _MAX_VALUES)
     }
 

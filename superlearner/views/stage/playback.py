@@ -16,6 +16,7 @@ from superlearner.cluster.storage.journal import read_samples
 from superlearner.core.health.samples import KEPT as KEPT_SAMPLES
 from superlearner.core.health.samples import CompactSample, compact_sample
 from superlearner.core.history import Event
+from superlearner.core.redaction import ReaderSnapshots, for_reader
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.legacy_journal import rows_for
 from superlearner.core.snapshot.rows import EventWithRows
@@ -60,10 +61,19 @@ Placed = tuple[float, str | None, Scores]
 class Playback:
     """Collects a cluster's changes from `snapshot` on; `only` restricts them to one sandbox.
 
-    With `lasting`, the `Aftermath` of a failure stays on the stage.
+    With `lasting`, the `Aftermath` of a failure stays on the stage. For a `reader`, all input is redacted.
     """
 
-    def __init__(self, snapshot: ClusterSnapshot, *, only: str | None = None, lasting: bool = False) -> None:
+    def __init__(
+        self,
+        snapshot: ClusterSnapshot,
+        *,
+        only: str | None = None,
+        lasting: bool = False,
+        reader: bool = False,
+    ) -> None:
+        self._redaction = ReaderSnapshots() if reader else None
+        snapshot = self._visible(snapshot)
         self._snapshot = snapshot
         self._only = only
         self._recent = RecentEvents(aftermath=Aftermath(lasting))
@@ -119,7 +129,7 @@ class Playback:
         """Advance to `snapshot` through the events that led there, and return the new changes."""
         first = self.count
         new = [event for event in events if self._snapshot.seq < event.seq <= snapshot.seq]
-        pairs = list(sentences.joined(new))
+        pairs = list(sentences.joined(for_reader(new) if self._redaction else new))
         for place, (event, companion) in enumerate(pairs):
             try:
                 after = self._snapshot.after(event)
@@ -156,6 +166,10 @@ class Playback:
 
     def add(self, event: Event | None, snapshot: ClusterSnapshot, companion: Event | None = None) -> None:
         """Record the change that an event made; None means that only metrics have changed."""
+        snapshot = self._visible(snapshot)
+        if self._redaction:
+            event = for_reader(event)
+            companion = for_reader(companion)
         if event is not None:
             self._recent = self._recent.after(event, self._snapshot)
         new_run = snapshot.run != self._snapshot.run
@@ -193,6 +207,9 @@ class Playback:
         self.changes.append(change)
         if len(self.changes) > KEPT:
             self.start = merged(self.start, self.changes.popleft())
+
+    def _visible(self, snapshot: ClusterSnapshot) -> ClusterSnapshot:
+        return self._redaction.of(snapshot) if self._redaction else snapshot
 
     def _in_crash_loop(self, event: Event) -> bool:
         """Return whether an event belongs to a crash loop, whose events share one line."""
@@ -257,21 +274,23 @@ def has_changed(view: Mapping[str, Any], before: Mapping[str, Any]) -> bool:
     return bool(fresh) or is_due or {**view, **passing} != {**before, **passing}
 
 
-def live_playback(live: LiveSnapshot, snapshot: ClusterSnapshot, *, only: str | None = None) -> Playback:
+def live_playback(
+    live: LiveSnapshot, snapshot: ClusterSnapshot, *, only: str | None = None, reader: bool = False
+) -> Playback:
     """Return a record that leads to `snapshot`, from the local journal, or else from the scheduler's memory."""
     snapshots: list[tuple[Event, ClusterSnapshot]] = []
     with suppress(SuperlearnerError):  # there is no journal
         history = open_history()
         snapshots = list(recent_snapshots(history, BACKFILL))
     if not snapshots or snapshots[-1][1].run != snapshot.run:  # it is another cluster's
-        return _remembered(live, snapshot, only)
+        return _remembered(live, snapshot, only, reader=reader)
     known = (one for one in snapshots if one[1].run != snapshot.run or one[1].seq <= snapshot.seq)
-    playback = _recorded(known, only) or Playback(snapshot, only=only)
+    playback = _recorded(known, only, reader=reader) or Playback(snapshot, only=only, reader=reader)
     playback.measure(history.metrics(snapshots[0][0].at))
     return playback
 
 
-def _remembered(live: LiveSnapshot, snapshot: ClusterSnapshot, only: str | None) -> Playback:
+def _remembered(live: LiveSnapshot, snapshot: ClusterSnapshot, only: str | None, *, reader: bool) -> Playback:
     """Return the record of the events that the control plane remembers, up to `snapshot`."""
     history = None
     with suppress(SuperlearnerError):  # the present is still worth showing
@@ -286,7 +305,7 @@ def _remembered(live: LiveSnapshot, snapshot: ClusterSnapshot, only: str | None)
                 if after.run == snapshot.run:
                     yield event, after
 
-    return _recorded(snapshots(), only) or Playback(snapshot, only=only)
+    return _recorded(snapshots(), only, reader=reader) or Playback(snapshot, only=only, reader=reader)
 
 
 def playback_of(history: History) -> dict[str, Any]:
@@ -300,7 +319,9 @@ def playback_from(snapshots: Iterable[tuple[Event, ClusterSnapshot]]) -> dict[st
     return (_recorded(snapshots) or Playback(ClusterSnapshot())).as_dict()
 
 
-def _recorded(snapshots: Iterable[tuple[Event, ClusterSnapshot]], only: str | None = None) -> Playback | None:
+def _recorded(
+    snapshots: Iterable[tuple[Event, ClusterSnapshot]], only: str | None = None, *, reader: bool = False
+) -> Playback | None:
     """Return the record of events, each with the cluster after it; None without any."""
     after: dict[int, ClusterSnapshot] = {}
 
@@ -314,7 +335,7 @@ def _recorded(snapshots: Iterable[tuple[Event, ClusterSnapshot]], only: str | No
         pair = [one for one in (event, companion) if one is not None]
         snapshot = [after.pop(id(one)) for one in pair][-1]
         if playback is None:
-            playback = Playback(snapshot, only=only)
+            playback = Playback(snapshot, only=only, reader=reader)
         else:
             playback.add(event, snapshot, companion)
         playback.place(pair)

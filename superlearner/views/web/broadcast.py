@@ -53,9 +53,13 @@ OPERATIONS: Mapping[ActionName, str] = {
 
 
 class Broadcast:
-    """Follows an asynchronous cluster on its event loop for as long as any page shows it."""
+    """Follows an asynchronous cluster on its event loop for as long as any page shows it.
 
-    def __init__(self, cluster: AwaitedCluster) -> None:
+    Callers who may not see the attributes of objects share one of their own, with `reader`.
+    """
+
+    def __init__(self, cluster: AwaitedCluster, *, reader: bool) -> None:
+        self._reader = reader
         self.awaited = cluster
         #: A blocking handle of the same cluster, for threads.
         self.cluster: Any = None
@@ -93,7 +97,7 @@ class Broadcast:
             self.cluster = self.cluster or await asyncio.to_thread(self.awaited.blocking)
             live = self.cluster.live_snapshot
             stop = await asyncio.to_thread(live.watch, self._changed.set)
-            self._playback = await asyncio.to_thread(live_playback, live, live.snapshot)
+            self._playback = await asyncio.to_thread(live_playback, live, live.snapshot, reader=self._reader)
             try:
                 while self._pages and not self.ended:
                     self._changed.clear()

@@ -16,6 +16,7 @@ from superlearner.core.health.overload import Overloads
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.rows import Rows
 from superlearner.errors import NoProcess
+from tests.support.arsenal.planted_secret import SECRET, Database
 
 pytest.importorskip("prometheus_client")
 
@@ -77,3 +78,13 @@ def test_other_users_cannot_read_logs_and_tasks(cluster):
         with pytest.raises(urllib.error.HTTPError, match="404") as refusal:
             urllib.request.urlopen(f"http://127.0.0.1:{port}/{page}", timeout=10)
         refusal.value.close()
+
+
+def test_metrics_have_no_attribute_of_a_state(cluster, fresh):
+    cluster.actor(Database, name=fresh, env={"PASSWORD": SECRET})
+    with Client(cluster.address, security=cluster.security, set_as_default=False) as client:
+        port = client.scheduler_info()["services"]["dashboard"]
+    with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=10) as page:
+        text = page.read().decode()
+    assert fresh in text
+    assert SECRET not in text

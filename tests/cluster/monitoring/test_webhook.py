@@ -16,7 +16,9 @@ import pytest
 import superlearner as sl
 from superlearner.cluster.control import webhook
 from superlearner.core.health.alerts import Alert
-from superlearner.errors import InvalidSpec
+from superlearner.errors import InvalidSpec, SuperlearnerError
+from superlearner.otp import child, supervisor
+from tests.support.arsenal.planted_secret import SECRET, Database, Keeper
 from tests.support.cluster.cluster_kit import awaiting, run
 
 COUNTER = "superlearner.cli.demo_app:Counter"
@@ -135,3 +137,15 @@ def test_nothing_starts_with_a_malformed_url(start):
         pytest.raises(sl.SuperlearnerError, match="webhook is not a valid URL"),
     ):
         start()
+
+
+def test_alert_has_no_attribute_of_a_state(posted):
+    url, taken = posted
+    application = supervisor([child(Keeper, Database(), name="keeper", recover=True)], max_restarts=0)
+    with dask.config.set({"superlearner.alerts.webhook": url}), sl.LocalSandboxManager() as manager:
+        shop = manager.create_sandbox("shop", application, restart="temporary")
+        with pytest.raises(SuperlearnerError):
+            shop.call("keeper", "forget the Reply")
+        alert = json.dumps(taken.get(timeout=30))
+    assert "returned Database" in alert
+    assert SECRET not in alert

@@ -1,0 +1,53 @@
+"""Readers get the public counterpart of each summary, or nothing if a record has none."""
+
+from superlearner.core.history import Event
+from superlearner.core.info import ProcessInfo
+from superlearner.core.redaction import ReaderSnapshots, for_reader
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.rows import EventWithRows, Rows
+from superlearner.core.snapshot.saved_values import Saved, SavedValues
+from superlearner.core.snapshot.serialization import event_to_plain
+from superlearner.core.snapshot.trees import TreeRows
+
+
+def crash(values, public_value="", **detail):
+    process = ProcessInfo(
+        "db", None, None, "worker", "running", path=(), value="secret", public_value=public_value
+    )
+    saved = Saved.of(1, 1, 0.0, {"db": values})
+    rows = Rows(trees={"shop": TreeRows((process,))}, saved={"shop": SavedValues({"alpha": saved}, saved)})
+    return EventWithRows("process_exited", seq=1, detail={"state": "secret", **detail}, rows=rows)
+
+
+def test_summaries_become_their_public_counterparts():
+    shown = for_reader(crash(["secret", "Database"], "Database", public_state="Database"))
+    assert "secret" not in str(event_to_plain(shown))
+    assert shown.detail["state"] == shown.rows.trees["shop"].processes[0].value == "Database"
+    assert shown.rows.saved["shop"].restored.values == {"db": "Database"}
+    assert for_reader(shown) == shown
+
+
+def test_records_of_earlier_releases_lose_their_summaries():
+    event = crash("secret")
+    snapshot = ClusterSnapshot().after(event)
+    assert snapshot.saved["shop"].restored.values == {"db": "secret"}
+    assert "secret" not in str([event_to_plain(for_reader(event)), for_reader(snapshot)])
+    assert ReaderSnapshots().of(snapshot) == for_reader(snapshot)
+
+
+def test_traced_messages_are_dropped_and_other_details_stay():
+    assert for_reader(Event("measured", detail={"messages": ["secret"]})).detail == {}
+    assert for_reader(Event("alert_firing", detail={"state": "firing"})).detail == {"state": "firing"}
+
+
+def test_only_changed_trees_are_redacted_again():
+    snapshots = ReaderSnapshots()
+    snapshot = ClusterSnapshot().after(crash("secret"))
+    first = snapshots.of(snapshot)
+    assert (
+        snapshots.of(first).tree_rows["shop"]
+        is snapshots.of(snapshot).tree_rows["shop"]
+        is first.tree_rows["shop"]
+    )
+    later = snapshot.changed(crash("secret", "Database").rows, 2)
+    assert snapshots.of(later).tree_rows["shop"][()].value == "Database"
