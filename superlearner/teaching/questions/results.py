@@ -63,11 +63,12 @@ def _credit_included(context: LessonContext, passed: Question) -> str:
 def keep_run(context: LessonContext, seen: Observation, verdict: Verdict) -> str | None:
     """Keep a run that shows the evidence for `replay`, and say so."""
     context.memory.replays.pop(verdict.about, None)
-    checked = isinstance(context.question(verdict.about), Exercise)
+    question = context.question(verdict.about)
+    checked = isinstance(question, Exercise)
     found = replay_of(
         seen,
         verdict,
-        checked=checked,
+        checked=checked and not isinstance(question, Challenge),  # an attack is the learner's own experiment
         marks=None if checked else MARKS.get(context.sandbox),
         layers=layers_of(context.lesson.name, verdict.about),
     )
@@ -92,7 +93,7 @@ def show(
     stage = None
     if (
         isinstance(question, Exercise)
-        and (verdict.outcome != "passed" or question.budget)
+        and (verdict.outcome != "passed" or question.budget or isinstance(question, Challenge))
         and REPLAY in remarks
     ):
         found = context.memory.replays[question.id]

@@ -17,6 +17,7 @@ from typing import Any
 from superlearner._util.os_compat.streams import encodable
 from superlearner.core.checking.operations import Operation
 from superlearner.core.history import Event
+from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import (
     ChartQuestion,
     Evidence,
@@ -126,7 +127,8 @@ def show_verdict(
     `image` is HTML that shows the moment of the newest evidence. `on_cut` says where to find a long output.
     """
     title = title_of(question)
-    caller = "The check" if isinstance(question, Exercise) else "Your cell"
+    is_scripted = isinstance(question, Exercise) and not isinstance(question, Challenge)
+    caller = "The check" if is_scripted else "Your cell"
     began = verdict.began if verdict.output else None  # so that both count from the same moment
     recorded = [] if verdict.traces else evidence_lines(verdict.evidence, caller, began)
     heading = f"What was recorded ({origin(real)}):"
@@ -148,7 +150,7 @@ def show_verdict(
         lines += [f"  {_COSTS} ({origin(real)}):"]
         lines += [f"    {label}: yours {yours}, worked solution {worked}" for label, yours, worked in costs]
     printed = shortened(verdict.output, on_cut)
-    several = verdict.outcome == "passed" and isinstance(question, Exercise)
+    several = verdict.outcome == "passed" and is_scripted
     length = count(len(verdict.output.splitlines()), "line")
     in_run = f"Printed in {'the last' if several else 'this'} run ({length}):"
     if recorded:

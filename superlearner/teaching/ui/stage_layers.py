@@ -9,7 +9,7 @@ _FAILOVER = ("checkpoints", "callers", "registry", "epochs")
 _LAYERS = {
     "01_a_process_that_dies": _TREES,
     "01_a_process_that_dies/program": (*_TREES, "checkpoints"),
-    "01_a_process_that_dies/node": (*_TREES, "checkpoints", "epochs"),
+    "01_a_process_that_dies/node": (*_TREES, "checkpoints"),
     "02_someone_is_watching": _TREES,
     "03_back_to_life": _TREES,
     "04_who_else_must_fall": _TREES,
@@ -26,9 +26,12 @@ _LAYERS = {
     "09_moving_house/file": ("callers", "registry"),
     "10_slow_is_not_dead": (*_FAILOVER, "leases"),
     "10_slow_is_not_dead/late": ("callers", "epochs", "leases"),
+    "10_slow_is_not_dead/challenge": ("callers", "epochs"),
     "11_split_in_two": (*_FAILOVER, "leases"),
     "11_split_in_two/alone": ("checkpoints", "callers", "leases"),
+    "11_split_in_two/challenge": ("callers", "leases"),
     "12_sale_night/ann": ("callers",),
+    "12_sale_night/challenge": ("checkpoints", "callers"),
 }
 
 

@@ -1,0 +1,133 @@
+"""A challenge accepts any allowed attack on its flaw, and refuses all others with a reason."""
+
+import re
+from functools import cache
+from pathlib import Path
+from textwrap import dedent, indent
+
+import pytest
+
+import superlearner as sl
+from superlearner.teaching import Lesson, Progress, Questions
+from superlearner.teaching.authoring.assignment import without_solutions
+from superlearner.teaching.authoring.lint import problems
+from superlearner.teaching.authoring.selftest import cases, complaints
+from superlearner.teaching.definition.exercise_script import run_source, standalone
+from superlearner.teaching.definition.lesson import find_lesson
+from superlearner.teaching.grading.kernel_history import NOTEBOOK, CheckInterrupted
+from superlearner.teaching.grading.verdicts import judge
+from superlearner.testing import VirtualCluster
+from tests.support.teaching.attacks import OTHER, REFUSED
+
+ROOT = Path(__file__).parents[2]
+lesson_of = cache(lambda number: find_lesson(number, ROOT))
+
+
+@pytest.fixture(
+    scope="module", params=["simulated", pytest.param("real", marks=[pytest.mark.slow, pytest.mark.full])]
+)
+def cluster(request):
+    """The solved notebooks run the worked attacks on a real cluster before every merge."""
+    with sl.Cluster(nodes=3) if request.param == "real" else VirtualCluster() as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def check(cluster, tmp_path, monkeypatch):
+    monkeypatch.setattr(NOTEBOOK, "_memories", {})
+
+    def run(number, attack):
+        q = Questions(lesson_of(number), Progress(tmp_path / "progress.json"), cluster)
+        return q.check("challenge", attack)
+
+    yield run
+    assert cluster.chaos.faults() == []
+    assert cluster.sandboxes() == []
+
+
+def attack_on(number, body=None):
+    """Return the attack with this body, or else the worked one."""
+    lesson = lesson_of(number)
+    header, _, _ = lesson.solution("challenge").partition("\n")
+    cell = body and f"{header}\n{indent(dedent(body), '    ')}"
+    return run_source(standalone(lesson, "challenge", cell=cell), "<attack>")["attack"]
+
+
+@pytest.mark.parametrize("number", OTHER)
+def test_another_attack_passes_and_reveals_the_repair(number, check):
+    shown = check(number, attack_on(number, OTHER[number]))
+    assert shown.outcome == "passed", shown
+    assert lesson_of(number).questions()["challenge"].why in shown.text
+    assert "on the repaired system (simulated)" in shown.text
+    assert "data-sl-" in shown.html  # the replay
+    assert "The check asked" not in shown.text
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("number", OTHER)
+def test_the_worked_attack_passes_and_each_near_miss_gets_its_hint(number, cluster):
+    for case in cases(lesson_of(number)):
+        if case.exercise.id == "challenge":
+            assert case.complaint(judge(case.exercise, case.observe(cluster))) is None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("number", "body", "reason"), REFUSED, ids=[f"{one[0]}-{one[2]}" for one in REFUSED])
+def test_a_naive_attack_or_shortcut_fails_with_a_reason_and_its_replay(number, body, reason, check):
+    shown = check(number, attack_on(number, body))
+    assert shown.outcome in ("wrong", "crashed")
+    assert reason in shown.verdict.message
+    assert "data-sl-" in shown.html
+    assert "The repair" not in shown.text
+    assert "outside of its state" not in shown.text  # a warning would give the flaw away
+
+
+def test_catching_a_refusal_does_not_hide_it(check):
+    def attack(cluster, box):
+        with pytest.raises(Exception, match="may not use"):
+            box.stop()
+        attack_on("02")(cluster, box)
+
+    assert check("02", attack).verdict.label == "not allowed"
+
+
+def test_the_notebook_s_own_cluster_is_no_way_around_the_rules(check, cluster):
+    def attack(_limited, box):
+        box.call("ann", ("hold", "A7"))
+        cluster.sandbox(box.id).kill("hall")
+        box.call("bob", ("hold", "A7"))
+
+    assert "your function's arguments" in check("02", attack).verdict.message
+
+
+def test_faults_heal_after_an_error(check):
+    shown = check("12", attack_on("12", "cluster.chaos.pause_sandbox(hall.id)\n1 / 0"))
+    assert shown.outcome == "crashed"
+    assert shown.verdict.line == "1 / 0"
+
+
+def test_faults_heal_after_an_interrupt(check):
+    with pytest.raises(CheckInterrupted):
+        check("12", attack_on("12", "cluster.chaos.pause_sandbox(hall.id)\nraise KeyboardInterrupt"))
+
+
+def test_the_manual_s_challenge_works_also_without_solutions(tmp_path, cluster):
+    section = (ROOT / "docs/writing-lessons.md").read_text("utf-8").partition("## Add a challenge")[2]
+    system, attack, declaration, *_ = re.findall(r"```python\n(.*?)```", section, re.DOTALL)
+    cells = ["import superlearner as sl\n", system, f":tags: [exercise-challenge]\n\n{attack}"]
+    lesson = Lesson(tmp_path / "25_own")
+    lesson.folder.mkdir()
+    text = "".join(f"\n```{{code-cell}} ipython3\n{cell}```\n" for cell in cells)
+    (lesson.folder / "lesson.md").write_text(f"# Own\n{text}")
+    (lesson.folder / "check.py").write_text(f"{declaration}QUESTIONS = (CHALLENGE,)\n")
+    assert problems(lesson) == []
+    assert complaints(lesson, cluster) == []
+
+    q = Questions(
+        without_solutions(lesson, tmp_path / "shared"), Progress(tmp_path / "progress.json"), cluster
+    )
+    assert q.check("challenge", run_source(attack, "<own>")["attack"]).outcome == "passed"
+
+    (lesson.folder / "lesson.md").write_text(f"# Own\n{text}".replace('name="Hall"', "name='Hall'"))
+    [problem] = problems(lesson)
+    assert re.match(r"25_own/check.py:\d+: the fix .* does not contain", problem)
