@@ -142,6 +142,14 @@ class Tracer:
         self._ids = 0
         self.collectors: list[Collector] = []
 
+    def take_over(self, previous: Tracer | None) -> None:
+        """Become the kernel's tracer, and continue the traces of the `previous` one."""
+        if previous is not None:
+            self.collectors = previous.collectors
+            self._clocks = previous._clocks  # noqa: SLF001 - of the same class
+            self._ids = previous._ids  # noqa: SLF001
+        self._kernel.tracer = self
+
     def sent(self, target: Process, entry: Entry) -> Entry:
         """Record a sent message; return its entry with a stamp."""
         sender = self._sender(entry)

@@ -60,6 +60,9 @@ EXEMPT = {
         ("testing.network.run", "views.protocol.files"),
         ("testing.network.simulation.spec", "testing.network.run"),
         ("testing.network.simulation.spec", "testing.network.deployment"),
+        # Like a display hook, `Cluster.record` imports its view when it is called; the other is its annotation.
+        ("cluster.client.manager", "views.replay.block_recording"),
+        ("cluster.client.manager", "views.replay.recording"),
         # Only for the annotation of `Exercise.finale`.
         ("teaching.definition.check", "teaching.protocols.finale"),
         # Only for annotations in the code behind `NetworkRun.as_python`.

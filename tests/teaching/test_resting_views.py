@@ -18,7 +18,7 @@ from superlearner.views.replay.storyboard import opened_state, transcript
 from superlearner.views.stage import captions
 from superlearner.views.stage.playback import Playback
 from tests.support.teaching.judge_solution import LESSONS
-from tests.support.teaching.lesson_kit import cells_of
+from tests.support.teaching.lesson_kit import cells_of, replay_view
 from tests.support.views import lab
 from tests.support.views.replay_invariant import assert_only_the_running_act
 
@@ -212,7 +212,7 @@ def check_without_recovery(cluster, number, about):
 
 def test_a_failed_check_shows_the_seat_that_was_sold_twice(cluster):
     shown = check_without_recovery(cluster, "06", "crash")
-    assert tickets_at_rest(shown.widget.children[-1].view)[0] == 2
+    assert tickets_at_rest(replay_view(shown))[0] == 2
     assert "Seat 1 was sold twice." in shown.html
 
 

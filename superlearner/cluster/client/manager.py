@@ -17,6 +17,7 @@ from superlearner._util.node_names import GREEK
 from superlearner._util.signatures import shows
 from superlearner.cluster.client import new_actor, sandbox_options, validation
 from superlearner.cluster.client.actor import Actor
+from superlearner.cluster.client.call_reports import report_creation
 from superlearner.cluster.client.chaos import Chaos
 from superlearner.cluster.client.declaration import Declaration
 from superlearner.cluster.client.live_snapshot import LiveSnapshot
@@ -67,6 +68,7 @@ from superlearner.sandbox.pickling import payload
 
 if TYPE_CHECKING:
     from superlearner.arsenal import Ops
+    from superlearner.views.replay.recording import Recording
 
 T = TypeVar("T")
 #: Seconds to wait for an actor to describe itself before falling back to its stored application.
@@ -460,6 +462,27 @@ class Manager(HasMode[Mode]):
             raise InvalidSpec(f"{handler!r} is not callable; nothing was subscribed.")
         validate_kind(kind)
         return self._session.transport.subscribe(handler, kind)
+
+    def record(self) -> Recording:
+        """Return a context manager that records its block; a notebook shows it live, and then as a replay.
+
+        The sandboxes that the block creates or calls are traced until about ten seconds after it. Its end waits a few
+        seconds for unanswered calls and for the last events. An exception is raised as usual, below the replay.
+
+        Raises
+        ------
+        InvalidSpec
+            The cluster is asynchronous; nothing is recorded.
+
+        Examples
+        --------
+        >>> with cluster.record() as run:                                       # doctest: +SKIP
+        ...     bank.deposit(5).result()
+        >>> print(run)                                                          # doctest: +SKIP
+        """
+        from superlearner.views.replay.block_recording import BlockRecording
+
+        return BlockRecording(self)
 
     def wait(self, happened: threading.Event, timeout: Duration) -> bool:
         """Wait until a handler given to `subscribe` has set `happened`; return False after `timeout` seconds.
@@ -902,6 +925,7 @@ class Manager(HasMode[Mode]):
         await self._session.state_warnings.check_state_dir(spec, self._session.transport.ask)
         await self._session.state_warnings.check_limits(spec, self._session.transport.ask)
         self._session.state_warnings.watch(id)
+        await report_creation(self._session.transport, spec.id)
         self._session.output.follow_new(id, is_traced=TRACED in spec.labels)
         try:
             await self._session.transport.ask("create", spec=spec)

@@ -799,11 +799,14 @@ class SandboxHandle(HasMode[Mode]):
         raise error
 
     async def _invoke(self, request: Invoke, timeout: float, id: str | None) -> Any:
+        if id is None:
+            work = self._request("call", PROCESS, request, timeout)
+        else:
+            work = self._request("once", PROCESS, (None, id, request), timeout, idempotent=True)
+        if call_reports.listeners:
+            work = self._reported(work, "call", PROCESS, request, id)
         try:
-            if id is None:
-                reply = await self._request("call", PROCESS, request, timeout)
-            else:
-                reply = await self._request("once", PROCESS, (None, id, request), timeout, idempotent=True)
+            reply = await work
         except NoProcess as error:
             if error.code != NoProcess.code:  # the whole sandbox is missing
                 raise

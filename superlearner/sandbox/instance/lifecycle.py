@@ -34,6 +34,7 @@ from superlearner.core.instance.decisions import (
 )
 from superlearner.core.instance.state import InstanceState
 from superlearner.core.message_reports import MESSAGE, TRACED, MessageReport
+from superlearner.core.snapshot.saved_values import WATCH_SECONDS
 from superlearner.core.supervision.restart import RESTART
 from superlearner.errors import CheckpointFailed, SandboxDown, StartFailed, in_words
 from superlearner.sandbox.instance.durable_replies import DurableRequestQueue
@@ -95,7 +96,9 @@ class Instance:
         self._tasks: set[asyncio.Task[Any]] = set()
         self._recovery: asyncio.Task[None] | None = None
         self._traced = order.spec.labels.get(TRACED) == "yes"
-        self._values = ValueReports(self._report, traced=self._traced)
+        #: When a recording's request to trace the sandbox expires.
+        self._traced_until = monotonic() + order.traced_for if order.traced_for else 0.0
+        self._values = ValueReports(self._report, is_traced=lambda: self._traced or self._traced_for() > 0)
         self._pinned = PinnedCheckpoints()
         self._last_cpu = (0.0, 0.0)
 
@@ -372,6 +375,7 @@ class Instance:
             "strict": strict,
             "timer_deaths": self._requests.timer_deaths,
             "traced": self._traced,
+            "traced_for": self._traced_for(),
         }
         segments = {} if version is None else version.contents()
         loop = asyncio.get_running_loop()
@@ -399,6 +403,7 @@ class Instance:
         if self._stopping.is_set():
             await host.kill("it was stopped meanwhile")
         started = await host.started(self.spec.start_timeout)
+        self._send_trace()  # a host ignores requests during its start
         if not self._checkpoints.tentative:
             host.write(["own"])
         if version is None:
@@ -442,6 +447,27 @@ class Instance:
         """Have the host take values with its checkpoints for a while: a view is watching."""
         if self._host is not None and not self._host.ended.done():
             self._host.write(["take_values"])
+
+    def trace(self) -> None:
+        """Have this and any later host report their messages for `WATCH_SECONDS`: a client is recording."""
+        self._traced_until = monotonic() + WATCH_SECONDS
+        self._send_trace()
+
+    async def renew_trace(self) -> None:
+        """`trace`, as a command of the control plane."""
+        self.trace()
+
+    def _traced_for(self) -> float:
+        return self._traced_until and max(0.0, self._traced_until - monotonic())
+
+    def _send_trace(self) -> None:
+        seconds = 0.0 if self._traced else self._traced_for()  # the label never expires
+        if seconds and self._host is not None and not self._host.ended.done():
+            self._host.write(["trace", seconds])
+
+    async def flush_reports(self, timeout: float) -> None:
+        """Wait until the control plane has handled the reports so far, for at most `timeout` seconds."""
+        await self._services.settled(timeout)
 
     def on_not_saved(self, reason: str, mark: int) -> None:
         """Record that a policy or durable checkpoint failed."""

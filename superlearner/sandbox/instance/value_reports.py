@@ -16,10 +16,10 @@ WATCHED_LIMIT = (3, 1.0)
 class ValueReports:
     """Pairs the values from the host with the nodes that confirm their checkpoint, and passes both to `report`."""
 
-    def __init__(self, report: Callable[..., None], *, traced: bool) -> None:
+    def __init__(self, report: Callable[..., None], *, is_traced: Callable[[], bool]) -> None:
         self._report = report
-        self._burst, self._rate = TRACED_LIMIT if traced else WATCHED_LIMIT
-        self._budget = float(self._burst)
+        self._is_traced = is_traced
+        self._budget = 0.0
         self._filled_at = float("-inf")
         #: The number and the values of the newest checkpoint.
         self._newest: tuple[int, HostValues | None] = (0, None)
@@ -39,13 +39,14 @@ class ValueReports:
         """Report that `nodes` hold a checkpoint. Above the rate limit, only the last such report is sent."""
         loop = asyncio.get_running_loop()
         now = loop.time()
-        self._budget = min(self._burst, self._budget + self._rate * (now - self._filled_at))
+        burst, rate = TRACED_LIMIT if self._is_traced() else WATCHED_LIMIT
+        self._budget = min(burst, self._budget + rate * (now - self._filled_at))
         self._filled_at = now
         self.cancel()
         if self._budget >= 1:
             self._send(saved, nodes)
         else:
-            self._postponed = loop.call_later((1 - self._budget) / self._rate, self._send, saved, nodes)
+            self._postponed = loop.call_later((1 - self._budget) / rate, self._send, saved, nodes)
 
     def _send(self, saved: Saved, nodes: Iterable[str]) -> None:
         self._budget -= 1

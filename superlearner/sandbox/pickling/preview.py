@@ -103,6 +103,8 @@ def _stand_in_text(value: Any, depth: int) -> str | None:
     if isinstance(value, _Label):
         return str(value.arguments[0])
     name = type(value).__name__
+    if name.islower() and value.arguments and _is_class(value.arguments[0]):
+        return f"{value.arguments[0].__name__}(…)"  # a library's function rebuilds an object of that class
     for member, its_value in value.members.items():
         if value.arguments == (its_value,):
             return f"{name}.{member}"
@@ -167,15 +169,23 @@ def _attribute(owner: Any, name: str) -> _Label:
     return _Label(f"{preview_text(owner, 0)}.{name}")
 
 
+def _tblib_exception(cls: type[_StandIn], attributes: dict[str, Any], *others: Any) -> _StandIn:
+    # Where the arguments are depends on the version of tblib.
+    arguments = next((one for one in others if type(one) is tuple), ())
+    return cls(*attributes.get("args", arguments))
+
+
 _REPLACEMENTS: dict[str, Callable[..., Any]] = {
     "builtins.getattr": _attribute,
     "cloudpickle.cloudpickle._make_function": lambda *_: _Label("<function>"),
     "cluster.client.actor.Actor": lambda name, *_: _Label(f"<Actor {name}>"),
-    "numpy._core.multiarray._reconstruct": lambda cls, *_: cls(),
     "otp._class_data._load_class": _class_by_value,
     "otp._class_data.apply_updates": _with_class_attributes,
     "otp._state.layouts._layout": _layout,
     "sandbox.pickling.by_value._rebuild": lambda _version, _folders, data: preview(data),
     "sandbox.pickling.payload._new_error": lambda cls, arguments, _attributes: cls(*arguments),
     "sandbox.pickling.payload._rebuild": lambda error, *_: error,
+    # Importing Dask makes tblib pickle exceptions.
+    "tblib.pickling_support.unpickle_exception": lambda cls, arguments, *_: cls(*arguments),
+    "tblib.pickling_support.unpickle_exception_with_attrs": _tblib_exception,
 }

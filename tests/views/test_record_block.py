@@ -1,0 +1,202 @@
+"""``with cluster.record():`` in a program of one's own."""
+
+from __future__ import annotations
+
+import pytest
+
+import superlearner as sl
+from superlearner.core.redaction import for_reader
+from superlearner.core.snapshot.rows import MEASURED
+from superlearner.core.snapshot.saved_values import WATCH_SECONDS
+from superlearner.examples.hall import Hall
+from superlearner.testing import VirtualCluster
+from superlearner.views import Recording
+
+
+class Bank:
+    def __init__(self):
+        self.total = 0
+
+    def deposit(self, amount, note=None):
+        if amount < 0:
+            raise ValueError("negative")
+        self.total += amount
+        return self.total
+
+    def balance(self):
+        return self.total
+
+    async def pay(self, other, amount):
+        return await other.deposit(amount)
+
+
+@pytest.fixture(scope="module")
+def real():
+    with sl.Cluster() as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def cluster():
+    with VirtualCluster() as cluster:
+        yield cluster
+
+
+@pytest.fixture(params=["cluster", pytest.param("real", marks=pytest.mark.slow)])
+def either(request):
+    return request.getfixturevalue(request.param)
+
+
+def new_bank(cluster, name="bank", **options):
+    return cluster.actor(Bank, name=name, if_exists="replace", **options)
+
+
+def delivered(run):
+    return [report.text for report in run.messages if report.phase == "delivered"]
+
+
+def test_the_same_cell_can_be_recorded_again_and_again(either):
+    for _ in range(2):
+        with either.record() as run:
+            bank = new_bank(either, durable=True)
+            bank.deposit(5).result()
+            either.chaos.kill_sandbox("bank")
+            assert bank.balance().result() == 5
+        assert isinstance(run, Recording)
+        assert delivered(run) == ["deposit(5)", "balance()"]
+        assert "The client calls bank with deposit(5)" in str(run)
+        for noise in ("Describe", "\\x80", "request id", "destroyed", "another client"):
+            assert noise not in str(run)
+
+
+def test_the_replay_says_why_a_deposit_is_lost(cluster):
+    with cluster.record() as run:
+        bank = new_bank(cluster)
+        bank.deposit(5).result()
+        cluster.chaos.kill_sandbox("bank")
+        assert bank.balance().result() == 0
+    assert "from scratch: there was no checkpoint" in str(run)
+
+
+def test_existing_actors_are_traced_from_the_first_call_and_others_are_omitted(either):
+    payer, payee, _ = (new_bank(either, name) for name in ("payer", "payee", "bystander"))
+    with either.record() as run:
+        payer.pay(payee, 7)  # the end of the block waits for it
+    assert "pay(<Actor payee>, 7)" in str(run)
+    assert "payer calls payee with deposit(7)" in str(run)
+    assert "payer replies 7 to the client" in str(run)
+    replay = run.replay()
+    assert set(replay.view["start"]["sandboxes"]) == {"payer", "payee"}
+    replay.close()
+
+
+def test_a_first_cast_is_traced_and_arrives_before_the_block_ends(either):
+    hall = either.create_sandbox("hall", Hall)
+    with either.record() as run:
+        hall.cast("Hall", "hello")
+    assert delivered(run) == ["'hello'"]
+
+
+def test_calls_stay_in_order_across_the_start_and_the_end(either):
+    bank = new_bank(either)
+    futures = [bank.deposit(1) for _ in range(20)]
+    with either.record():
+        futures += [bank.deposit(1) for _ in range(20)]
+    futures += [bank.deposit(1) for _ in range(20)]
+    assert [future.result() for future in futures] == list(range(1, 61))
+
+
+def test_every_way_of_using_an_actor_is_readable(either):
+    bank = new_bank(either)
+    with either.record() as run:
+        either.sandbox("bank").call_method("deposit", [2], {"note": "rent"})
+        assert bank.total == 2
+        assert bank.deposit(1, bytes(300_000)).result() == 3
+    sent = [report.text for report in run.messages if report.phase == "sent"]
+    assert sent == delivered(run) == ["deposit(2, note='rent')", ".total", "deposit(…)"]
+
+
+def test_no_exception_is_swallowed(cluster):
+    with pytest.raises(ValueError, match="negative"), cluster.record() as run:
+        new_bank(cluster).deposit(-1).result()
+    assert "deposit(-1) and gets ValueError('negative')" in str(run)
+    with pytest.raises(sl.NoSandbox), cluster.record():
+        cluster.call("nobody/Hall", "buy")
+
+
+def test_an_interrupt_does_not_wait_and_faults_stay(cluster):
+    bank = new_bank(cluster)
+    cluster.chaos.pause_sandbox("bank")
+    recording = cluster.record().__enter__()
+    future = bank.balance()
+    began = cluster.time()
+    recording.__exit__(KeyboardInterrupt, KeyboardInterrupt(), None)
+    assert cluster.time() == began
+    assert not future.done()
+    cluster.chaos.heal()
+    assert future.result() == 0
+
+
+def test_a_block_may_close_its_cluster(cluster):
+    with cluster.record() as run:
+        new_bank(cluster).deposit(5).result()
+        cluster.close()
+    assert "deposit(5)" in str(run)
+
+
+def test_tracing_follows_a_sandbox_then_expires_and_is_never_stored(cluster):
+    with cluster.record() as run:
+        bank = new_bank(cluster, durable=True)
+        sandbox = cluster.sandbox("bank")
+        cluster.sleep(2 * WATCH_SECONDS)
+        bank.deposit(1).result()
+        sandbox.migrate()
+        bank.deposit(2).result()
+        cluster.sleep(0.1)
+        cluster.chaos.kill_node(sandbox.info().node)
+        bank.deposit(3).result()
+    assert delivered(run) == ["deposit(1)", "deposit(2)", "deposit(3)"]
+    assert "traced" not in repr(sandbox.info())
+    assert "deposit(" not in repr([event.as_dict() for event in cluster.events()])
+
+    cluster.sleep(WATCH_SECONDS + 1)
+    reports = []
+    cluster.subscribe(lambda event: reports.extend(event.detail.get("messages", ())), MEASURED)
+    for change in (sandbox.info, sandbox.restart, sandbox.migrate):
+        change()
+        bank.balance().result()
+    cluster.sleep(1)
+    assert reports == []
+
+
+def test_the_label_and_a_running_trace_outlast_a_recording(cluster):
+    labelled = cluster.create_sandbox("labelled", Hall, labels={"superlearner-traced": "yes"})
+    plain = cluster.create_sandbox("plain", Hall)
+    trace = plain.start_trace(duration=60)
+    for recorder in (cluster.record(), Recording(cluster)):
+        cluster.sleep(WATCH_SECONDS + 1)
+        with recorder as run:
+            labelled.call("Hall", "buy")
+            plain.call("Hall", "buy")
+            cluster.sleep(0.1)
+    assert [report.target for report in run.messages if report.phase == "delivered"] == ["labelled/Hall"]
+    assert len(plain.stop_trace(trace).events) == 8
+
+
+def test_recordings_may_be_nested(cluster):
+    bank = new_bank(cluster)
+    with cluster.record() as outer:
+        with cluster.record() as inner:
+            bank.deposit(1).result()
+        bank.deposit(2).result()
+    assert delivered(inner) == ["deposit(1)"]
+    assert "The client calls bank with deposit(2)" in str(outer)
+
+
+def test_a_reader_gets_no_traced_argument(cluster):
+    pushed = []
+    cluster.subscribe(pushed.append, MEASURED)
+    with cluster.record():
+        new_bank(cluster).deposit(5, note="hunter2").result()
+    assert "hunter2" in repr([event.detail for event in pushed])
+    assert "hunter2" not in repr([event.detail for event in for_reader(pushed)])
