@@ -60,6 +60,8 @@ PLUGIN_NAME = "superlearner"
 starting: set[asyncio.Task[None]] = set()
 #: Seconds that a retired worker has to save and stop its sandboxes.
 _LEAVE_TIMEOUT = 10.0
+#: Seconds that the sandboxes of a closing cluster have to finish their work, before any of them is saved.
+_WIND_DOWN_TIMEOUT = 3.0
 #: Seconds that workers have to join before the sandboxes of an earlier run are placed.
 _JOIN_TIMEOUT = 10.0
 #: Delay in seconds between the start of an instance and the creation of its Dask actor, and the maximum while other
@@ -363,31 +365,39 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
 
     async def _fail_over_retired(self, node: str, address: str) -> None:
         """Have a retired worker save and stop its sandboxes, and start them elsewhere."""
-        if await self._ask_to_leave(address):
+        if (losses := await self._ask_to_leave(address)) is not None:
+            for loss in losses:  # Dask has discarded its reports
+                self.record(loss)
             self._node_ended(node, address, RETIRED)
 
-    async def _ask_to_leave(self, address: str) -> bool:
-        """Ask a worker to save and stop its sandboxes; return whether it did.
+    async def _ask_to_leave(self, address: str) -> list[Event] | None:
+        """Ask a worker to save and stop its sandboxes; return the events about their losses, or None if it did not.
 
         On failure, it does so when it is closed or its lease expires.
         """
         self._leaving.add(address)
         try:
             async with asyncio.timeout(_LEAVE_TIMEOUT):
-                left = await self.nodes.ask(address, "leave")
+                left, losses = await self.nodes.ask(address, "leave")
         except (OSError, TimeoutError):
-            return False
+            return None
         finally:
             self._leaving.discard(address)
         for version in left:
             self.hold_checkpoint(CheckpointVersion(**version))
-        return True
+        return [Event.from_dict(loss) for loss in losses]
 
     async def save_all(self) -> None:
         """Save and stop all sandboxes before cluster shutdown, since nannies allow too little time for it."""
-        await asyncio.gather(
-            *(self._ask_to_leave(facts["address"]) for facts in self.node_facts.values() if facts["up"])
-        )
+        addresses = [facts["address"] for facts in self.node_facts.values() if facts["up"]]
+        # On all nodes first, since a sandbox may need one on another node to finish its work.
+        await asyncio.gather(*map(self._ask_to_wind_down, addresses))
+        await asyncio.gather(*map(self._ask_to_leave, addresses))
+
+    async def _ask_to_wind_down(self, address: str) -> None:
+        with suppress(OSError, TimeoutError):  # leaving reports what is lost
+            async with asyncio.timeout(_WIND_DOWN_TIMEOUT):
+                await self.nodes.ask(address, "wind_down")
 
     def restart(self, scheduler: Scheduler) -> None:
         """Mark all nodes' exits as planned before ``client.restart()`` closes them."""

@@ -173,7 +173,7 @@ class PersistentSession(Session):
         """Warn about the sandboxes whose last checkpoint is missing, or lacks a state or the effects of messages."""
         events = []
         with suppress(SuperlearnerError):  # the next start reports a damaged journal
-            journal = read_newest_run(self._path / JOURNAL, [*LOSS_KINDS, "checkpoint_incomplete"])
+            journal = read_newest_run(self._path / JOURNAL, LOSS_KINDS)
             events = [event for event in journal if event.at >= since]
         risks = {event.sandbox: risk for event in events if (risk := risk_of(event)) is not None}
 

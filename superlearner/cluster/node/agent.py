@@ -219,7 +219,6 @@ class NodeAgent(Node):
         self._telemetry.cancel()
         await asyncio.gather(self._telemetry, return_exceptions=True)
         await self._nearby.close()
-        self.undelivered.update(await self.message_router.close())
         self.report_refusals()
         self.report("node_left", node=self.node, address=worker.address, failure=failure)
         await self.fork_server.close()
@@ -231,6 +230,11 @@ class NodeAgent(Node):
     async def leave(self, *, retired: bool = False) -> list[dict[str, Any]]:
         """Save and stop every sandbox before shutdown; return the checkpoints that are stored nowhere else."""
         return await self._departure.leave(retired=retired)
+
+    @property
+    def last_losses(self) -> list[dict[str, Any]]:
+        """The events about what `leave` has lost."""
+        return self._departure.losses
 
     def begin(self, instance: SandboxActor, order: StartInstance) -> None:
         """Start an instance, and open the channels for its checkpoints in advance."""
@@ -260,6 +264,8 @@ class NodeAgent(Node):
 
     def report(self, kind: str, **fields: Any) -> None:
         """Send a report to the control plane; reports of one node arrive in order."""
+        if kind == "events":
+            self._departure.note(fields["events"])
         # Serialised here: Dask would otherwise measure every object in the report.
         message = {"op": REPORT_OP, "kind": kind, "fields": pickle.dumps(fields)}
         # Callers may be waiting for a start.

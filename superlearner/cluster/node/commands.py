@@ -235,9 +235,9 @@ class Commands:
         """Prepare for `leave`, as all nodes are about to shut down."""
         await self._agent.wind_down()
 
-    async def leave(self) -> list[dict[str, Any]]:
-        """Save and stop every sandbox of this node, which is retired; return their last checkpoints."""
-        return await self._agent.leave(retired=True)
+    async def leave(self) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
+        """Save and stop every sandbox of this node, which is retired; return their last checkpoints and losses."""
+        return await self._agent.leave(retired=True), self._agent.last_losses
 
     async def lease(self, verb: str, number: int) -> None:
         """Handle a lease response that can no longer be delivered through Dask."""

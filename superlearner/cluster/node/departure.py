@@ -12,6 +12,7 @@ from superlearner.cluster.node.lease import Lease
 from superlearner.cluster.node.node import Node
 from superlearner.cluster.node.replicator import MAX_LEFT_SIZE
 from superlearner.cluster.node.sandbox_actor import SandboxActor
+from superlearner.core.health.close_losses import LOSS_KINDS
 
 #: Seconds that the last checkpoint of a sandbox may take: a nanny kills a worker that takes more than four to close.
 _LAST_SAVE = 3.0
@@ -24,7 +25,7 @@ class Departure:
 
     The other nodes may be shutting down too, so the last checkpoints go to the state directory, or else to the control
     plane. They are reported immediately, as there may be little time. The control plane asks for those of a retired
-    worker, because Dask no longer accepts its reports.
+    worker, because Dask no longer accepts its reports, and likewise for its `losses`.
     """
 
     def __init__(self, node: Node, lease: Lease, clients: ClientServer) -> None:
@@ -34,11 +35,18 @@ class Departure:
         self._task: asyncio.Task[list[dict[str, Any]]] | None = None
         #: Whether the worker was retired, which leaves more time.
         self._retired = False
+        #: The events about lost state and dropped messages since the shutdown began.
+        self.losses: list[dict[str, Any]] = []
 
     @property
     def started(self) -> bool:
         """Whether the node is shutting down."""
         return self._task is not None
+
+    def note(self, events: list[dict[str, Any]]) -> None:
+        """Keep those of the node's events that belong in `losses`."""
+        if self.started:
+            self.losses += [event for event in events if event["kind"] in LOSS_KINDS]
 
     async def leave(self, *, retired: bool) -> list[dict[str, Any]]:
         """Start the shutdown, or wait for the one in progress; return the checkpoints that are stored nowhere else."""
@@ -60,6 +68,8 @@ class Departure:
         await asyncio.gather(self._clients.leave(), node.message_router.leave())
         if node.writer is not None:
             await node.writer.close()
+        node.undelivered.update(await node.message_router.close())
+        node.report_refusals()
         return [version for version in left if version is not None]
 
     async def _save(self, instance: SandboxActor) -> dict[str, Any] | None:

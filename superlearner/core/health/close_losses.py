@@ -7,8 +7,8 @@ from collections.abc import Iterable
 
 from superlearner.core.history import Event
 
-#: The kinds of event that `losses_at_close` reads.
-LOSS_KINDS = ("checkpoint_failed", "messages_dropped")
+#: The kinds of event with which a stop reports its losses.
+LOSS_KINDS = ("checkpoint_failed", "checkpoint_incomplete", "messages_dropped")
 
 
 def losses_at_close(events: Iterable[Event], unsaved: Iterable[str] = ()) -> dict[str, str]:

@@ -11,6 +11,7 @@ from superlearner.cluster.control.plane import ControlPlane
 from superlearner.cluster.local import daemon, launch
 from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.core.control.saved_registry import SavedSandbox
+from superlearner.core.history import Event
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import NoConnection
 from superlearner.sandbox.host.actor import UNNAMED_ACTOR
@@ -96,12 +97,14 @@ async def test_a_new_scheduler_restores_nothing_while_the_leases_of_the_last_may
 async def test_a_retired_worker_is_replaced_only_with_its_last_checkpoints(responds):
     async with Plugin() as plane:
         await plane.create()
-        outcome = [version(5).plain()] if responds else ConnectionError
+        loss = Event("messages_dropped", sandbox="shop", detail={"dropped": 2})
+        outcome = ([version(5).plain()], [loss.as_dict()]) if responds else ConnectionError
         plane.nodes.responses["leave"] = mock.Mock(side_effect=[outcome])
         await plane.retire("alpha", "alpha")
         await settle()
         assert plane.shop.node == ("beta" if responds else "alpha")
         assert [plain["seq"] for plain, _keep in plane.nodes.got("store").values()] == [5] * responds
+        assert len(plane.log.since(0, kind="messages_dropped")) == responds
 
 
 @pytest.mark.parametrize("why_kept", [None, "on request", "it has crashed", "a successor runs", "not shared"])

@@ -172,11 +172,16 @@ class FromProcess(Account):
     def sender_forgot(self):
         return self.fell_back(self.stream.box) or self.run.rewinds[self.stream.box]
 
+    def was_cut_off(self, number):
+        """Return whether the client was told that a server's async handler, which sent this, did not finish."""
+        is_async = self.run.boxes[self.stream.box].kind == "async_server"
+        return is_async and not self.run.plan.calm and super().sent()[number].outcome == "unknown"
+
     def check(self):
         yield "lost-call", self.lost_acknowledged()
         if not self.sender_forgot:
             yield "resent", self.repeated
-            yield "phantom", [number for number in self.applied if number not in self.messages]
+            yield "phantom", [n for n in self.applied if n not in self.messages and not self.was_cut_off(n)]
             yield "order", self.out_of_order()
             yield "definite", self.applied_despite_refusal()
         if self.is_lossless:
