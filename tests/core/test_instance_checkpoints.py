@@ -259,7 +259,7 @@ def test_final_checkpoint_goes_to_migration_target_first():
     stored = node.run(quiescing.quiesce(node.state, "gamma"))
     assert stored["nodes"] == ["alpha", "gamma"]
     names = [type(decision) for decision in node.done]
-    order = [to_do.RefuseRequests, to_do.DrainRequests, to_do.FreezeReplies, to_do.SaveState]
+    order = [to_do.RefuseRequests, to_do.DrainRequests, to_do.SealHost, to_do.SaveState]
     assert [names.index(name) for name in order] == sorted(names.index(name) for name in order)
     assert node.state.status == "migrating"
 
@@ -302,7 +302,7 @@ def test_rollback_resumes_instance_and_completes_replication():
     node.run(quiescing.quiesce(node.state, "gamma"))
     node.done.clear()
     node.run(quiescing.resume(node.state))
-    assert node.done[:2] == [to_do.ThawReplies(), to_do.ForwardRequests()]
+    assert node.done[:3] == [to_do.ResumeHost(), to_do.TakeUnsent(withdraw=False), to_do.ForwardRequests()]
     node.run_begun()
     assert node.state.checkpoints.stored["nodes"] == ["alpha", "gamma", "beta"]
     node.run(node.state.checkpoints.complete())
@@ -349,15 +349,7 @@ def test_migration_aborted_while_draining_freezes_nothing():
     node.outcomes[to_do.DrainRequests] = lambda _: node.run(quiescing.resume(node.state))
     with pytest.raises(CheckpointFailed, match="the move was given up meanwhile"):
         node.run(quiescing.quiesce(node.state))
-    assert node.of(to_do.FreezeReplies) == []
-
-
-def test_migration_waits_for_long_calls_before_holding_replies():
-    node = running()
-    node.outcomes[to_do.DrainRequests] = lambda _: False
-    node.run(quiescing.quiesce(node.state))
-    order = [type(one) for one in node.done if isinstance(one, to_do.SaveState | to_do.FreezeReplies)]
-    assert order == [to_do.SaveState, to_do.FreezeReplies, to_do.SaveState]
+    assert node.of(to_do.SealHost) == []
 
 
 def test_only_running_instance_migrates():
@@ -382,7 +374,7 @@ def test_leaving_node_flushes_replies_and_takes_final_checkpoint():
     order = [
         to_do.RefuseRequests,
         to_do.DrainRequests,
-        to_do.FreezeReplies,
+        to_do.SealHost,
         to_do.SaveState,
         to_do.ReplicateVersion,
     ]
@@ -402,7 +394,6 @@ def test_the_messages_that_a_final_checkpoint_lacks_are_reported_once(leaves):
     assert node.events() == []
     if leaves:
         node.run(quiescing.leave(node.state, unreplicated=0))
-        assert node.events() == ["messages_dropped"]
     node.run(node.state.stop("shutdown"))
     assert [event.detail for event in node.of(to_do.RecordEvent)] == [{"dropped": 3}]
 

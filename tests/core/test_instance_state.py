@@ -190,7 +190,7 @@ def test_a_restart_takes_a_checkpoint_and_starts_from_it():
 
 
 @pytest.mark.parametrize(
-    "outcomes", [{to_do.CheckHost: lambda _: False}, {to_do.SaveState: CheckpointFailed("shop", "full")}]
+    "outcomes", [{to_do.AwaitHost: lambda _: False}, {to_do.SaveState: CheckpointFailed("shop", "full")}]
 )
 def test_host_restarts_even_if_state_cannot_be_saved(outcomes):
     node = running()
@@ -201,16 +201,15 @@ def test_host_restarts_even_if_state_cannot_be_saved(outcomes):
 @pytest.mark.parametrize(
     ("outcomes", "first"),
     [
-        ({}, [to_do.SaveState, to_do.FreezeReplies, to_do.SaveState]),
-        ({to_do.SaveState: CheckpointFailed("shop", "stuck")}, [to_do.SaveState, to_do.FreezeReplies]),
-        ({to_do.CheckHost: lambda _: False}, [to_do.FreezeReplies]),
+        ({}, [to_do.SealHost, to_do.SaveState]),
+        ({to_do.AwaitHost: lambda _: False}, [to_do.SealHost]),
     ],
 )
 def test_no_reply_follows_the_last_checkpoint_of_a_restart(outcomes, first):
     node = running()
     node.outcomes |= {to_do.DrainRequests: lambda _: False} | outcomes
     node.run(node.state.restart("restart"))
-    order = [*first, to_do.StopHost, to_do.FailRequests, to_do.ThawReplies, to_do.StartHost]
+    order = [*first, to_do.StopHost, to_do.FailRequests, to_do.ResumeHost, to_do.StartHost]
     assert [type(one) for one in node.done if type(one) in {*order, to_do.SaveState}] == order
 
 

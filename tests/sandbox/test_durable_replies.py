@@ -10,7 +10,7 @@ import pytest
 from superlearner._util.os_compat.signals import send_signal
 from superlearner._util.signal_numbers import SIGKILL
 from superlearner.core.durability.replies import Replication
-from superlearner.core.instance import quiescing
+from superlearner.core.instance import stopping
 from superlearner.core.spec import Checkpoint
 from superlearner.core.supervision.restart import Intensity
 from superlearner.errors import InvalidSpec, NoProcess, ProcessDied, RequestIdTaken
@@ -278,8 +278,9 @@ async def test_host_death_during_checkpoint_sends_no_reply(node):
 
 
 def test_replies_after_migration_checkpoint_are_withheld(monkeypatch):
-    monkeypatch.setattr(quiescing, "QUIESCE_TIMEOUT", 0.05)
-    monkeypatch.setattr(quiescing, "LONG_REQUESTS", 0.05)
+    monkeypatch.setattr(
+        stopping, "MIGRATION", stopping.Deadlines(0.01, 0.01, 0.01, methods=60, handover=0.01)
+    )
     answers_late()
 
 

@@ -19,7 +19,7 @@ from superlearner._util.os_compat.signals import send_signal
 from superlearner._util.signal_numbers import SIGKILL
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.replies import Replication
-from superlearner.core.instance import quiescing as moves
+from superlearner.core.instance import stopping
 from superlearner.core.spec import Checkpoint
 from superlearner.errors import CheckpointFailed, NotSerializable, ProcessDied, StartFailed, Unsupported
 from superlearner.otp import GenServer, Reply, child, supervisor
@@ -442,7 +442,8 @@ async def test_trial_instance_runs_no_timer_until_a_request_confirms_it(node):
             self.log.append("ring")
 
     trial = await node.start(actor_application(Alarm, (), {}), epoch=2, tentative=True)
-    await trial.instance.checkpoint(settle=60)
+    await trial.instance.quiesce()  # waits until it has no work
+    await trial.instance.resume()
     _, log = await trial.call(Read("log"), PROCESS)
     assert loads(log) == ["start", "ring"]
 
@@ -557,9 +558,10 @@ class Late(GenServer):
 @pytest.mark.slow
 @pytest.mark.parametrize("moves_away", [False, True])
 def test_no_reply_is_newer_than_final_checkpoint(moves_away, tmp_path, monkeypatch):
-    monkeypatch.setattr(moves, "LAST_REQUESTS", 0.01)
-    monkeypatch.setattr(moves, "QUIESCE_TIMEOUT", 0.01)
-    monkeypatch.setattr(moves, "LONG_REQUESTS", 0.01)
+    monkeypatch.setattr(
+        stopping, "MIGRATION", stopping.Deadlines(0.01, 0.01, 0.01, methods=60, handover=0.01)
+    )
+    monkeypatch.setattr(stopping, "SHUTDOWN", stopping.Deadlines(0.01, 0.01, 0.01, methods=60, handover=0.01))
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
 
