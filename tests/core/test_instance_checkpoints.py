@@ -203,7 +203,7 @@ def test_newer_stored_checkpoint_covers_older_one():
 
 def test_requested_checkpoint_releases_durable_replies():
     node = running(checkpoint=DURABLE)
-    stored = node.run(node.state.checkpoint(first="beta"))
+    stored = node.run(node.state.save(first="beta")).stored
     assert stored["nodes"] == ["alpha", "beta", "gamma"], "replies wait for all replicas"
     assert node.of(to_do.SettleReplies) == [to_do.SettleReplies(1, None)]
 

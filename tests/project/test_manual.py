@@ -20,7 +20,9 @@ import superlearner.errors
 from superlearner import GenServer, Reply
 from superlearner.cli.app import COMMANDS
 from superlearner.cluster.client.chaos import Chaos
+from superlearner.cluster.node import departure
 from superlearner.core.control.records import ControlPolicy
+from superlearner.core.instance.stopping import MIGRATION, RESTART, RETIREMENT, SHUTDOWN
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import MoveFailed, ProcessDied
 from superlearner.testing import VirtualCluster
@@ -231,8 +233,6 @@ LIMITS = {
     "in a period of 10 s": "cluster.client.unread_errors:INTERVAL",
     "up to 32 exceptions": "sandbox.pickling.error_chains:MAX_CHAINED",
     "up to 100 per second": "cluster.node.worker_log:MAX_LINES_PER_SECOND",
-    "about 2 s to finish": "core.instance.quiescing:LAST_REQUESTS",
-    "gives it 5 s": "core.instance.quiescing:QUIESCE_TIMEOUT",
     "up to 0.1 s": "sandbox.host.actor:_HEAD_START",
     "up to 5 s for actor calls": "cluster.client.actor_owner:CLOSE_TIMEOUT",
     "five minutes to finish": "cluster.control.actor_collector:DRAIN_TIMEOUT",
@@ -341,6 +341,19 @@ def test_a_limit_is_stated_once_and_matches_the_code(phrase: str, manual: str):
     assert quantity(phrase) == value
 
 
+def test_the_table_of_deadlines_matches_the_code():
+    table = (ROOT / "docs/sandboxes.md").read_text("utf-8").partition("| Deadline for")[2]
+    stated = [list(map(float, re.findall(r"([\d.]+) s\b", row))) for row in table.splitlines()[2:7]]
+    kinds = MIGRATION, RESTART, SHUTDOWN
+    assert stated == [
+        [kind.backlog for kind in kinds],
+        [kind.calls for kind in kinds],
+        [kind.handlers for kind in kinds],
+        [MIGRATION.handover, SHUTDOWN.handover, RETIREMENT.handover],
+        [RESTART.methods, departure._LAST_SAVE, departure._LAST_SAVE_OF_RETIRED],
+    ]
+
+
 class SlowServer(GenServer):
     async def handle_call(self, seconds, sender, state):
         return Reply(await asyncio.sleep(seconds, "done"), state)
@@ -352,8 +365,8 @@ class SlowActor:
 
 
 @pytest.mark.parametrize("late", [False, True])
-def test_a_migration_waits_for_a_handler_as_long_as_stated(late: bool, manual: str):
-    (stated,) = set(map(int, re.findall(r"migration waits (\d+) s for the reply", manual)))
+def test_a_migration_waits_for_a_handler_as_long_as_stated(late: bool):
+    stated = MIGRATION.calls + MIGRATION.handlers
 
     async def program():
         async with VirtualCluster(asynchronous=True) as cluster:

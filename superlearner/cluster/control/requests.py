@@ -263,23 +263,30 @@ class Requests:
         }
 
     async def lookup(
-        self, sandbox: str, stale: tuple[str, int] | None = None, patience: float | None = None
+        self,
+        sandbox: str,
+        stale: tuple[str, int] | None = None,
+        patience: float | None = None,
+        *,
+        for_sandbox: bool = False,
     ) -> Found:
         """Return the location of a sandbox; wait while it is starting or migrating.
 
         `stale` is an (address, epoch) that failed for the client. It is returned again only after the sandbox's record
         has changed or the control plane has had time to detect a loss. `patience` is the maximum seconds to wait for a
         quorum before raising `NoQuorum`.
+
+        `for_sandbox` also returns an instance that is stopping, which may be waiting for the sandbox that asks.
         """
         try:
             async with asyncio.timeout(patience):
-                return await self._lookup(sandbox, stale)
+                return await self._lookup(sandbox, stale, for_sandbox)
         except TimeoutError:
             if (refusal := self._plane.state.no_quorum) is not None:
                 raise refusal from None
-        return await self._lookup(sandbox, stale)
+        return await self._lookup(sandbox, stale, for_sandbox)
 
-    async def _lookup(self, sandbox: str, stale: tuple[str, int] | None) -> Found:
+    async def _lookup(self, sandbox: str, stale: tuple[str, int] | None, for_sandbox: bool) -> Found:
         loop = asyncio.get_running_loop()
         until = loop.time() + _STALE_LOOKUP_WAIT
         while True:
@@ -291,7 +298,9 @@ class Requests:
             if record.status == "stopped":
                 raise SandboxFailed(sandbox, f"stopped ({record.reason})")
             remaining = None
-            if record.status in {"running", "suspended"}:
+            if record.status in {"running", "suspended"} or (
+                for_sandbox and self._plane.state.is_stopping(sandbox)
+            ):
                 remaining = until - loop.time() if (record.address, record.epoch) == stale else 0.0
                 if remaining <= 0:
                     standby = tuple(address for _, address in self._plane.state.standby_nodes(sandbox))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import os
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from superlearner.cluster.control.driver import ControlDriver
@@ -65,7 +66,7 @@ class LocalPlane(ControlDriver):
             self._directory.lock()
         self.begin(ControlPolicy())
         self.requests = LocalRequests(self)
-        self.node = LocalNode(self.on_report, self.state_dir, self.requests.lookup)
+        self.node = LocalNode(self.on_report, self.state_dir, partial(self.requests.lookup, for_sandbox=True))
         self.nodes = LocalNodeClient(self.node)
         self.faults = FaultControl(self, self.nodes, prefix=f"{LOCAL}-")
         try:

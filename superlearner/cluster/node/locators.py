@@ -37,7 +37,7 @@ class ClusterLocator:
     ) -> None:
         self._own = own
         pool = _PeerPool(own, connection_args, on_push)
-        self._transport = ClusterTransport(control, connection_args, pool, kinds=KINDS, persistent=True)
+        self._transport = _NodeTransport(control, connection_args, pool, kinds=KINDS, persistent=True)
         self.stamps = self._transport.stamps
         self._opening = asyncio.Lock()
         self._opened = False
@@ -56,6 +56,16 @@ class ClusterLocator:
     async def close(self) -> None:
         """Close every channel."""
         await self._transport.close()
+
+
+class _NodeTransport(ClusterTransport):
+    """Unlike a client's transport, it also finds a sandbox that is stopping."""
+
+    async def ask(self, verb: str, **kwargs: Any) -> Any:
+        """Send a request to the control plane."""
+        if verb == "lookup":
+            kwargs["for_sandbox"] = True
+        return await super().ask(verb, **kwargs)
 
 
 class _PeerPool(ChannelPool):

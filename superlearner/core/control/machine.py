@@ -225,6 +225,10 @@ class ControlState:
         entry = self._registry.entries.get(sandbox)
         return None if entry is None else migration_info(entry)
 
+    def is_stopping(self, sandbox: str) -> bool:
+        """Return whether a sandbox's owner is stopping its host as planned, and may still serve other sandboxes."""
+        return self._registry.entries[sandbox].phase in ("quiescing", "rebooting")
+
     def failed_starts(self, sandbox: str) -> int:
         """Return how many restarts of a sandbox have failed."""
         entry = self._registry.entries.get(sandbox)

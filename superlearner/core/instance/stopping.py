@@ -151,7 +151,7 @@ class PlannedStop:
 
     def _hand_over(self, deadlines: Deadlines, began: float) -> Steps[None]:
         goal: Goal = "replied" if deadlines.handover is None else "delivered"
-        if self._sealed or (yield from self._reach(goal, began + deadlines.handlers)):
+        if self._sealed or (yield from self._reach(goal, began + min(deadlines.handlers, deadlines.methods))):
             return
         yield from self._halt(deadlines, began)
         limit = deadlines.methods if deadlines.handover is None else deadlines.handover

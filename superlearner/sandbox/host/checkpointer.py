@@ -18,6 +18,7 @@ from superlearner.core.durability.checkpoint_pace import CheckpointPace
 from superlearner.core.durability.checkpoints import LARGE
 from superlearner.core.snapshot.saved_values import INCOMPLETE, WATCH_SECONDS, HostValues
 from superlearner.otp.lowlevel import (
+    CALL,
     CAST,
     INFO,
     ClassHost,
@@ -460,9 +461,12 @@ class Checkpointer:
 
 def _unhandled(process: Process) -> int:
     """Return the number of casts and sends to a process that are queued, or still being handled."""
-    if process.type != "worker" or isinstance(getattr(process, "server", None), ClassHost):
-        return 0  # supervisors and actors send such messages only to themselves
+    if process.type != "worker":
+        return 0  # supervisors send such messages only to themselves
     entries = map(without_stamp, process.mailbox)
+    if isinstance(getattr(process, "server", None), ClassHost):
+        # An actor's equivalent is a call to itself, as no caller remains to get an error.
+        return sum(kind == CALL and not sender.arrived for kind, sender in entries)
     queued = sum(kind in (CAST, INFO) and type(message) is not Timeout for kind, message in entries)
     is_awaiting = process.task is not None and process.current in ("handle_cast", "handle_info")
     return queued + (is_awaiting or process.current == "handle_continue")

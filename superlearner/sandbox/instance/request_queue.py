@@ -342,7 +342,7 @@ class RequestQueue:
 
     def reply(self, number: int, status: int, payload: Any) -> None:
         """Pass on a response of the host."""
-        if self._frozen is not None:
+        if self._frozen is not None and number not in self._watches:  # an exit acknowledges no change
             self._frozen.append((number, status, payload))
             return
         if self._sizes.total:
