@@ -89,7 +89,11 @@ def test_a_page_recovers_after_a_request_has_timed_out(tmp_path):
 
 @pytest.mark.full
 def test_a_page_tells_a_quiet_cluster_from_a_frozen_server_and_a_dead_scheduler(tmp_path):
-    with dask_by_hand(tmp_path, []) as address, opened(address, tmp_path) as (page, server):
+    with (
+        dask_by_hand(tmp_path, []) as address,
+        sl.connect(address),
+        opened(address, tmp_path) as (page, server),
+    ):
         says(page, "No node has joined yet", live=True)
         page.wait_for_timeout(15_000)  # without nodes, there are no samples
         says(page, "No node has joined yet", live=True)

@@ -15,6 +15,7 @@ from superlearner.arsenal.http.context import CLOSED_ERRORS, ServerContext
 from superlearner.arsenal.http.handlers import RECHECK_INTERVAL, BaseHandler
 from superlearner.arsenal.json_output import event_json
 from superlearner.core.history import Event
+from superlearner.errors import ClusterSilent
 
 #: Seconds without an event after which a comment is sent, to detect clients that have disconnected.
 KEEP_ALIVE = 15.0
