@@ -288,19 +288,11 @@ def test_replies_after_migration_checkpoint_are_withheld(monkeypatch):
 async def answers_late(node):
     box = await node.start(tally(), checkpoint=REPLY)
     late = ask(box, "slow")
-    await box.instance.quiesce()
-    stored = asyncio.Event()
-    make_durable = box.instance._checkpoints.make_durable
-
-    def secured(version):
-        try:
-            return (yield from make_durable(version))
-        finally:
-            stored.set()
-
-    box.instance._checkpoints.make_durable = secured
-    await asyncio.wait_for(stored.wait(), 10)
-    await asyncio.sleep(0)
+    final = await box.instance.quiesce()
+    async with asyncio.timeout(60):
+        while box.instance._host._after_final is None:  # noqa: ASYNC110 - it has no event
+            await asyncio.sleep(0.01)
+    assert node.checkpoints.newest("shop")[0].seq == final["seq"]
     assert not late.done(), "another instance has begun from a checkpoint that does not have it"
     await box.instance.resume()
     assert await value(late) == 1

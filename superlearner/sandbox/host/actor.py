@@ -417,6 +417,11 @@ class ActorServer(ClassHost):
             raise raised.error from None
         on_stop_hook(False)
 
+    @property
+    def concurrent(self) -> ConcurrentCalls | None:
+        """Its concurrent calls; None if it runs one method at a time."""
+        return self._concurrent
+
     def has_started(self, request: Any) -> bool:
         """Return whether the method of a call that is still in the mailbox has started."""
         return self._quick.has_started(request)
@@ -458,7 +463,7 @@ class ActorServer(ClassHost):
         if self._concurrent is not None and isinstance(request, Invoke | Read):
             changes.read_only += 1  # while it waits
             if not await self._concurrent.free_slot(request.ticket):
-                return Reply(("cancelled", b""), state)
+                return NoReply(state) if self._concurrent.abandoned else Reply(("cancelled", b""), state)
             if isinstance(request, Invoke):
                 changes.read_only -= 1
             self._start(self._concurrent, request, sender, state)

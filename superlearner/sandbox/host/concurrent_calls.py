@@ -29,12 +29,15 @@ class ConcurrentCalls:
         self.waiting: asyncio.Future[None] | None = None
         #: The ticket of the waiting call; None once it is withdrawn.
         self._ticket: int | None = None
+        #: Whether the waiting call must not start, as the sandbox is stopping; and whether it never will.
+        self._held = False
+        self.abandoned = False
         process.exited().add_done_callback(lambda _: self.cancel())
 
     async def free_slot(self, ticket: int) -> bool:
         """Wait until a call may start; return False if it is withdrawn. Later calls stay in the server's mailbox."""
         self._ticket = ticket
-        while self._ticket is not None and len(self.running) >= self.limit:
+        while self._ticket is not None and (self._held or len(self.running) >= self.limit):
             self.waiting = self._process.loop.create_future()
             try:
                 await self.waiting
@@ -42,11 +45,25 @@ class ConcurrentCalls:
                 self.waiting = None
         return self._ticket is not None
 
+    def hold(self, held: bool) -> bool:
+        """Set whether the next call waits even for a free slot; return whether one is held now."""
+        self._held = held and self.waiting is not None
+        if not held and self.waiting is not None and not self.waiting.done():
+            self.waiting.set_result(None)
+        return self._held
+
+    def abandon(self) -> None:
+        """Withdraw the waiting call without a reply."""
+        self.abandoned = True
+        if self._ticket is not None:
+            self.withdraw(self._ticket)
+
     def withdraw(self, ticket: int) -> bool:
         """Withdraw the call that is waiting for a slot if it has this ticket; return whether it was withdrawn."""
         if self.waiting is None or self._ticket != ticket:
             return False
         self._ticket = None
+        self._held = False
         if not self.waiting.done():
             self.waiting.set_result(None)
         return True

@@ -14,6 +14,7 @@ from superlearner.errors import NoProcess
 from superlearner.otp.lowlevel import CALL, CAST, INFO, Kernel, Process, ServerProcess, without_stamp
 from superlearner.otp.messages import ExitSignal
 from superlearner.sandbox.host.actor import ActorServer
+from superlearner.sandbox.host.concurrent_calls import ConcurrentCalls
 from superlearner.sandbox.host.lifecycle_hooks import in_stop_hook
 
 if TYPE_CHECKING:
@@ -83,6 +84,8 @@ class Halting:
         self._halted = True
         for server in self._servers():
             server.mailbox.clear()
+            if (calls := _concurrent_calls(server)) is not None:
+                calls.abandon()
 
     def _wake(self) -> None:
         self._halted = False
@@ -91,6 +94,7 @@ class Halting:
         for fire in timers:
             fire()
         for server in self._servers():
+            self._hold_next_call(server)
             if server.idle and server.mailbox:
                 server.idle = False
                 server.loop.call_soon(server.drain, context=server.context)
@@ -149,13 +153,26 @@ class Halting:
     def _waits_for(self, server: Process) -> bool:
         return self._stage != "methods" or server in self._admitted
 
+    def _hold_next_call(self, server: ServerProcess) -> bool:
+        """Apply the gate to a call that has left the mailbox to wait for a slot; return whether one is held."""
+        calls = _concurrent_calls(server)
+        if calls is None:
+            return False
+        is_admitted = server.handled <= self._admitted.get(server, 0)
+        # A running method may await a call to its own actor. The waiting call is the latest without a reply.
+        waiting = next(reversed(server.unanswered), None)
+        is_own = waiting is not None and not waiting.arrived
+        is_needed = bool(self._kernel.in_place) and (is_own or self._is_called_by_handler(server))
+        return calls.hold(self._stage in ("handlers", "methods") and not (is_admitted or is_needed))
+
     def _has_work(self) -> bool:
         kernel = self._kernel
+        busy = [server for server in self._servers() if not self._hold_next_call(server) and not server.idle]
         if kernel.in_place or (kernel.in_place.interruptible and self._stage == "handlers"):
             return True
         if self._stage == "backlog" and any(process.mailbox for process in kernel.processes.values()):
             return True
-        return any(not server.idle and self._waits_for(server) for server in self._servers())
+        return any(map(self._waits_for, busy))
 
     def _check(self, quiet_turns: int = 0) -> None:
         self._cancel_check()
@@ -171,3 +188,8 @@ class Halting:
     def _cancel_check(self) -> None:
         if self._next_check is not None:
             self._next_check.cancel()
+
+
+def _concurrent_calls(process: ServerProcess) -> ConcurrentCalls | None:
+    actor = getattr(process, "server", None)  # unset if its class has failed to construct
+    return actor.concurrent if isinstance(actor, ActorServer) else None

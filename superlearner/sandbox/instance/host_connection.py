@@ -121,6 +121,9 @@ class HostConnection:
         #: None except during a planned stop.
         self._gate: HostGate | None = None
         self._orders = itertools.count(1)
+        #: Whether its final checkpoint is stored; and the newest that it has taken since, which only a rollback needs.
+        self._has_final = False
+        self._after_final: HostCheckpoint | None = None
         #: None until the application runs.
         self.inspections: Inspections | None = None
         self._cause: str | None = None
@@ -276,6 +279,11 @@ class HostConnection:
         if self._gate is not None:
             self._gate.resume()
             self._gate = None
+        later = self._after_final
+        self._after_final = None
+        self._has_final = False
+        if later is not None and not self.ended.done():
+            self._owner.on_checkpoint(later)
 
     async def stop(self, reason: str, timeout: float) -> Any:
         """Stop and clean up the host, by force after `timeout` seconds; return the exit reason."""
@@ -474,11 +482,16 @@ class HostConnection:
         else:
             self._overdue.unsaved("the node has not stored its checkpoint", self._loop.time())
         waiting = self._saves.get(number)
-        if waiting is None:
+        if waiting is None and self._has_final:
+            self._after_final = saved
+        elif waiting is None:
             self._owner.on_checkpoint(saved)
         elif not waiting.done():
             try:
                 waiting.set_result((saved, self._owner.store(saved)))
+                self._has_final = self._gate is not None and self._gate.sealed
+                if self._after_final is not None:
+                    self._after_final = saved  # an older state must not get a higher number
             except (StaleEpoch, CheckpointFailed) as error:
                 # Its traceback would refer to the refused state until a garbage collection.
                 waiting.set_exception(error.with_traceback(None))

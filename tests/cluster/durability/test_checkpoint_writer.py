@@ -158,6 +158,7 @@ def departure_of(node, save, epoch=1):
         stop=mock.AsyncMock(),
     )
     node.message_router = mock.AsyncMock()
+    node.message_router.close.return_value = {}
     return Departure(node, node.lease, mock.AsyncMock())
 
 

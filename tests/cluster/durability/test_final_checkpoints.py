@@ -224,6 +224,24 @@ def test_actors_that_keep_each_other_busy_migrate_without_a_loss(cluster, durabl
     assert sorted(ann.entries) == sorted(bob.entries) == list(range(101))
 
 
+class Slow(Book):
+    async def work(self, entry):
+        await asyncio.sleep(7)
+        self.add(entry)
+
+    def __actor_stop__(self):
+        pass
+
+
+def test_a_call_that_waits_for_a_slot_does_not_begin_after_the_deadline(cluster):
+    actor = cluster.actor(Slow, name="slow", max_concurrency=2)
+    calls = [actor.work(entry) for entry in range(4)]
+    cluster.sleep(0.1)
+    cluster.sandbox("slow").restart()
+    assert [isinstance(call.exception(), sl.ProcessDied) for call in calls] == [False, False, True, True]
+    assert (actor.entries, dropped(cluster), cluster.events(kind="state_lost")) == ([0, 1], 0, [])
+
+
 class Watcher(Log):
     def init(self):
         otp.monitor("log/Log")
