@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import inspect
+import subprocess
+import sys
+
 import pytest
 
 import superlearner as sl
@@ -11,6 +15,7 @@ from superlearner.core.snapshot.saved_values import WATCH_SECONDS
 from superlearner.examples.hall import Hall
 from superlearner.testing import VirtualCluster
 from superlearner.views import Recording
+from tests.support.browser_kit import MISSING, without
 
 
 class Bank:
@@ -200,3 +205,15 @@ def test_a_reader_gets_no_traced_argument(cluster):
         new_bank(cluster).deposit(5, note="hunter2").result()
     assert "hunter2" in repr([event.detail for event in pushed])
     assert "hunter2" not in repr([event.detail for event in for_reader(pushed)])
+
+
+@pytest.mark.slow
+def test_recording_needs_neither_dask_nor_threads():
+    program = f"""{without(*MISSING)}
+from superlearner.testing import VirtualCluster
+{inspect.getsource(Bank)}
+with VirtualCluster() as cluster, cluster.record() as run:
+    cluster.actor(Bank, name="bank").deposit(5).result()
+print(run)
+"""
+    assert "deposit(5) and gets 5" in subprocess.check_output([sys.executable, "-c", program], text=True)
