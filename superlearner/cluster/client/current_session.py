@@ -27,7 +27,7 @@ _opening = threading.Lock()
 
 def this_worker() -> Worker | None:
     """Return the Dask worker whose task is running."""
-    if "distributed" not in sys.modules:
+    if sys.modules.get("distributed") is None:
         return None
     from distributed import get_worker
 
