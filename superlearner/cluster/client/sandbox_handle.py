@@ -769,7 +769,7 @@ class SandboxHandle(HasMode[Mode]):
     ) -> Coroutine[Any, Any, Any]:
         # Hot path: return the transport's coroutine instead of wrapping it.
         body = validation.serialized_message(request)
-        if self._session.output.is_enabled and verb in {"call", "once"}:
+        if self._session.output.in_notebook and verb in {"call", "once"}:
             self._session.output.follow(self.id)
         return self._session.transport.request(
             verb, self.id, target, body, timeout=timeout, idempotent=idempotent
@@ -846,7 +846,7 @@ class SandboxHandle(HasMode[Mode]):
 
     def _post(self, verb: str, target: Any, message: Any) -> Coroutine[Any, Any, None]:
         body = validation.serialized_message(message, "the message")
-        if self._session.output.is_enabled:
+        if self._session.output.in_notebook:
             self._session.output.follow(self.id)
         work = self._session.transport.post(verb, self.id, target, body)
         return self._reported(work, verb, target, message) if call_reports.listeners else work

@@ -8,7 +8,7 @@ from dataclasses import replace
 from types import FunctionType
 from typing import Any
 
-from superlearner.cluster.client import cell_output
+from superlearner.cluster.client import sandbox_output
 from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import Exercise, Observation, Verdict, read
 from superlearner.teaching.definition.exercise_script import plain, worked_solution
@@ -30,7 +30,7 @@ from superlearner.teaching.ui.feedback import Shown, show_note
 _RERUN = "q.rerun() repeats only this case, with your current code."
 
 
-@cell_output.hidden("all")
+@sandbox_output.hidden("all")
 def check(
     context: LessonContext,
     exercise: Exercise,
@@ -65,7 +65,7 @@ def check(
     return _present(context, exercise, given, seen, verdict, saved, show)
 
 
-@cell_output.hidden("all")
+@sandbox_output.hidden("all")
 def rerun(context: LessonContext, about: str | None, given: Any) -> Shown:
     """See `Questions.rerun`."""
     memory = context.memory
