@@ -15,6 +15,7 @@ MODULES = [
     "cluster/actors/test_actor_timers.py",
     "cluster/actors/test_timer_checkpoints.py",
     "cluster/client/test_dual_manager.py",
+    "cluster/client/test_if_exists.py",
     "cluster/durability/test_*.py",
     "released/test_released_state*.py",
     "sandbox/test_checkpoint_policies.py",

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Coroutine
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal, TypeVar, cast
 
 from superlearner.cluster.client.differences import Differences
 from superlearner.cluster.client.sandbox_handle import SandboxHandle
@@ -25,7 +25,7 @@ from superlearner.errors import (
 )
 from superlearner.otp.lowlevel import StoredCode
 from superlearner.sandbox.host.actor import setup_of, with_class
-from superlearner.sandbox.pickling import payload
+from superlearner.sandbox.pickling import imported_code, payload
 
 T = TypeVar("T")
 #: Seconds that a sandbox has to describe its code: for a warning, and for the decision to reload.
@@ -72,8 +72,8 @@ class Declaration:
     # -- Replacing
 
     async def _replace(self, create: Callable[[], Coroutine[Any, Any, T]]) -> T:
-        await self._check_placement()
         with suppress(NoSandbox):  # another program was faster
+            await self._check_placement()
             await self.session.transport.ask("destroy", sandbox=self.spec.id)
         try:
             return await create()
@@ -97,12 +97,16 @@ class Declaration:
             up = [node.name for node in nodes if node.status == "up"]
             if spec.node not in up:
                 raise no_such_node(spec.node, up, known=any(node.name == spec.node for node in nodes))
+        reserved = (await ask("spec", sandbox=spec.id)).worker_resources or {}
+        added = {
+            name: amount for name, amount in (spec.worker_resources or {}).items() if name not in reserved
+        }
         # The old sandbox may be all that violates the other rules.
         relaxed = replace(
             spec,
             application=b"",
             resources=Resources(cpu=0),
-            worker_resources=None,
+            worker_resources=added,
             labels={},
             anti_affinity={},
         )
@@ -117,7 +121,9 @@ class Declaration:
         old = _loaded(stored)
         if old is not None and setup_of(old) is None:
             return  # the lookup reports that it is not an actor
-        found = self._compare(stored, old, (yield running_code(self.session, self.spec.id)))
+        found = self._compare(stored, old)
+        with suppress(SuperlearnerError):  # its calls report why it does not respond
+            yield from self._compare_running(found, _WARNING_TIMEOUT)
         self.session.state_warnings.warn_of_edits(self.spec.id, found.code.edited)
         self._warn_of_ignored(found)
 
@@ -126,7 +132,8 @@ class Declaration:
         stored = yield self.session.transport.ask("spec", sandbox=id)
         old = _loaded(stored)
         self._check_reloadable(stored, old)
-        found = self._compare(stored, old, (yield _ask_for_code(self.session, id, _RELOAD_TIMEOUT)))
+        found = self._compare(stored, old)
+        yield from self._compare_running(found, _RELOAD_TIMEOUT)
         actor = setup_of(self.application)
         if found.code.edited or old is None:
             # An actor keeps its stored arguments, and the id of its process even if the class was renamed.
@@ -158,15 +165,26 @@ class Declaration:
                     f"nothing was changed. Declare it as before to keep its state. {_REPLACE}"
                 )
 
-    def _compare(self, stored: SandboxSpec, old: Any, running: StoredCode) -> Differences:
+    def _compare(self, stored: SandboxSpec, old: Any) -> Differences:
         found = Differences(self.passed)
         found.compare_specs(stored, self.spec)
         if old is None:
             found.code.edited.add("the application")
         else:
             found.compare_applications(old, self.application)
-        found.code.compare_running(running)
         return found
+
+    def _compare_running(self, found: Differences, timeout: float) -> Steps[None]:
+        """Add what only the sandbox's process knows: the variables of its classes, and what it has imported."""
+        id = self.spec.id
+        found.code.compare_running((yield _command(self.session, id, "stored_code", timeout=timeout)))
+        packages = imported_code.packages_of(self.application) - {"__main__", "superlearner"}
+        if packages:
+            checksums = imported_code.checksums(self.application)
+            outdated = yield _command(
+                self.session, id, "outdated_modules", packages, checksums, timeout=timeout
+            )
+            found.code.edited.update(outdated)
 
     def _warn_of_ignored(self, found: Differences) -> None:
         names = [*(f"option {name}" for name in sorted(found.options)), *found.arguments]
@@ -181,17 +199,15 @@ class Declaration:
 async def running_code(session: Session, sandbox: str) -> StoredCode:
     """Describe the classes in a sandbox; none if it does not respond, which its calls will report."""
     try:
-        return await _ask_for_code(session, sandbox, _WARNING_TIMEOUT)
+        return cast("StoredCode", await _command(session, sandbox, "stored_code", timeout=_WARNING_TIMEOUT))
     except SuperlearnerError:
         return {}
 
 
-async def _ask_for_code(session: Session, sandbox: str, timeout: float) -> StoredCode:
-    body = payload.dumps(((), {}))
-    code: StoredCode = await session.transport.request(
-        "command", sandbox, "stored_code", body, timeout=timeout
-    )
-    return code
+def _command(
+    session: Session, sandbox: str, verb: str, *args: Any, timeout: float
+) -> Coroutine[Any, Any, Any]:
+    return session.transport.request("command", sandbox, verb, payload.dumps((args, {})), timeout=timeout)
 
 
 def _loaded(spec: SandboxSpec) -> Any:

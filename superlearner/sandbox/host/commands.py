@@ -46,7 +46,7 @@ UNSAVED_COMMANDS = frozenset(
         *("kill", "terminate", "crash"),
         *("tree", "processes", "process", "events", "trace", "whereis", "which_children", "count_children"),
         *("start_trace", "read_trace", "stop_trace", "held_actors", "blocking_calls"),
-        *("cancel_call", "acknowledge", "class_ids", "stored_code", "stored_functions"),
+        *("cancel_call", "acknowledge", "class_ids", "stored_code", "stored_functions", "outdated_modules"),
     }
 )
 #: Seconds for which reading a state waits for the process's earlier messages.
@@ -143,6 +143,7 @@ class CommandRunner:
             "cancel_call": self._cancel_call,
             "class_ids": class_identity.known_ids,
             "stored_code": stored_code,
+            "outdated_modules": imported_code.outdated,
             "stored_functions": self._stored_functions,
             "acknowledge": self._requests.evict,
         }

@@ -16,6 +16,7 @@ from typing import Any
 from superlearner._util.user_code import is_runtime_file
 from superlearner.core.childspec import ChildSpec, SupervisorSpec
 from superlearner.errors import ReloadFailed
+from superlearner.otp.application import ByPath
 from superlearner.otp.lowlevel import find_definition
 
 #: The checksum that each source file had when this process imported it.
@@ -32,9 +33,28 @@ def note_executed(code: object) -> None:
 
 def checksums(application: Any) -> dict[str, int | None]:
     """In a client, return the checksums of the imported modules in the packages of an application's children."""
-    packages = {_package(module) for _, module in _child_modules(application)}
+    packages = packages_of(application)
     files = ((name, file) for name, file in _module_files() if _package(name) in packages)
     return {name: _checksum(file) for name, file in files if not is_runtime_file(file)}
+
+
+def packages_of(application: Any) -> set[str]:
+    """Return the packages from which the children of an application are imported."""
+    path = application.path if isinstance(application, ByPath) else application
+    if isinstance(path, str):
+        return {_package(path.partition(":")[0])}
+    return {_package(module) for _, module in _child_modules(application)}
+
+
+def outdated(packages: Container[str], in_client: Mapping[str, int | None]) -> list[str]:
+    """In a sandbox, return the imported modules of these packages that differ on its disk or in a client."""
+    return [
+        name
+        for name, file in _module_files()
+        if _package(name) in packages
+        and _imported.get(file) is not None
+        and {_checksum(file), in_client.get(name)} - {None, _imported[file]}
+    ]
 
 
 def check_reload(
@@ -43,13 +63,13 @@ def check_reload(
     """Raise `ReloadFailed` if a child from a `running` module would keep outdated code; warn of other such code."""
     files = {name: file for name, file in _module_files() if _imported.get(file) is not None}
     changed = [name for name, file in files.items() if _checksum(file) not in (None, _imported[file])]
-    different = [name for name, file in files.items() if in_client.get(name) not in (None, _imported[file])]
     remedy = (
         f"Install the new version on every node, and call cluster.sandbox({sandbox!r}).restart(), which runs it from "
         "a checkpoint."
     )
+    stale = outdated(packages_of(application), in_client)
     for child, module in _child_modules(application):
-        for name in (*changed, *different):
+        for name in stale:
             if module in running and _package(name) == _package(module):
                 reason = f"the sandbox has imported another version of {name}, which a reload cannot replace"
                 refused = ReloadFailed(child, reason)

@@ -95,6 +95,7 @@ def test_replace_starts_afresh_every_time(cluster, cell):
         {"workers": ["alhpa"]},
         {"node_selector": {"zone": "none"}},
         {"group": "none"},
+        {"resources": {"GPU": 1}},
         {"get_if_exists": True},
         {"if_exists": "replaec"},
     ],
@@ -126,6 +127,13 @@ def test_reload_keeps_the_state_and_reloads_only_after_an_edit(cluster, cell, na
     assert [run(*EDITS[name]), run(*EDITS[name])] == [(4, 1), (6, 1)]
     assert [run(), run()] == [(7, 2), (8, 2)]
     assert not caplog.text
+
+
+@pytest.mark.parametrize("name", ["Bank", "RATE"])
+def test_reload_finds_the_class_behind_a_factory_function(cluster, cell, name):
+    for edit, total in [((), 1), ((), 2), (EDITS[name], 4), (EDITS[name], 6)]:
+        assert cluster.actor(cell(*edit).open_bank, name="bank", if_exists="reload").add(1).result() == total
+    assert reloads(cluster) == 1
 
 
 def test_reload_of_an_application_follows_its_code_and_its_tree(cluster, cell):
