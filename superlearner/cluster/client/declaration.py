@@ -111,7 +111,8 @@ class Declaration:
             anti_affinity={},
         )
         rows = await ask("explain", spec=relaxed)
-        if not any(row.chosen for row in rows):
+        is_explained = spec.node in {"auto", *(row.node for row in rows)}  # not a dual manager's local node
+        if is_explained and not any(row.chosen for row in rows):
             raise NoPlacement(spec.id, tuple((row.node, row.reason) for row in rows))
 
     # -- Keeping the state
