@@ -108,4 +108,4 @@ def test_a_page_tells_a_quiet_cluster_from_a_frozen_server_and_a_dead_scheduler(
         scheduler().kill()
         says(page, "The connection to the scheduler is lost", live=False)
         says(page, "or is unreachable", live=False)
-        assert "superlearner start" not in page.locator("header").first.inner_text()
+        assert "Restart its Dask scheduler" in page.locator("header").first.inner_text()

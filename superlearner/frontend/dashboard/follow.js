@@ -44,6 +44,7 @@ function lost(why) {
 function connect() {
   const address = new URL(`${location.pathname.replace(/\/$/, "")}/live?selected=${encodeURIComponent(traits.selected ?? "")}&shown=${shown || ""}`, location);
   let told = "";
+  let hasEnded = false;
   let watchdog = 0;
   const closed = ({ code }) => {
     clearTimeout(watchdog);
@@ -54,7 +55,7 @@ function connect() {
       if (shown) lost("This is the last known state.");
       return;
     }
-    if (!told) lost(LOST);
+    if (!told) lost(hasEnded ? traits.past : LOST); // the server closes the socket after a cluster's final view
     setTimeout(connect, 1000);
   };
   // A connection that the network has dropped may never report that it is closed.
@@ -66,10 +67,12 @@ function connect() {
   socket.onmessage = ({ data }) => {
     const news = JSON.parse(data);
     told ||= news.error;
+    hasEnded ||= news.view?.state.ended;
     watch();
     hear(news);
   };
   socket.onclose = closed;
   watch();
 }
+main.append(make("p", {}, "Waiting for the cluster …"));
 connect();

@@ -47,7 +47,7 @@ def stopped(*, external: bool) -> tuple[str, str]:
     if external:
         return (
             "The cluster has stopped, or is unreachable.",
-            "Check its Dask scheduler, and restart it if it has exited.",
+            "Restart its Dask scheduler if it has exited, then call superlearner.connect(address).",
         )
     return "The cluster has stopped.", "Run superlearner start to start one."
 
