@@ -42,7 +42,8 @@ class StreamEnd(asyncio.Transport):
         """Deliver incoming data to a protocol on this loop."""
         self._loop = loop
         self._protocol = protocol
-        loop.process.on_death.append(self._on_death)
+        # First: the process's tasks are closed next, and what their handlers then write must not arrive.
+        loop.process.on_death.insert(0, self._on_death)
         protocol.connection_made(self)
         self._wake()
 

@@ -108,6 +108,25 @@ def test_a_group_restart_retries_the_calls_of_a_member_that_needs_a_later_one(cl
     assert shop.orders == bank.charged == list(range(60))
 
 
+def test_a_simulated_process_does_not_reply_to_a_reload_while_it_is_killed():
+    class Sleeper:
+        async def sleep(self):
+            await asyncio.sleep(60)
+
+    async def kill_during_reload(awaited):
+        reloading = asyncio.ensure_future(awaited.sandbox("sleeper").reload(Sleeper))
+        await asyncio.sleep(0.5)
+        await awaited.chaos.kill_sandbox("sleeper")
+        await reloading
+
+    with VirtualCluster(nodes=1) as cluster:
+        sleeping = cluster.actor(Sleeper, name="sleeper").sleep()
+        cluster.sleep(0.5)
+        with pytest.raises(sl.ProcessDied):
+            cluster.run(kill_during_reload(cluster.awaited()))
+        assert isinstance(sleeping.exception(), sl.ProcessDied)
+
+
 @pytest.mark.parametrize("nodes", [("alpha", "alpha"), ("alpha", "beta")])
 def test_two_simultaneous_removals_both_work(nodes):
     async def remove_both(awaited):

@@ -49,7 +49,9 @@ def judge(run, box):
             yield "code", f"{book} runs release {code}, not {release}"
 
     is_unsaved = box.name in run.reports.unsaved
-    if is_unsaved and isinstance(run.deployment, Simulated) and not run.crashed:
+    # A new member starts only after its group's restart, so a method that calls it cannot finish before.
+    may_be_stuck = run.crashed or {"recreate", "restart_group"} <= run.plan.verbs
+    if is_unsaved and isinstance(run.deployment, Simulated) and not may_be_stuck:
         yield "unsaved", box.name
 
     accounts = list(accounts_of(run, box))

@@ -34,6 +34,7 @@ def play(plan, kind=Simulated):
             return cluster.run(Run(plan, Simulated(cluster)).play())
 
     import dask.config
+    import distributed  # noqa: F401 - loads its defaults, which leaving `config.set` would otherwise remove
 
     async def on_real_processes(folder):
         async with kind(folder) as deployment, asyncio.timeout(5 * PATIENCE):
