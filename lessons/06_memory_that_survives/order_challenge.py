@@ -13,7 +13,7 @@ CHALLENGE = Challenge(
     evidence="replies that give the same seat to two different names",
     praise="The office lost count, and used an order number again. The hall took the new order for a retry, and "
     "faithfully repeated its earlier reply.",
-    fix={"order {office['orders']}": "order of {customer}"},
+    fix={"order {office['count']}": "order of {customer}"},
     why="The key now comes from the customer's request, so no crash can change it, or give it to someone else. A name "
     "is enough here, where each buys one seat. In a real shop, the browser makes a random key for each order.",
     mistakes=(

@@ -5,10 +5,11 @@ from typing import Any
 from superlearner.teaching import Challenge, Mistake, Observation, Trial
 
 
-def count_charges(trial: Trial) -> None:
+def count_charges(trial: Trial) -> str:
     """Read the number of charges, once the kiosk has finished its orders. Either may still be restarting."""
     trial.until(lambda: isinstance(trial.state("kiosk/kiosk", "kiosk"), dict), timeout=30)
     trial.until(lambda: isinstance(trial.state("payments/Payments", "charges"), int), timeout=30)
+    return f"Charges in this run: {trial.answers['charges']}."
 
 
 def charged_twice(seen: Observation) -> list[Any] | None:
@@ -26,8 +27,8 @@ CHALLENGE = Challenge(
     audit=count_charges,
     passed=charged_twice,
     evidence="more charges at the payment service than different order numbers",
-    praise="The payment service stored a charge, but the kiosk failed before it had stored its list. To the "
-    "restarted kiosk the order looked new, so it charged again.",
+    praise="The payment service stored a charge, but the kiosk failed before its handler had returned the new "
+    "list, so no checkpoint had it. To the restarted kiosk the order looked new, so it charged again.",
     fix={'"pay", timeout=20)': '"pay", timeout=20, request_id=order)'},
     why="The payment service now stores the order number in the same checkpoint as the charge. A list that is kept "
     "anywhere else is a second write, and a crash can always come between the two.",

@@ -78,6 +78,7 @@ def test_a_naive_attack_or_shortcut_fails_with_a_reason_and_its_replay(number, b
     assert shown.outcome in ("wrong", "crashed")
     assert reason in shown.verdict.message
     assert "data-sl-" in shown.html
+    assert "sold twice" not in shown.html
     assert "The repair" not in shown.text
     assert "outside of its state" not in shown.text  # a warning would give the flaw away
 

@@ -48,7 +48,8 @@ class Challenge(Exercise):
     - ``calls``, ``kills``: the names of the processes that an attack may call, and of those that it may kill;
     - ``faults``: the methods of ``cluster.chaos`` that it may use, and ``"migrate"``. It may kill only one node;
     - ``fix``, ``why``: the replacements in the system's cell that repair it, and why they do;
-    - ``audit``: takes the `Trial` once all faults have healed, and reads state that no reply shows;
+    - ``audit``: takes the `Trial` once all faults have healed, and reads state that no reply shows. It may return a
+      sentence about that, which the learner sees;
     - ``defines``: the name of the learner's function, by default ``attack``.
     """
 
@@ -63,7 +64,7 @@ class Challenge(Exercise):
     calls: tuple[str, ...] = field(kw_only=True)
     kills: tuple[str, ...] = field(default=(), kw_only=True)
     faults: tuple[str, ...] = field(default=(), kw_only=True)
-    audit: Callable[[Any], object] | None = field(default=None, kw_only=True)
+    audit: Callable[[Any], str | None] | None = field(default=None, kw_only=True)
     #: The `Lesson` whose text has the system. `Lesson.questions` sets it.
     lesson: Any = field(default=None, kw_only=True, repr=False, compare=False)
 

@@ -27,6 +27,8 @@ class Attack:
     line: str = ""
     #: Whether that error is a slip in the function. An error of the cluster is a result, as in an experiment.
     is_bug: bool = False
+    #: What the challenge's audit has found afterwards, as a sentence.
+    audit: str = ""
     #: The record of the same function on the repaired system, if it has broken the flawed one.
     on_repaired: Observation | None = None
 
@@ -71,6 +73,8 @@ def judge_attack(challenge: Challenge, seen: Observation) -> Verdict:
         verdict = Verdict(challenge.id, "wrong", _BREAKS_BOTH, tuple(evidence), label="not the flaw")
     else:
         verdict = Verdict(challenge.id, "passed", f"The claim is false. {challenge.praise}", tuple(evidence))
+    if attack.audit:
+        verdict = replace(verdict, message=f"{verdict.message} {attack.audit}")
     if not attack.error:
         return verdict
     return replace(

@@ -66,15 +66,14 @@ def _script(challenge: Challenge, system: Any, referee: Referee, trial: Trial) -
     sandboxes = started if isinstance(started, tuple | list) else [started]
 
     attack = _attack(challenge, trial, referee.handles(sandboxes))
-    trial.answers[ATTACK] = replace(attack, foul=referee.foul or attack.foul)
 
     for fault in cluster.chaos.faults():
         if fault.id not in earlier:
             fault.revert()
     for sandbox in sandboxes:
         trial.until(partial(_has_settled, sandbox), _PATIENCE)
-    if challenge.audit is not None:
-        challenge.audit(trial)
+    audit = challenge.audit(trial) if challenge.audit else None
+    trial.answers[ATTACK] = replace(attack, foul=referee.foul or attack.foul, audit=audit or "")
 
 
 def _attack(challenge: Challenge, trial: Trial, handles: list[Any]) -> Attack:

@@ -51,6 +51,8 @@ def _on_repaired(seen: Observation) -> Shown:
     lines = [_call_text(call) for call in seen.calls[-_CALLS:]]
     if (error := seen.answers[ATTACK].error) and seen.run:
         lines.append(f"Your attack ended early. {local_names(error, seen.run.id)}")
+    if audit := seen.answers[ATTACK].audit:
+        lines.append(audit)
     which = f"last {_CALLS} calls" if len(seen.calls) > _CALLS else "calls"
     return show_note(
         "Your attack on the repaired system (simulated)",

@@ -65,12 +65,15 @@ def keep_run(context: LessonContext, seen: Observation, verdict: Verdict) -> str
     context.memory.replays.pop(verdict.about, None)
     question = context.question(verdict.about)
     checked = isinstance(question, Exercise)
+    is_attack = isinstance(question, Challenge)
     found = replay_of(
         seen,
         verdict,
-        checked=checked and not isinstance(question, Challenge),  # an attack is the learner's own experiment
+        checked=checked and not is_attack,  # an attack is the learner's own experiment
         marks=None if checked else MARKS.get(context.sandbox),
         layers=layers_of(context.lesson.name, verdict.about),
+        # The seat map would take a customer who asks twice for two customers, and contradict the verdict.
+        seats=not is_attack,
     )
     if found is None:
         return None

@@ -103,6 +103,7 @@ def replay_of(
     checked: bool = True,
     marks: Any = None,
     layers: Sequence[str] | None = None,
+    seats: bool = True,
 ) -> Replayable | None:
     """Return what shows the moment that decided the verdict of a check, or else of an experiment with its `marks`."""
     for trace in verdict.traces:
@@ -124,7 +125,9 @@ def replay_of(
     if failed:
         return Replay(lambda: _failed_case(run, verdict.evidence, layers) | notes)
     return Replay(
-        lambda: _at_rest(storyboard(run, caller, layers), verdict.evidence, felt=not checked) | notes
+        lambda: (
+            _at_rest(storyboard(run, caller, layers, seats=seats), verdict.evidence, felt=not checked) | notes
+        )
     )
 
 
@@ -151,12 +154,14 @@ def _sandbox_of(step: Event | Operation, run: RecordedRun) -> str:
     return next(filter(None, ids), "").removeprefix(f"{run.id}-")
 
 
-def storyboard(run: RecordedRun, caller: str, layers: Sequence[str] | None = None) -> Storyboard:
+def storyboard(
+    run: RecordedRun, caller: str, layers: Sequence[str] | None = None, *, seats: bool = True
+) -> Storyboard:
     """Return the storyboard of a run's own sandboxes."""
     stage: dict[str, Any] = {"notes": run.notes}
     if layers is not None:
         stage["layers"] = layers
-    return Storyboard(run.recording, prefix=run.id, caller=caller, until=run.until, stage=stage, seats=True)
+    return Storyboard(run.recording, prefix=run.id, caller=caller, until=run.until, stage=stage, seats=seats)
 
 
 def replace_widget(purpose: str, widget: Any | None) -> Any | None:

@@ -128,6 +128,7 @@ REFUSED = [
         "rejected your late note",
     ),
     ("11", "cluster.destroy_sandbox(hall.id)", "may not use destroy_sandbox"),
+    ("12", 'kiosk.call("kiosk", "Ann"); kiosk.call("kiosk", "Ann")', "Charges in this run: 1."),
     ("12", 'payments.call("Payments", "pay")', "may not call 'Payments'"),
     ("12", 'cluster.sleep("11m")', "at most 60 s"),
 ]
