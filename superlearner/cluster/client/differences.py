@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import datetime as dt
 import decimal
+import enum
 import inspect
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass, field, fields, replace
+from dataclasses import dataclass, field, fields, is_dataclass, replace
 from pathlib import PurePath
 from types import FunctionType, NoneType
 from typing import Any, NamedTuple
@@ -139,19 +140,29 @@ def _named_arguments(call: _Call, parameters: Mapping[str, inspect.Parameter]) -
 
 
 def _is_other_literal(old: Any, new: Any) -> bool:
-    """Return whether two arguments certainly differ. Other objects' ``==`` may mean identity, or be costly."""
+    """Return whether two arguments certainly differ."""
     try:
-        literals = [_is_literal(old), _is_literal(new)]
+        return bool(_literals_in(old) != _literals_in(new))
     except RecursionError:  # it contains itself
         return False
-    if all(literals):
-        return bool(old != new) and repr(old) != repr(new)  # NaN is not equal to itself
-    return any(literals)
 
 
-def _is_literal(value: Any) -> bool:
-    if type(value) is dict:
-        return all(map(_is_literal, value.items()))
-    if type(value) in (list, tuple, set, frozenset):
-        return all(map(_is_literal, value))
-    return value is _ABSENT or type(value) in _SCALARS or issubclass(type(value), _VALUES)
+def _literals_in(value: Any) -> Any:
+    """Return a value with ``...`` for each object whose ``==`` may mean identity, or be costly."""
+    kind = type(value)
+    if value is _ABSENT or kind in _SCALARS or issubclass(kind, _VALUES):
+        return value if value == value else "NaN"  # noqa: PLR0124
+    if issubclass(kind, enum.Enum):
+        return value.name
+    if kind is dict:
+        return frozenset(map(_literals_in, value.items()))
+    if kind in (set, frozenset):
+        return frozenset(map(_literals_in, value))
+    if kind is list or issubclass(kind, tuple):
+        return tuple(map(_literals_in, value))
+    if is_dataclass(kind):  # without defaults, which belong to the code
+        given = {each: _literals_in(getattr(value, each.name, None)) for each in fields(kind) if each.init}
+        return frozenset(
+            (each.name, item) for each, item in given.items() if item != _literals_in(each.default)
+        )
+    return ...

@@ -119,6 +119,12 @@ def _received_variables(cls: type) -> VariableHashes:
         hashes[path] = []
         if variable.key not in variable.versions or _is_generated(variable):
             continue
+        if (
+            isinstance(variable.value, type)
+            and variable.value.__name__ == cls.__name__
+            and path.startswith("__")
+        ):
+            continue  # the generated methods of a dataclass with slots refer to its discarded original
         origin, source, *_ = variable.version
         if origin is None or source == COMPUTED or variable.is_edited():
             continue

@@ -18,7 +18,7 @@ RATE = 1
 def fee():
     return 0
 
-@dataclasses.dataclass
+@dataclasses.dataclass(frozen=True, slots=True)
 class Row:
     tags: object = dataclasses.field(default_factory=list)
 
@@ -186,6 +186,14 @@ def test_options_and_arguments_are_named_without_their_values(cluster, cell, mod
     (warning,) = caplog.messages
     assert "differs in option env, argument total. The stored values stay" in warning
     assert not any(value in warning for value in ("1234", "5678", "secret", "hidden"))
+
+
+def test_literals_inside_an_argument_are_compared(cluster, cell, caplog):
+    for rate, warnings in [(0.1, 0), (0.1, 0), (0.2, 1)]:
+        main = cell()
+        notes = [object(), float("nan"), main.Row({"rate": rate})]
+        cluster.actor(main.Bank, notes=notes, name="bank", if_exists="reload")
+        assert caplog.text.count("differs in argument notes") == warnings
 
 
 def test_a_class_with_kwargs_takes_the_options_and_its_caller_is_told(cluster, caplog):

@@ -6,6 +6,7 @@ import pytest
 
 import superlearner as sl
 from superlearner import views
+from superlearner.cluster.local.cluster import _explain_missing_link
 from superlearner.testing import VirtualCluster
 from tests.support.cluster.power_cut import wait_until
 from tests.support.manual_kit import PAGES, ROOT
@@ -98,6 +99,7 @@ def test_a_real_cluster_explains_mistyped_casts_and_its_dashboard(caplog):
         box.cast("Idel", "hello")
         box.send("idle", "hello")
         wait_until(lambda: all(f"{name!r}. Did you mean 'Idle'?" in caplog.text for name in ("Idel", "idle")))
+        _explain_missing_link.cache_clear()
         assert owner.dashboard is None
     assert "sl.dashboard(cluster)" in caplog.text
 
