@@ -26,6 +26,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
+from superlearner.cluster.node.message_sender import HIGH_WATER
 from superlearner.errors import StaleEpoch
 from superlearner.sandbox.instance.lifecycle import Instance
 from superlearner.sandbox.instance.services import ResponseCallback
@@ -36,8 +37,11 @@ FENCED = no_connection("its node's lease expired")
 Defer = Callable[[Callable[[], object]], bool]
 #: Keys for monitors of processes on this node, unique in this OS process.
 _keys = itertools.count(1)
-#: Seconds between attempts to pass on held messages.
-_RETRY_INTERVAL = 0.002
+#: The first and the longest interval, in seconds, between attempts to pass on held messages.
+_FIRST_INTERVAL = 0.002
+_MAX_INTERVAL = 0.032
+#: Maximum bytes of one sender that are held: more unconfirmed casts would soon pause its host.
+_MAX_HELD = HIGH_WATER // 2
 
 
 @dataclass
@@ -50,6 +54,8 @@ class _HeldStream:
     messages: dict[int, tuple[Any, ...]] = field(default_factory=dict)
     #: The generation and sequence number of the sender's last ``urge``.
     urged: tuple[int, int] | None = None
+    #: The size of the messages in bytes.
+    size: int = 0
 
 
 class MessageReceiver:
@@ -104,17 +110,19 @@ class MessageReceiver:
         target: Any,
         body: Any,
         timeout: float | None,
+        *,
         admitted_by: Instance | None = None,
     ) -> None:
         if self._is_over(stream, generation):
             return
         instance = self._find(sandbox, epoch)
         gate = None if instance is None else instance.gate
-        if gate is not None and gate.sealed:
+        if gate is not None and not gate.holds(source):
             gate = None
         if stream in self._held or (gate is not None and instance is not admitted_by):
             held = self._held.get(stream) or self._hold(stream, instance, source)
             held.messages[seq] = verb, stream, generation, seq, source, sandbox, epoch, target, body, timeout
+            held.size += len(body)
             return
         if instance is None:
             self._refuse(stream, generation, seq)
@@ -137,21 +145,24 @@ class MessageReceiver:
     def _hold(self, stream: int, instance: Instance | None, source: str) -> _HeldStream:
         assert instance is not None
         held = self._held[stream] = _HeldStream(instance, source)
-        self._loop.call_later(_RETRY_INTERVAL, self._retry, stream, held)
+        self._loop.call_later(_FIRST_INTERVAL, self._retry, stream, held, _FIRST_INTERVAL)
         return held
 
-    def _retry(self, stream: int, held: _HeldStream) -> None:
+    def _retry(self, stream: int, held: _HeldStream, interval: float) -> None:
         if self._held.get(stream) is held and not self._release(stream, held):
-            self._loop.call_later(_RETRY_INTERVAL, self._retry, stream, held)
+            self._loop.call_later(interval, self._retry, stream, held, min(2 * interval, _MAX_INTERVAL))
 
     def _release(self, stream: int, held: _HeldStream) -> bool:
         """Pass on the held messages of a stream if its instance takes them now; return whether it did."""
         gate = held.instance.gate
-        if not (gate is None or gate.sealed or gate.admits(held.source, urgent=held.urged is not None)):
-            return False
+        urgent = held.urged is not None
+        if gate is not None and gate.holds(held.source) and not gate.admits(held.source, urgent=urgent):
+            if held.size <= _MAX_HELD:
+                return False
+            gate.exclude(held.source)
         del self._held[stream]
         for message in held.messages.values():
-            self._take(*(*message, held.instance))
+            self._take(*message, admitted_by=held.instance)
         if held.urged is not None:
             self._urge(stream, *held.urged)
         return True

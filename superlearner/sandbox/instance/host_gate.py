@@ -42,8 +42,9 @@ class HostGate:
         self._stage: Stage | None = None
         self._order = 0
         self._halted = False
-        #: Whether the host can get no more messages. The request queue then holds or refuses them.
+        #: Whether the host can get no more messages.
         self.sealed = False
+        self._excluded: set[str] = set()
         #: Whether the host has exited or resumed.
         self._over = False
         self._changed: asyncio.Future[None] = self._loop.create_future()
@@ -59,6 +60,14 @@ class HostGate:
         """Set which messages from other sandboxes are admitted; ``none`` is final."""
         if self._admission.admits != "none":
             self._admission.admits = admits
+
+    def holds(self, sender: str) -> bool:
+        """Return whether a sandbox's messages wait for admission; otherwise the request queue holds or refuses them."""
+        return not self.sealed and sender not in self._excluded
+
+    def exclude(self, sender: str) -> None:
+        """Leave all further messages of a sandbox to the next host, so that none overtakes another."""
+        self._excluded.add(sender)
 
     def admits(self, sender: str, *, urgent: bool) -> bool:
         """Return whether the held messages of a sandbox are passed on now."""

@@ -242,6 +242,40 @@ def test_a_call_that_waits_for_a_slot_does_not_begin_after_the_deadline(cluster)
     assert (actor.entries, dropped(cluster), cluster.events(kind="state_lost")) == ([0, 1], 0, [])
 
 
+class Flood(Log):
+    def handle_call(self, numbers, sender, state):
+        for number in numbers:
+            otp.cast("sink/Sink", (number, 0, bytes(6 * 2**20)))
+        return otp.Reply(None, state)
+
+
+class Sink(Log):
+    async def handle_cast(self, message, numbers):
+        number, seconds, _ = message
+        await asyncio.sleep(seconds)
+        return [*numbers, number]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("operation", ["migrate", "restart"])
+def test_a_slow_stop_does_not_pause_a_sender_of_large_casts(operation):
+    async def program():
+        async with VirtualCluster(asynchronous=True) as cluster:
+            sink = await cluster.create_sandbox("sink", Sink)
+            flood = await cluster.create_sandbox("flood", Flood)
+            await sink.cast("Sink", (0, 4, b""))
+            await cluster.sleep(0.1)
+            stopping = asyncio.ensure_future(getattr(sink, operation)())
+            await cluster.sleep(0.1)
+            for number in range(1, 5):
+                await flood.call("Flood", [number], timeout=1)
+            await stopping
+            await cluster.sleep(1)
+            assert await sink.get_state("Sink") == list(range(5))
+
+    asyncio.run(program())
+
+
 class Watcher(Log):
     def init(self):
         otp.monitor("log/Log")
