@@ -715,8 +715,10 @@ def test_restart_after_migration_suppresses_completion_event():
 def test_migration_progress_is_visible():
     sim = moving(until="rest")
     assert sim.state.migration_of("shop") == MoveInfo("alpha", "beta", "quiesce", since=100.0)
+    assert sim.state.is_stopping("shop")
     out = sim.tell(Quiesced("shop", 1, 4, 77, cause="move", at=101.0))
     assert sim.state.migration_of("shop") == MoveInfo("alpha", "beta", "start", since=101.0, bytes=77)
+    assert not sim.state.is_stopping("shop")
     (copying,) = [i.event for i in out if isinstance(i, RecordEvent)]
     assert (copying.kind, copying.detail) == ("sandbox_copying", {"target": "beta", "bytes": 77})
     sim.tell(InstanceStarted("shop", "beta", 2, 9, (1, 4), cause="move", at=103.5))

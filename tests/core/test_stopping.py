@@ -125,6 +125,22 @@ def test_a_migration_that_is_cut_short_reports_no_failed_checkpoint(ending):
     assert node.events() == []
 
 
+def test_a_member_that_is_destroyed_during_its_groups_restart_reports_no_failed_checkpoint():
+    node = running()
+    node.run(quiescing.wind_down(node.state, RESTART))
+    node.run(node.state.stop("destroyed"))
+    assert node.events() == []
+
+
+def test_a_shutdown_that_runs_out_of_time_is_reported():
+    node = running()
+    node.outcomes[decisions.SaveState] = TimeoutError()
+    with pytest.raises(TimeoutError):
+        node.run(quiescing.leave(node.state, 0))
+    node.run(node.state.stop("closing"))
+    assert node.events() == ["checkpoint_failed"]
+
+
 def test_a_node_that_leaves_during_a_restart_shares_its_checkpoint():
     node = running()
     node.outcomes[decisions.DrainRequests] = [lambda _: node.run(quiescing.leave(node.state, 0))]

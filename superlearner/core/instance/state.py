@@ -331,8 +331,9 @@ class InstanceState:
             return
         deadlines = keep if self.can_save else None
         is_graceful = self.status == "running" or deadlines is not None
-        is_unfinished = self._planned is not None and self._planned.outcome.stored is None
-        if is_unfinished and deadlines is None and not self.stopping:
+        stop = self._planned
+        is_wanted = deadlines is not None or (self.stopping and stop is not None and stop.saves)
+        if stop is not None and stop.outcome.stored is None and not is_wanted:
             self.abandon_stop()  # its state is no longer wanted
         yield from self.refuse_all("stopped")
         if deadlines is not None:

@@ -100,6 +100,8 @@ class PlannedStop:
         self.outcome = Outcome(failure="its node shut down first")
         #: Set by a rollback.
         self.abandoned = False
+        #: Whether a final checkpoint was asked for; `wind_down` alone does not.
+        self.saves = False
         self._wound_down = False
         self._sealed = False
 
@@ -107,6 +109,7 @@ class PlannedStop:
         self, deadlines: Deadlines, save: Callable[[], Steps[Outcome]], *, together: bool = False
     ) -> Steps[Outcome]:
         """Stop the host's work, and take its final checkpoint with `save`; `together` is as in `Admission`."""
+        self.saves = True
         began = yield ReadClock()
         try:
             yield from self.wind_down(deadlines, together=together)
