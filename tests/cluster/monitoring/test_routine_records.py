@@ -85,7 +85,7 @@ def published(monkeypatch):
             plane.tell(CheckpointStored, "busy", 1, seq, 10, ("alpha", "beta"))
             plane.record(Event("operation_called", at=plane.now(), detail=READ))
             if seq % 2:
-                plane.snapshots.measure("alpha", {})
+                plane.snapshots.measure("alpha", {"at": 0.0, "sandboxes": {}})
             if seq % 3 == 0:
                 now = plane.now()
                 plane.record(Event("process_exited", at=now, detail={"seq": seq}), Event("slow_call", at=now))
