@@ -24,6 +24,8 @@ Durability = Literal["interval", "reply"]
 SHORTEST_SILENCE = 0.5
 #: For a sandbox without ``resources=``: PyTorch, for example, holds a file descriptor for each shared tensor.
 OPEN_FILES = 16_384
+#: The label with which a dual manager tells the sandbox that it has promoted from a namesake.
+PROMOTION = "superlearner-promotion"
 
 
 def validate_id(id: Any, what: str = "id") -> str:

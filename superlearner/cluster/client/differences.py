@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 from superlearner._util.signatures import signature_of
 from superlearner.core.childspec import ChildSpec, SupervisorSpec
 from superlearner.core.message_reports import TRACED
-from superlearner.core.spec import SandboxSpec
+from superlearner.core.spec import PROMOTION, SandboxSpec
 from superlearner.otp.application import ByPath
 from superlearner.otp.lowlevel import CodeComparison
 from superlearner.sandbox.host.actor import setup_of
@@ -113,7 +113,7 @@ def _option(spec: SandboxSpec, name: str) -> Any:
     """Return an option in a form in which equivalent values are equal."""
     value = getattr(spec, name)
     if name == "labels":
-        return {key: label for key, label in value.items() if key != TRACED}
+        return {key: label for key, label in value.items() if key not in (TRACED, PROMOTION)}
     if name == "workers":
         return set(value or ())
     return value or None

@@ -51,6 +51,7 @@ from superlearner.core.health.alert_rules import of_outdated, of_registry, of_st
 from superlearner.core.health.alerts import Condition
 from superlearner.core.history import Event
 from superlearner.core.info import CheckpointInfo, CheckpointListing
+from superlearner.core.instance.decisions import Interrupted
 from superlearner.core.snapshot.saved_values import WATCH_SECONDS
 from superlearner.errors import NotDurable, StaleEpoch, SuperlearnerError
 
@@ -373,6 +374,10 @@ class Effects:
     async def _restart(self, i: RestartInstance) -> None:
         try:
             info = await self._retry_until_done(i, "restart", i.reason)
+        except (InstanceGone, Interrupted):
+            # Its group or its node is stopping it, and restarts it afterwards. A failure now would start the next
+            # instance before the final checkpoint is stored.
+            return
         except Exception as error:
             reason = failure_reason(error)
             self.handle(InstanceStartFailed(i.sandbox, i.node, i.epoch, reason, cause=i.cause, at=self.now()))

@@ -6,6 +6,7 @@ import asyncio
 import pickle
 import time
 import uuid
+from collections import deque
 from collections.abc import Iterable
 from collections.abc import Set as AbstractSet
 from contextlib import suppress
@@ -46,6 +47,7 @@ from superlearner.core.control.events import WorkerRemoved
 from superlearner.core.control.instructions import StartInstance
 from superlearner.core.control.records import ControlPolicy
 from superlearner.core.durability.checkpoints import CheckpointVersion
+from superlearner.core.health.close_losses import LOSS_KINDS
 from superlearner.core.history import Event
 from superlearner.core.link_faults import SCHEDULER
 from superlearner.core.scheduling.lease import safe_expiry
@@ -62,6 +64,8 @@ starting: set[asyncio.Task[None]] = set()
 _LEAVE_TIMEOUT = 10.0
 #: Seconds that the sandboxes of a closing cluster have to finish their work, before any of them is saved.
 _WIND_DOWN_TIMEOUT = 3.0
+#: How many events about losses are remembered to recognise a repetition.
+_RECENT_LOSSES = 1000
 #: Seconds that workers have to join before the sandboxes of an earlier run are placed.
 _JOIN_TIMEOUT = 10.0
 #: Delay in seconds between the start of an instance and the creation of its Dask actor, and the maximum while other
@@ -135,6 +139,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         self._placeholder: Any = None
         #: Addresses of retired workers that are saving their sandboxes.
         self._leaving: set[str] = set()
+        self._recent_losses: deque[dict[str, Any]] = deque(maxlen=_RECENT_LOSSES)
         #: Set once clients may send requests: sandboxes of an earlier run are known by then.
         self._ready = asyncio.Event()
         self.requests.cluster_id = (
@@ -366,11 +371,20 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
     async def _fail_over_retired(self, node: str, address: str) -> None:
         """Have a retired worker save and stop its sandboxes, and start them elsewhere."""
         if (losses := await self._ask_to_leave(address)) is not None:
-            for loss in losses:  # Dask has discarded its reports
-                self.record(loss)
+            self._on_events(losses, None, None, None)
             self._node_ended(node, address, RETIRED)
 
-    async def _ask_to_leave(self, address: str) -> list[Event] | None:
+    def _on_events(
+        self, plain: list[dict[str, Any]], sandbox: str | None, tree: dict[str, Any] | None, epoch: int | None
+    ) -> None:
+        """Record each loss once: a retired worker repeats them in its reply, as Dask may have closed its stream."""
+        new = [
+            event for event in plain if event["kind"] not in LOSS_KINDS or event not in self._recent_losses
+        ]
+        self._recent_losses.extend(event for event in new if event["kind"] in LOSS_KINDS)
+        super()._on_events(new, sandbox, tree, epoch)
+
+    async def _ask_to_leave(self, address: str) -> list[dict[str, Any]] | None:
         """Ask a worker to save and stop its sandboxes; return the events about their losses, or None if it did not.
 
         On failure, it does so when it is closed or its lease expires.
@@ -385,7 +399,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
             self._leaving.discard(address)
         for version in left:
             self.hold_checkpoint(CheckpointVersion(**version))
-        return [Event.from_dict(loss) for loss in losses]
+        return list(losses)
 
     async def save_all(self) -> None:
         """Save and stop all sandboxes before cluster shutdown, since nannies allow too little time for it."""

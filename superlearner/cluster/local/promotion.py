@@ -21,22 +21,21 @@ from superlearner.cluster.storage.state_dir import UnfinishedMove
 from superlearner.core.control.records import SandboxRecord
 from superlearner.core.history import Event
 from superlearner.core.info import Migration, SandboxInfo
+from superlearner.core.spec import PROMOTION, SandboxSpec
 from superlearner.errors import CheckpointFailed, MoveFailed, NoSandbox, SuperlearnerError, in_words
 
 logger = CellLogger(__name__)
 #: Timeout in seconds for undoing a failed creation in the cluster.
 UNDO_TIMEOUT = 10.0
-#: The label of a promoted sandbox, whose value is the promotion's token.
-PROMOTION = "superlearner-promotion"
 
 
 async def has_copy(remote: ClusterTransport, sandbox: str, token: str) -> bool:
     """Return whether the cluster has the sandbox that a promotion created, and not just one with the same id."""
     try:
-        info: SandboxInfo = await remote.ask("sandbox", sandbox=sandbox)
+        spec: SandboxSpec = await remote.ask("spec", sandbox=sandbox)
     except NoSandbox:
         return False
-    return not token or info.labels.get(PROMOTION) == token
+    return not token or spec.labels.get(PROMOTION) == token
 
 
 async def destroy_copy(remote: ClusterTransport, sandbox: str, token: str) -> None:

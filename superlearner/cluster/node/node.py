@@ -159,6 +159,11 @@ class Node(NodeServices):
         # One failure must not prevent stopping the others and the fork server.
         await asyncio.gather(*stops, return_exceptions=True)
 
+    @property
+    def last_losses(self) -> list[dict[str, Any]]:
+        """The events about what `leave` has lost, if their reports may not have arrived."""
+        return []
+
     async def leave(self, *, retired: bool = False) -> list[dict[str, Any]]:
         """Stop every sandbox before shutdown; return the last checkpoints that are stored nowhere else.
 

@@ -255,6 +255,20 @@ class TestPromotion:
         assert fresh not in {info.id for info in cluster.sandboxes()}
         assert sandbox.call("counter", "increment") == 2
 
+    def test_a_reconnect_spares_the_namesake_of_another_client(self, manager, cluster, fresh, monkeypatch):
+        async def cut(real):
+            raise sl.NoConnection("the control plane", "cut")
+
+        sandbox = manager.create_sandbox(fresh, shop(), node="local")
+        Asked(monkeypatch, create=cut, spec=cut)
+        with pytest.raises(sl.MoveFailed, match="destroyed as soon as the cluster responds again"):
+            manager.promote(fresh)
+        monkeypatch.undo()
+        namesake = cluster.create_sandbox(fresh, shop())
+        manager._session.run(manager._session.transport._transports._remote.close())
+        manager.create_sandbox(f"{fresh}-next", Counter)  # looks for the cluster again
+        assert namesake.call("counter", "increment") == sandbox.call("counter", "increment") == 1
+
     def test_promotion_does_not_start_if_it_cannot_be_recorded(self, cluster, fresh, tmp_path, monkeypatch):
         with sl.DualSandboxManager(cluster, state_dir=tmp_path) as manager:
             sandbox = manager.create_sandbox(fresh, shop(), node="local")

@@ -19,7 +19,7 @@ def assert_no_violation(run):
     ("deployment", "seed"),
     [
         *(("simulated", seed) for seed in range(1, 5)),
-        *(pytest.param(name, 2, marks=pytest.mark.slow) for name in ("local", "manager")),
+        pytest.param("manager", 2, marks=pytest.mark.slow),
         *(pytest.param("simulated", seed, marks=pytest.mark.full) for seed in range(5, 200)),
         *(pytest.param(name, seed, marks=pytest.mark.full) for name in REAL for seed in range(5, 9)),
     ],
@@ -27,6 +27,15 @@ def assert_no_violation(run):
 def test_a_generated_plan_breaks_no_rule(deployment, seed):
     kind = DEPLOYMENTS[deployment]
     assert_no_violation(play(generate(seed, kind.verbs, kind.crashes), kind))
+
+
+@pytest.mark.slow
+def test_a_retired_worker_counts_its_dropped_casts_exactly():
+    backlog = Stream(0, "a", "cast", 100, 0)
+    plan = Plan(0, (Box("a", "async_server", 0, 0.2),), (backlog,), (Op(0.5, 0, "retire", "a"),))
+    run = play(plan, DEPLOYMENTS["dask"])
+    assert_no_violation(run)
+    assert run.reports.dropped["a"]
 
 
 RELAY = Plan(

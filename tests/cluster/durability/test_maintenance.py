@@ -108,6 +108,24 @@ def test_a_group_restart_retries_the_calls_of_a_member_that_needs_a_later_one(cl
     assert shop.orders == bank.charged == list(range(60))
 
 
+@pytest.mark.parametrize(("operation", "target"), [("remove_node", "alpha"), ("restart_group", "all")])
+def test_a_restart_during_another_stop_waits_for_its_final_checkpoint(operation, target):
+    async def overlap(awaited):
+        stopping = asyncio.ensure_future(getattr(awaited, operation)(target))
+        await asyncio.sleep(0.1)
+        await awaited.sandbox("bank").restart()
+        await stopping
+
+    with VirtualCluster(nodes=3) as cluster:
+        cluster.create_group("all")
+        bank = cluster.actor(Bank, name="bank", node="alpha", group="all", checkpoint=RARELY)
+        shop = cluster.actor(Shop, bank, name="shop", node="alpha", group="all", checkpoint=RARELY)
+        calls = [shop.buy(order) for order in range(8)]
+        calls[0].result()
+        cluster.run(overlap(cluster.awaited()))
+        assert shop.orders == bank.charged == list(range(8))
+
+
 def test_a_simulated_process_does_not_reply_to_a_reload_while_it_is_killed():
     class Sleeper:
         async def sleep(self):

@@ -11,9 +11,8 @@ from superlearner._util.signal_numbers import SIGKILL
 from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.local import transport_pair
 from superlearner.cluster.local.dual_manager import DualSession
-from superlearner.cluster.local.promotion import PROMOTION
 from superlearner.cluster.storage.state_dir import StateDirectory, UnfinishedMove
-from superlearner.core.spec import SandboxSpec
+from superlearner.core.spec import PROMOTION, SandboxSpec
 from superlearner.errors import CheckpointFailed
 from tests.support.cluster.apps import Counter, shop
 from tests.support.cluster.replica_kit import until
@@ -49,7 +48,7 @@ class Remote(ClusterTransport):
             del self.sandboxes[sandbox]
         if verb in self.after and (response := await self.after[verb]()):
             return response
-        if verb == "sandbox":
+        if verb == "spec":
             return self.sandboxes[sandbox][0]
         listed = [SimpleNamespace(id=id) for id in self.sandboxes]
         info = SimpleNamespace(quorum=True, node="alpha", epoch=2)

@@ -175,9 +175,14 @@ class FromProcess(Account):
         return self.fell_back(self.stream.box) or self.run.rewinds[self.stream.box]
 
     def was_cut_off(self, number):
-        """Return whether the client was told that a server's async handler, which sent this, did not finish."""
+        """Return whether its async handler may have outlasted a deadline: the call fails, or the cast is counted."""
         is_async = self.run.boxes[self.stream.box].kind == "async_server"
-        return is_async and not self.run.plan.calm and super().sent()[number].outcome == "unknown"
+        return (
+            is_async
+            and self.stream.hop == "awaited"
+            and not self.run.plan.calm
+            and super().sent()[number].outcome in ("unknown", "sent")
+        )
 
     def check(self):
         yield "lost-call", self.lost_acknowledged()
