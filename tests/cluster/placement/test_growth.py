@@ -110,10 +110,10 @@ def test_sample_costs_the_same_however_many_sandboxes_have_changed_before():
         sandboxes(plane, number)
         for id in plane.state.sandboxes:
             plane.tell(CheckpointStored, id, 1, 1, 10, ("alpha",))
-        assert len(plane.snapshots.measure("alpha", {}).sandboxes) == number
+        assert len(plane.snapshots.measure("alpha", {"at": 0.0, "sandboxes": {}}).sandboxes) == number
         counter = Count()
         with counter.counting():
-            plane.snapshots.measure("beta", {})
+            plane.snapshots.measure("beta", {"at": 0.0, "sandboxes": {}})
         await plane.alert_monitor.close()
         return counter.value
 
