@@ -130,7 +130,7 @@ class _Loader(pickle.Unpickler):
     def find_class(self, module: str, name: str) -> Any:
         if (replacement := _REPLACEMENTS.get(f"{module.removeprefix('superlearner.')}.{name}")) is not None:
             return replacement
-        found = getattr(sys.modules.get(module), "__dict__", {}).get(name)
+        found: Any = getattr(sys.modules.get(module), "__dict__", {}).get(name)
         if found is not None and name in _PLAIN.get(module.partition(".")[0], ()):
             return found
         known: dict[str, Any] = {}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
 from typing import Any
 
 from superlearner.views.display import kernel_shell, replace_in_cell
@@ -58,7 +59,7 @@ class LiveReplay:
         self._widget.view = self._live_view()
         self._next_draw = began + (time.monotonic() - began) / DRAW_SHARE
 
-    def finish(self, evidence: tuple[Any, ...] = ()) -> None:
+    def finish(self, evidence: Sequence[Any] = ()) -> None:
         """Stop the updates. The replay rests on the last event or call of `evidence`, or else on its outcome."""
         if self._widget is not None:
             self._updater.close()
