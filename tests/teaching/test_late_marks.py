@@ -170,8 +170,9 @@ def test_an_export_that_is_saved_over_the_table_lists_what_it_lacks():
 
 
 @pytest.mark.parametrize("is_fresh", [False, True])
-def test_an_upload_of_version_0_5_keeps_its_marks_and_its_record(is_fresh: bool):
-    for path in (Path(__file__).parents[1] / "released/0.5.0/roster").iterdir():
+@pytest.mark.parametrize("release", ["0.5.0", "0.6.0"])
+def test_a_released_upload_keeps_its_marks_and_its_record(release: str, is_fresh: bool):
+    for path in (Path(__file__).parents[1] / f"released/{release}/roster").iterdir():
         shutil.copyfile(path, path.name.replace("upload", "marks").replace("export", "roster"))
     if is_fresh:
         shutil.copyfile("marks.csv", "roster.csv")

@@ -24,7 +24,8 @@ from superlearner.testing import VirtualCluster
 from tests.support.cluster.cluster_kit import run
 from tests.support.cluster.plane_kit import Plane
 
-RELEASED = sorted((Path(__file__).parents[2] / "released").glob("*/state/journal.sqlite"))
+#: The journals of the releases that did not mark routine records.
+RELEASED = sorted((Path(__file__).parents[2] / "released").glob("0.[1-5].*/state/journal.sqlite"))
 READ = {"access": "read", "outcome": "ok"}
 
 
