@@ -8,10 +8,12 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Any, cast
+from weakref import WeakSet
 
 from superlearner.cluster.client.transport import ClusterTransport, InstanceAddress
-from superlearner.cluster.wire.channel import PEER_OP, Channel
+from superlearner.cluster.wire.channel import PEER_OP, Channel, ChannelClosed
 from superlearner.cluster.wire.pool import ChannelPool
 from superlearner.core.durability.stamps import Stamps
 
@@ -41,6 +43,8 @@ class ClusterLocator:
         self.stamps = self._transport.stamps
         self._opening = asyncio.Lock()
         self._opened = False
+        #: The channels whose nodes have responded.
+        self._served: WeakSet[Channel] = WeakSet()
 
     async def locate(
         self, sandbox: str, stale: InstanceAddress | None, patience: float | None
@@ -51,7 +55,13 @@ class ClusterLocator:
                 await self._transport.open()
                 self._opened = True
         place, channel = await self._transport.connect_to_sandbox(sandbox, stale, patience)
-        return place, cast("Channel | None", channel)
+        peer = cast("Channel | None", channel)
+        if peer is not None and peer not in self._served:
+            # A node that shuts down waits only for the channels that it serves; a message on another would be lost.
+            with suppress(ChannelClosed):  # the sender notices that too, before it has sent anything
+                await peer.request("hello")
+            self._served.add(peer)
+        return place, peer
 
     async def close(self) -> None:
         """Close every channel."""

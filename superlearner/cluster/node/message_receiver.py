@@ -84,6 +84,8 @@ class MessageReceiver:
         #: By stream and number: requests without a response yet, and the keys of monitors.
         self._open: dict[tuple[int, int], tuple[Instance, ResponseCallback]] = {}
         self._watches: dict[tuple[int, int], int] = {}
+        #: Responds to the request with this id, by which a node checks its new channel.
+        self.on_hello: Callable[[int], None] = lambda _: None
         self._held: dict[int, _HeldStream] = {}
 
     def handle(self, message: tuple[Any, ...]) -> None:
@@ -95,6 +97,8 @@ class MessageReceiver:
                 self._refused.pop(stream, None)
             case ("urge", _, stream, generation, seq):
                 self._urge(stream, generation, seq)
+            case ("hello", id):
+                self.on_hello(id)
             case (verb, _, *fields):
                 self._take(verb, *fields)
 

@@ -20,6 +20,7 @@ from superlearner.core.durability.stamps import Stamps
 from superlearner.sandbox.instance.backlog import Backlog
 from superlearner.sandbox.instance.lifecycle import Instance
 from superlearner.sandbox.instance.services import ResponseCallback
+from superlearner.sandbox.protocol.statuses import OK
 
 if TYPE_CHECKING:
     from distributed.comm import Comm
@@ -85,6 +86,7 @@ class MessageRouter:
         """Serve the message senders of another node until it disconnects."""
         channel = ServedChannel(comm)
         receiver = MessageReceiver(self._find, self._may_answer, channel.push, self._defer)
+        receiver.on_hello = lambda id: channel.answer(id, OK, b"")
         try:
             await self._served.serve(channel, receiver.handle)
         finally:

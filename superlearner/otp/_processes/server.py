@@ -289,6 +289,9 @@ class ServerProcess(Process):
                     return
                 # Pending continuations must run first: the hook may take a checkpoint, which does not store them.
                 if clock() > long_from:
+                    if gate is not None:  # the deadline of the stop arrives through the event loop
+                        self.loop.call_soon(self.drain, context=self.context)
+                        return
                     self.kernel.on_long_turn(self)
                     long_from = clock() + _LONG_TURN
                 kind, payload = mailbox.popleft()

@@ -44,9 +44,12 @@ class Halting:
 
     # -- Orders
 
+    def begin(self) -> None:
+        """Continue to work, but let no backlog keep the next orders from being read."""
+        self._kernel.gate = self
+
     def halt(self, order: int, stage: Stage) -> None:
         """Halt once the work of this stage is done."""
-        self._kernel.gate = self
         self._order = order
         self._stage = stage
         if stage == "methods":
@@ -61,7 +64,7 @@ class Halting:
             count = process.handled + len(process.mailbox)
             is_next = count <= max(process.handled, self._admitted.get(process, 0)) + 1
             # Only a caller justifies working through a backlog after its deadline.
-            if is_call or (is_next and self._stage in ("handlers", "methods")):
+            if is_call or (is_next and self._is_overdue):
                 self._admitted[process] = count
         if self._stage is not None:
             self._wake()
@@ -101,12 +104,17 @@ class Halting:
 
     # -- The gate
 
+    @property
+    def _is_overdue(self) -> bool:
+        """Whether the time for the backlog is over."""
+        return self._stage in ("handlers", "methods")
+
     def holds_timer(self, target: Any, fire: Callable[[], None]) -> bool:
         """Return whether a timer that is due must wait; `fire` is then called if the host continues."""
         is_for_server = isinstance(target, str) and isinstance(
             self._kernel.addresses.get(target), ServerProcess
         )
-        if in_stop_hook.get() or not (self._halted or (is_for_server and self._stage != "backlog")):
+        if in_stop_hook.get() or not (self._halted or (is_for_server and self._is_overdue)):
             return False
         self._timers.append(fire)
         return True
@@ -120,7 +128,7 @@ class Halting:
             in_stop_hook.set(is_stop or (caller is not None and caller.context.get(in_stop_hook, False)))
             return True
         if not self._halted:
-            if self._stage == "backlog" or server.handled < self._admitted.get(server, 0):
+            if not self._is_overdue or server.handled < self._admitted.get(server, 0):
                 return True
             actor = getattr(server, "server", None)
             if kind == CALL and isinstance(actor, ActorServer) and actor.has_started(payload.request):
@@ -163,7 +171,7 @@ class Halting:
         waiting = next(reversed(server.unanswered), None)
         is_own = waiting is not None and not waiting.arrived
         is_needed = bool(self._kernel.in_place) and (is_own or self._is_called_by_handler(server))
-        return calls.hold(self._stage in ("handlers", "methods") and not (is_admitted or is_needed))
+        return calls.hold(self._is_overdue and not (is_admitted or is_needed))
 
     def _has_work(self) -> bool:
         kernel = self._kernel

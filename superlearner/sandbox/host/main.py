@@ -24,7 +24,8 @@
  ``["rewrite"]``: the node has lost a segment | none |
  ``["ping", mark]`` | ``["pong", mark, handled, mailbox, processes, delay, queue, blocking, finished]`` once it runs |
  ``["inspect", number, payload]`` | ``["inspected", number, status, payload]``; see also `inspection_files` |
- ``["halt", order, stage]``: a step of a planned stop | ``["halted", order]``, for the latest order |
+ ``["stopping"]``: a planned stop begins | none |
+ ``["halt", order, stage]``: a step of that stop | ``["halted", order]``, for the latest order |
  ``["admit", order, target, is_call]``: handle the previous request in spite of that stop | the same, after a ``halt`` |
  ``["resume"]``: that stop is rolled back | none |
  ``["stop", reason, timeout]`` | ``["ended", reason]``, then the end of file |
@@ -365,6 +366,8 @@ class Host:
                 self.write(["not_saved", number, "it has not started yet"])
             case ["save", number]:
                 self._checkpointer.save_soon(number)
+            case ["stopping"] if self._started:
+                self._halting.begin()
             case ["halt", order, stage] if self._started:
                 self._halting.halt(order, stage)
             case ["admit", order, target, is_call] if self._started:

@@ -53,6 +53,7 @@ class HostGate:
         self._held_bytes = 0
         self._overflow: Counter[str] = Counter()
         outgoing.set_urgent(True)
+        write(["stopping"])
 
     # -- Incoming messages
 

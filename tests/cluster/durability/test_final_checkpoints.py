@@ -276,6 +276,23 @@ def test_a_slow_stop_does_not_pause_a_sender_of_large_casts(operation):
     asyncio.run(program())
 
 
+class Blocking(Log):
+    def handle_cast(self, entry, entries):
+        time.sleep(0.2)
+        return [*entries, entry]
+
+
+def test_a_backlog_of_synchronous_handlers_leaves_time_for_saving(cluster):
+    box = cluster.create_sandbox("box", Blocking, node="alpha", checkpoint=sl.Checkpoint(every=None))
+    box.cast("Blocking", 0)
+    cluster.sleep(0.03)
+    for entry in range(1, 30):
+        box.cast("Blocking", entry)
+    cluster.sleep(0.03)
+    cluster.remove_node("alpha")
+    assert len(box.get_state("Blocking")) + dropped(cluster) == 30
+
+
 class Watcher(Log):
     def init(self):
         otp.monitor("log/Log")
