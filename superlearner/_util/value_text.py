@@ -74,7 +74,7 @@ class ValueText(NamedTuple):
 
     def _text(self, value: Any, depth: int) -> str:
         if type(value) is str:
-            return repr(cut(value, self.length))
+            return self.special(value) or repr(cut(value, self.length))
         if type(value) is bytes:
             return repr(value[: self.length])
         if (text := self.special(value) or leaf_text(value)) is not None:

@@ -163,6 +163,7 @@ def test_the_lesson_on_links_shows_them_and_who_holds_the_seat(cluster):
     views = resting_views("02")
     assert "ann>" in opened_state(views["unwatched"])["processes"]["sandbox/hall"]["value"]
     assert opened_state(views["unwatched"])["ties"] == []
+    assert opened_state(views["late"])["processes"]["sandbox/hall"]["value"] == "[Down(<dead ann>, 'noproc')]"
     state = opened_state(views["linked"])
     assert [(tie["kind"], tie["broken"]) for tie in state["ties"]] == [("link", True)] * 2
     assert captions.note(state, "sandbox/hall") == "was linked to ann, bob"

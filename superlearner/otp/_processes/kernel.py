@@ -9,7 +9,7 @@ import zlib
 from collections import deque
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from superlearner._util.clocks import call_clock, unix_time
 from superlearner._util.durations import Duration, call_timeout, optional_timeout, wait_seconds
@@ -18,6 +18,7 @@ from superlearner.core.durability.state_versions import StateVersion
 from superlearner.core.history import Event, EventLog
 from superlearner.errors import CallsItself, CallTimeout, InvalidSpec, NameTaken, NoProcess
 from superlearner.otp._pid import Pid, Ref, SecondsLeft, Timer
+from superlearner.otp._processes.brief import head
 from superlearner.otp._processes.deadlines import DEFAULT_TIMEOUT, Deadlines
 from superlearner.otp._processes.gateway import (
     CallbackWatcher,
@@ -31,7 +32,7 @@ from superlearner.otp._processes.in_place import InPlaceChanges
 from superlearner.otp._processes.misuse import MisuseReporter
 from superlearner.otp._processes.process import CALL, CAST, INFO, SYSTEM, Process, Sender
 from superlearner.otp._processes.slow_calls import SlowCalls
-from superlearner.otp.messages import Down, find_traceback, normalize_reason, plain
+from superlearner.otp.messages import Down, ExitSignal, find_traceback, normalize_reason, plain
 
 if TYPE_CHECKING:
     from superlearner.otp.tracing import Tracer
@@ -261,12 +262,20 @@ class Kernel:
             self.cancel_timer(timer)
 
     def pid_text(self, value: Any) -> str | None:
-        """Return the pid of one of this kernel's processes as ``<ann>`` or ``<dead ann>``; None for other values."""
-        if type(value) is not Pid:
+        """Return the pid of one of this kernel's processes as ``<ann>`` or ``<dead ann>``; None for other values.
+
+        The notice of an exit is written as its process and its reason.
+        """
+        if type(value) is Down or type(value) is ExitSignal:
+            return (
+                f"{type(value).__name__}({self.pid_text(value.pid) or head(value.pid)}, {head(value.reason)})"
+            )
+        if type(value) is not Pid and not (type(value) is str and value.startswith("<")):
             return None
-        if (process := self.processes.get(value)) is not None:
+        pid = cast("Pid", value)  # a client has pids as plain strings
+        if (process := self.processes.get(pid)) is not None:
             return f"<{label(process)}>"
-        name = dict(self._exited).get(value)
+        name = dict(self._exited).get(pid)
         return None if name is None else f"<dead {name}>"
 
     def record_exit(self, process: Process, name: str) -> None:

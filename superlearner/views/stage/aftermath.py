@@ -133,10 +133,12 @@ class Aftermath:
                 return self._note_exits(id, {path: one for path, one in tree.items() if one.value}, "stopped")
             case "process_exited" if self.lasting and event.detail.get("path"):
                 path = tuple(map(str, event.detail["path"]))
+                status = "stopped" if was_intended(event) else "died"
                 if path in tree and tree[path].pid == event.pid:
-                    return self._note_exits(
-                        id, {path: tree[path]}, "stopped" if was_intended(event) else "died"
-                    )
+                    return self._note_exits(id, {path: tree[path]}, status)
+                if path not in tree and path[:-1] in tree:  # a busy sandbox has reported its new tree first
+                    process = ProcessInfo(path[-1], event.pid, event.name, "worker", status, path=path)
+                    return self._note_exits(id, {path: process}, status)
         return self
 
     def _note_exits(self, id: str, processes: Tree, status: str) -> Aftermath:
