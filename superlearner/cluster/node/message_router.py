@@ -86,7 +86,7 @@ class MessageRouter:
         """Serve the message senders of another node until it disconnects."""
         channel = ServedChannel(comm)
         receiver = MessageReceiver(self._find, self._may_answer, channel.push, self._defer)
-        receiver.on_hello = lambda id: channel.answer(id, OK, b"")
+        receiver.on_hello = lambda request: channel.answer(request, OK, b"")
         try:
             await self._served.serve(channel, receiver.handle)
         finally:

@@ -292,8 +292,9 @@ def test_a_cast_between_closing_sandboxes_is_saved_or_reported(start, route, tmp
         with pytest.raises(sl.NoProcess):  # its response shows that the cast has arrived
             manager.sandbox("first").call("nobody", "hello")
     is_reported = "was closed before it had handled 1 " in caplog.text
-    if len(route) > 1:  # a local manager saves the first receiver again, but not the next
-        is_reported |= "still sending to 'last'" in caplog.text
+    assert not (is_reported and start is sl.LocalSandboxManager), (
+        "the sandboxes of one node wait for each other"
+    )
     with start(state_dir=tmp_path / "state") as manager:
         assert manager.sandbox("last").get_state("Relay") == 1 or is_reported
 
