@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import sys
 import threading
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
+from superlearner.cluster.client.calling_context import this_worker
 from superlearner.cluster.client.session import Session, open_sessions
 from superlearner.cluster.storage.connection_file import SchedulerAddress, as_client
 from superlearner.cluster.wire.addresses import location
@@ -15,7 +15,6 @@ from superlearner.cluster.wire.channel import NODE_PLUGIN
 from superlearner.core.history import Event
 from superlearner.core.snapshot.rows import ENDED
 from superlearner.errors import NoConnection
-from superlearner.otp.lowlevel import current
 
 if TYPE_CHECKING:
     from distributed import Worker
@@ -23,24 +22,6 @@ if TYPE_CHECKING:
 #: The session shared by each worker's tasks; it closes with the worker's process or the control plane.
 _of_workers: dict[str, SharedSession] = {}
 _opening = threading.Lock()
-
-
-def this_worker() -> Worker | None:
-    """Return the Dask worker whose task is running."""
-    if sys.modules.get("distributed") is None:
-        return None
-    from distributed import get_worker
-
-    try:
-        return get_worker()
-    except ValueError:
-        return None
-
-
-def in_sandbox() -> bool:
-    """Return whether the calling code runs in a sandbox, for example in an actor's method."""
-    process = current.get(None)
-    return process is not None and process.kernel.gateway is not None
 
 
 def scheduler_of(worker: Worker) -> SchedulerAddress:

@@ -15,6 +15,7 @@ from superlearner import setting
 from superlearner._util.durations import in_seconds
 from superlearner._util.running_cell import cells
 from superlearner.cluster.client import validation
+from superlearner.cluster.client.calling_context import in_sandbox, this_worker
 from superlearner.cluster.client.cell_output import CellOutput
 from superlearner.cluster.client.event_handlers import EventHandler
 from superlearner.cluster.client.observer import current_observer, observed_by
@@ -163,8 +164,6 @@ class Session:
         self.loop: asyncio.AbstractEventLoop
 
     def _new_output(self, *, quiet: bool) -> SandboxOutput:
-        from superlearner.cluster.client.current_session import in_sandbox, this_worker
-
         if quiet:
             return SandboxOutput(quiet=True)
         cells.track()
