@@ -2,6 +2,7 @@
 
 import re
 from functools import cache
+from itertools import takewhile
 from pathlib import Path
 from textwrap import dedent, indent
 
@@ -18,6 +19,7 @@ from superlearner.teaching.grading.kernel_history import NOTEBOOK, CheckInterrup
 from superlearner.teaching.grading.verdicts import judge
 from superlearner.testing import VirtualCluster
 from tests.support.teaching.attacks import OTHER, REFUSED
+from tests.support.teaching.lesson_kit import cells_of
 
 ROOT = Path(__file__).parents[2]
 lesson_of = cache(lambda number: find_lesson(number, ROOT))
@@ -110,6 +112,14 @@ def test_faults_heal_after_an_error(check):
 def test_faults_heal_after_an_interrupt(check):
     with pytest.raises(CheckInterrupted):
         check("12", attack_on("12", "cluster.chaos.pause_sandbox(hall.id)\nraise KeyboardInterrupt"))
+
+
+def test_the_playground_breaks_and_repairs_a_service_without_q(cluster, monkeypatch, capsys):
+    monkeypatch.setattr(sl, "connect", lambda: cluster)
+    cells = cells_of(lesson_of("playground"), solution=False)
+    run_source("\n".join(takewhile(lambda cell: "sl.lesson(" not in cell, cells)), "<playground>")
+    coats = re.findall(r"^Ann gets: (.*)", capsys.readouterr().out, re.MULTILINE)
+    assert coats == ["red coat", "Bob's old anorak", "red coat"]
 
 
 def test_the_manual_s_challenge_works_also_without_solutions(tmp_path, cluster):

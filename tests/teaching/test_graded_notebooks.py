@@ -228,7 +228,7 @@ def test_a_solved_notebook_loads_without_errors(name: str):
     lesson = find_lesson(name)
     cells = [cell for cell in lesson.cells() if cell.kind == "code" and "proof" not in cell.tags]
     program = statements({place: lesson.cut(cell, solution=True) for place, cell in enumerate(cells, 1)})
-    for exercise in exercises(lesson).values():
+    for exercise in exercises(lesson, ["challenge"]).values():
         names = {"__name__": "__main__", "display": print}
         loader = Loader(select(program, exercise), names, 60)
         given = loader.solution(exercise, "work.ipynb", partial(use_own, exercise))

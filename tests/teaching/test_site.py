@@ -26,6 +26,7 @@ from superlearner.teaching.site import build as site
 from superlearner.teaching.site import bytecode
 from superlearner.teaching.site.broken_references import broken_references
 from superlearner.teaching.site.packages import WANTED, SiteNotBuilt, add_bytecode, unpack_runtime
+from superlearner.teaching.submissions.starter import challenges
 from tests.support.pace import scaled
 from tests.support.teaching.lesson_kit import to_try
 from tests.support.views.lab import browser_page, chromium, start_all
@@ -501,7 +502,8 @@ def test_a_solved_lesson_passes_everything_that_can_be_simulated(built, served, 
     assert "Repaired:" not in said
     assert ("This experiment needs real processes" in said) == bool(real)
     done = re.findall(r"(\d+) of \d+ done", said)
-    assert not questions or int(done[-1]) == len(to_try(lesson)) - len(real), said
+    assert not questions or int(done[-1]) == len(to_try(lesson)) - len(challenges(lesson)) - len(real), said
+    assert said.count("optional challenge, solved") == len(challenges(lesson)), said
 
 
 @in_a_browser
@@ -573,7 +575,7 @@ def test_the_lessons_run_in_a_browser_that_reaches_no_other_host(served):
             said = page.locator(".jp-Notebook").text_content()
             done = re.search(r"(\d+) of \d+ done", said)
             assert done, said
-            assert int(done[1]) == len(to_try(lesson)), said
+            assert int(done[1]) == len(to_try(lesson)) - len(challenges(lesson)), said
             page.locator(".sl-chart").first.scroll_into_view_if_needed()
             page.wait_for_function(HAS_POINTS, timeout=PATIENCE)
         assert re.findall(r"7 lessons, wrong verdicts: (\[.*?\])", said, re.DOTALL) == ["[]"], said[-3000:]
