@@ -189,16 +189,20 @@ ERRORS = [
         "sandbox_exists",
         True,
         "A sandbox 'shop' already exists on node 'alpha'; nothing was created.",
-        'Pass if_exists="reload" to keep its state and update its code, or if_exists="replace" to delete its state '
-        "and start afresh. Or choose another id.",
+        (
+            'Pass if_exists="reload" to keep its state and update its code, or if_exists="replace" to delete its state '
+            "and start afresh. Or choose another id."
+        ),
     ),
     (
         errors.SandboxExists("shop"),
         "sandbox_exists",
         True,
         "A sandbox 'shop' already exists; nothing was created.",
-        'Pass if_exists="reload" to keep its state and update its code, or if_exists="replace" to delete its state '
-        "and start afresh. Or choose another id.",
+        (
+            'Pass if_exists="reload" to keep its state and update its code, or if_exists="replace" to delete its state '
+            "and start afresh. Or choose another id."
+        ),
     ),
     (
         errors.StateLost("shop", "its state is lost: all its checkpoints are damaged"),

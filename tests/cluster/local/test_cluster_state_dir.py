@@ -153,17 +153,18 @@ def test_the_script_of_the_manual_remembers_its_runs_after_kills_and_edits(tmp_p
     assert run_and_kill(with_cluster=False) == 1
     assert run_and_kill(with_cluster=True) == 2
 
+    def run(text):
+        (tmp_path / "script.py").write_text(text, "utf-8")
+        return subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=True)
+
     edited = script.replace("+= 1", "+= 10")
-    reload = "    cluster.sandbox('runs').reload(Runs)\n    print(runs.add().result())\n"
-    (tmp_path / "script.py").write_text(edited + reload, "utf-8")
-    first, second = (
-        subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=True) for _ in range(2)
-    )
-    assert first.stdout.split() == ["3", "13"]
+    first = run(re.sub(r"actor\(.*\)", 'actor("runs")', edited))  # only a lookup
+    second = run(edited)
+    assert first.stdout.split() == ["3"]
     assert re.fullmatch(
         r"superlearner: sandbox 'runs' has another version of Runs .*reload.*\n", first.stderr
     )
-    assert second.stdout.split() == ["23", "33"]
+    assert second.stdout.split() == ["13"]
     assert second.stderr == ""
 
 
