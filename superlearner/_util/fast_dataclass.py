@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from dataclasses import fields
+from collections.abc import Callable, Sequence
+from dataclasses import MISSING, fields
 from functools import cache
 from operator import attrgetter
 from types import MemberDescriptorType
@@ -51,9 +51,14 @@ def copy_as(of: type[T], value: object, /, **changes: Any) -> T:
     return made
 
 
-def _fill(value: object, state: Iterable[Any]) -> None:
-    for put, item in zip(_access(cast("Any", type(value)))[1].values(), state, strict=False):
+def _fill(value: Any, state: Sequence[Any]) -> None:
+    _, setters = _access(cast("Any", type(value)))
+    for put, item in zip(setters.values(), state, strict=False):
         put(value, item)
+    if len(state) < len(setters):
+        for field in fields(value)[len(state) :]:  # newer than the pickle
+            if field.default is not MISSING:
+                setters[field.name](value, field.default)
 
 
 @cache

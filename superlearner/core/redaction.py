@@ -40,7 +40,7 @@ def _redacted(data: Any) -> Any:
         return kind({key: _redacted(item) for key, item in data.items()})
     if not is_dataclass(kind):
         return data
-    shown = {name: _redacted(getattr(data, source)) for name, source in _sources(kind).items()}
+    shown = {name: _redacted(getattr(data, source)) for name, source in _sources(cast("Any", kind)).items()}
     if isinstance(data, Event):
         shown["detail"] = _public_detail(data)
     return changed(data, **shown)

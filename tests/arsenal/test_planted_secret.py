@@ -10,6 +10,7 @@ import superlearner as sl
 from superlearner.arsenal import shared
 from superlearner.errors import SuperlearnerError
 from superlearner.otp import child, supervisor
+from superlearner.views.stage.playback import live_playback
 from tests.support.arsenal.arsenal_kit import by_rest
 from tests.support.arsenal.planted_secret import SECRET, Database, Keeper
 from tests.support.arsenal.served_page import page, runs
@@ -75,7 +76,10 @@ async def read_page(opened, targets):
     for target in targets[:3]:
         await opened.until(runs(target["id"]))
         for tab in ("State", "Log", "Checkpoints", "Story", "Options"):
-            await opened.ask("details", key=f"{target['id']}/{target['process']}", tab=tab, expand=["1"])
+            shown = await opened.ask(
+                "details", key=f"{target['id']}/{target['process']}", tab=tab, expand=["1"]
+            )
+    assert bool(shown["exception"]["traceback"]) != bool(shown["refusal"])
     await opened.send(page=True)
     await opened.until(lambda traits: "page" in traits)
     return "".join(opened.received)
@@ -120,6 +124,16 @@ def test_only_operators_see_attributes(server, world):
     assert where("read", "out of tea") >= {"page", "later page", "list_events", "stream"}
     assert where("read", "about to crash") >= {"page", "get_sandbox_logs"}
     assert where("read", "PASSWORD") >= {"page", "get_sandbox"}
+
+
+def test_past_from_the_scheduler_is_redacted(world, monkeypatch):
+    monkeypatch.setattr("superlearner.views.stage.playback.recent_snapshots", lambda *_: [])
+    world.cluster.create_sandbox(world.fresh(), child(Keeper, Database())).restart()
+    live = world.cluster.live_snapshot
+    world.afterwards(live.watch(lambda: None))
+    for reader in (False, True):
+        record = live_playback(live, live.snapshot, reader=reader).as_dict()
+        assert (SECRET in str(record["changes"])) != reader
 
 
 def test_options_can_be_read_back(world):

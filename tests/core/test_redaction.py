@@ -51,3 +51,10 @@ def test_only_changed_trees_are_redacted_again():
     )
     later = snapshot.changed(crash("secret", "Database").rows, 2)
     assert snapshots.of(later).tree_rows["shop"][()].value == "Database"
+
+
+def test_process_that_an_earlier_release_pickled_has_no_public_value():
+    process = ProcessInfo("db", None, None, "worker", "running", value="secret")
+    loaded = object.__new__(ProcessInfo)
+    loaded.__setstate__(process.__getstate__()[:-1])
+    assert loaded == process

@@ -152,7 +152,7 @@ def _stored_attributes(value: Any) -> dict[str, Any] | None:
 def _saved_attributes(value: Any) -> Any:
     """Return what a checkpoint would keep of a live object, which its ``__getstate__`` decides."""
     stored = _stored_attributes(value)
-    getstate = type(value).__getstate__
+    getstate: Any = type(value).__getstate__
     # That of a frozen dataclass with slots keeps all fields, but not their names.
     if (
         stored is None
