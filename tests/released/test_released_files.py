@@ -10,12 +10,14 @@ import pytest
 from tests.support.released.releases import RELEASES
 
 # In a bucket, the byte that gives the length of a key below ``sandboxes/`` can be a slash.
-PRIVATE = re.compile(rb"(?<![\w.:/])/(?!sandboxes/)(?:[\w.-]+/)+[\w.-]+|-----BEGIN [A-Z ]+-----")
+# The recorded crawler stores the paths of URLs, such as ``/page/1``.
+PRIVATE = re.compile(rb"(?<![\w.:/])/(?!sandboxes/|page/)(?:[\w.-]+/)+[\w.-]+|-----BEGIN [A-Z ]+-----")
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda folder: folder.name)
 def test_recording_has_no_local_paths_or_private_keys(release: Path):
     stored = [release / "progress.json", *release.glob("state/**/*"), *release.glob("bucket/**/*")]
+    stored += release.glob("folder/**/*")
     files = filter(Path.is_file, stored)
     found = {path: PRIVATE.findall(path.read_bytes()) for path in files}
     assert len(found) > 2
