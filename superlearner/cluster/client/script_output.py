@@ -184,8 +184,9 @@ class ScriptOutput(SandboxOutput):
 def _write(text: str) -> None:
     """Write to standard error, unless it is closed."""
     stream = sys.stderr
+    is_redirected = stream is not sys.__stderr__
     with suppress(OSError, ValueError, AttributeError):  # without a console, it is None
-        if stream is not sys.__stderr__:
+        if is_redirected:
             stream.write(text)
             stream.flush()
             return
