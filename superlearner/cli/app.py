@@ -100,7 +100,7 @@ class Commands(click.Group):
         except click.ClickException as error:
             if ctx.meta[_AS_JSON]:
                 print_json(failure(error))
-            error.message = printable(error.message)  # click prints it
+            error.message = printable(error.message)  # type: ignore[misc]  # click prints it
             raise
         except (click.exceptions.Exit, click.Abort, BrokenPipeError):
             raise  # click exits quietly on a closed pipe, as after `| head -1`

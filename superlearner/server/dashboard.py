@@ -115,8 +115,8 @@ class DashboardSocket(BaseHandler, WebSocketHandler):
             pass
         except SuperlearnerError as error:
             broadcast = broadcasts.get(reader)
-            first_visit = broadcast is not None and not self.get_query_argument("shown", "")
-            if first_visit and (last := await asyncio.to_thread(broadcast.last)):
+            first_visit = not self.get_query_argument("shown", "")
+            if broadcast is not None and first_visit and (last := await asyncio.to_thread(broadcast.last)):
                 await self.write_message(last)
             await self.write_message(json.dumps({"error": f"{error.what()} {error.next_step()}"}))
         finally:
