@@ -65,7 +65,8 @@ class Declaration:
         if self.if_exists == "reload":
             yield from self._reload()
         else:
-            with suppress(SuperlearnerError):  # a cluster of an earlier release cannot be compared
+            # It only warns, so it must not fail: not on an earlier release's cluster, nor in an argument's own code.
+            with suppress(Exception):
                 yield from self._keep()
         return None
 
@@ -97,16 +98,19 @@ class Declaration:
             up = [node.name for node in nodes if node.status == "up"]
             if spec.node not in up:
                 raise no_such_node(spec.node, up, known=any(node.name == spec.node for node in nodes))
-        reserved = (await ask("spec", sandbox=spec.id)).worker_resources or {}
-        added = {
-            name: amount for name, amount in (spec.worker_resources or {}).items() if name not in reserved
+        # The old sandbox releases what it has reserved, so only the excess must be free now.
+        old = await ask("spec", sandbox=spec.id)
+        reserved = old.worker_resources or {}
+        excess = {
+            name: amount - reserved.get(name, 0) for name, amount in (spec.worker_resources or {}).items()
         }
+        memory = (spec.resources.memory_bytes or 0) - (old.resources.memory_bytes or 0)
         # The old sandbox may be all that violates the other rules.
         relaxed = replace(
             spec,
             application=b"",
-            resources=Resources(cpu=0),
-            worker_resources=added,
+            resources=Resources(memory=memory if memory > 0 else None, cpu=0),
+            worker_resources={name: amount for name, amount in excess.items() if amount > 0},
             labels={},
             anti_affinity={},
         )
@@ -138,15 +142,14 @@ class Declaration:
         actor = setup_of(self.application)
         if found.code.edited or old is None:
             # An actor keeps its stored arguments, and the id of its process even if the class was renamed.
-            new = self.application if actor is None or old is None else with_class(old, actor.factory)
+            new = self.application
+            if actor is not None and old is not None:
+                new = with_class(old, actor.factory, found.functions)
             handle: SandboxHandle[Any] = SandboxHandle(self.session, id)
             prepared = yield handle._prepare_reload(new)  # noqa: SLF001
             yield handle._reload(*prepared)  # noqa: SLF001
-            if found.constructor is not None:
-                self._warn(
-                    f"was reloaded, but its edited {found.constructor} did not run, so the object keeps the attributes "
-                    f"that it had. Give new ones a default in the class, or set them in __setstate__. {_REPLACE}"
-                )
+            if actor is not None:
+                self._warn_of_constructor(found.constructors | found.code.edits_behind(actor.factory))
             if actor is None and found.arguments:
                 self._warn(
                     f"was reloaded, but its processes keep their states, so the new {', '.join(found.arguments)} "
@@ -186,6 +189,14 @@ class Declaration:
                 self.session, id, "outdated_modules", packages, checksums, timeout=timeout
             )
             found.code.edited.update(outdated)
+
+    def _warn_of_constructor(self, edited: Collection[str]) -> None:
+        if edited:
+            self._warn(
+                "was reloaded, but __init__ did not run, so the object keeps the attributes that it had before you "
+                f"edited {', '.join(sorted(edited))}. Set them in a method or in __setstate__, or give new ones a "
+                f"default in the class. {_REPLACE}"
+            )
 
     def _warn_of_ignored(self, found: Differences) -> None:
         names = [*(f"option {name}" for name in sorted(found.options)), *found.arguments]

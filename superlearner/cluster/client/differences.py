@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import argparse
 import datetime as dt
 import decimal
 import enum
 import inspect
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass, field, fields, is_dataclass, replace
+from dataclasses import MISSING, dataclass, field, fields, is_dataclass, replace
 from pathlib import PurePath
-from types import FunctionType, NoneType
+from types import FunctionType, NoneType, SimpleNamespace
 from typing import Any, NamedTuple
 
 from superlearner._util.signatures import signature_of
@@ -23,6 +24,7 @@ from superlearner.sandbox.host.actor import setup_of
 _SCALARS = frozenset({bool, bytes, complex, float, int, str, NoneType})
 #: Objects that are written like literals, and are compared by value.
 _VALUES = (PurePath, dt.date, dt.timedelta, decimal.Decimal, range)
+_NAMESPACES = (argparse.Namespace, SimpleNamespace)
 _ABSENT = inspect.Parameter.empty
 
 
@@ -44,7 +46,9 @@ class Differences:
     options: set[str] = field(default_factory=set)
     arguments: list[str] = field(default_factory=list)
     #: The edited code that builds an actor's first state, and so does not run again.
-    constructor: str | None = None
+    constructors: set[str] = field(default_factory=set)
+    #: This program's versions of the functions among an actor's stored arguments.
+    functions: dict[FunctionType, FunctionType] = field(default_factory=dict)
 
     def compare_specs(self, old: SandboxSpec, new: SandboxSpec) -> None:
         """Compare the options of the sandbox."""
@@ -91,7 +95,9 @@ class Differences:
             inspect.getattr_static(made, "__init__") if inspect.isclass(made) else made for made in (old, new)
         )
         if not CodeComparison.has_same_body(before, after):
-            self.constructor = "__init__" if inspect.isclass(new) else new.__name__
+            self.constructors.add(
+                f"the constructor of {new.__qualname__}" if inspect.isclass(new) else new.__name__
+            )
 
     def _compare_arguments(self, old: _Call, new: _Call, suffix: str = "") -> None:
         # Both are bound to the new signature, so that renaming a parameter does not change its argument.
@@ -105,6 +111,9 @@ class Differences:
             is_code = isinstance(one, type | FunctionType) and isinstance(other, type | FunctionType)
             if is_code and new.code is None and _ABSENT not in (one, other):  # such as the function of a Task
                 self.code.compare(one, other)
+            elif _is_same_function(one, other):
+                self.code.compare(one, other)
+                self.functions[one] = other
             elif _is_other_literal(one, other):
                 self.arguments.append(f"argument {name}{suffix}")
 
@@ -139,30 +148,62 @@ def _named_arguments(call: _Call, parameters: Mapping[str, inspect.Parameter]) -
     yield from call.kwargs.items()
 
 
+def _is_same_function(old: Any, new: Any) -> bool:
+    """Return whether these are versions of one named function, which a reload updates wherever it is stored."""
+    if not (isinstance(old, FunctionType) and isinstance(new, FunctionType)):
+        return False
+    return (old.__module__, old.__qualname__) == (
+        new.__module__,
+        new.__qualname__,
+    ) and "<" not in new.__qualname__
+
+
 def _is_other_literal(old: Any, new: Any) -> bool:
     """Return whether two arguments certainly differ."""
     try:
-        return bool(_literals_in(old) != _literals_in(new))
+        return _differ(old, new)
     except RecursionError:  # it contains itself
         return False
 
 
-def _literals_in(value: Any) -> Any:
-    """Return a value with ``...`` for each object whose ``==`` may mean identity, or be costly."""
+def _differ(old: Any, new: Any) -> bool:
+    if old is new:
+        return False
+    if _both(FunctionType, old, new) and "<" in new.__qualname__:  # a reload does not update a lambda
+        return not CodeComparison.has_same_body(old, new)
+    if _both(_NAMESPACES, old, new):
+        return _differ(vars(old), vars(new))
+    if _both((list, tuple), old, new):
+        return len(old) != len(new) or any(map(_differ, old, new))
+    if _both(dict, old, new):
+        before = {_literal(key): value for key, value in old.items()}
+        after = {_literal(key): value for key, value in new.items()}
+        return before.keys() != after.keys() or any(_differ(before[key], after[key]) for key in after)
+    if is_dataclass(type(old)) and is_dataclass(type(new)):
+        # A reload gives a stored object the default of a new field.
+        stored = {each.name: getattr(old, each.name, each.default) for each in fields(new) if each.init}
+        return any(
+            value is not MISSING and _differ(value, getattr(new, name, value))
+            for name, value in stored.items()
+        )
+    return bool(_literal(old) != _literal(new))
+
+
+def _both(kinds: type | tuple[type, ...], old: Any, new: Any) -> bool:
+    return issubclass(type(old), kinds) and issubclass(type(new), kinds)
+
+
+def _literal(value: Any) -> Any:
+    """Return a hashable value with ``...`` for each object whose ``==`` may mean identity, or be costly."""
     kind = type(value)
     if value is _ABSENT or kind in _SCALARS or issubclass(kind, _VALUES):
         return value if value == value else "NaN"  # noqa: PLR0124
     if issubclass(kind, enum.Enum):
         return value.name
-    if kind is dict:
-        return frozenset(map(_literals_in, value.items()))
+    if issubclass(kind, type | FunctionType):
+        return value.__qualname__
     if kind in (set, frozenset):
-        return frozenset(map(_literals_in, value))
+        return frozenset(map(_literal, value))
     if kind is list or issubclass(kind, tuple):
-        return tuple(map(_literals_in, value))
-    if is_dataclass(kind):  # without defaults, which belong to the code
-        given = {each: _literals_in(getattr(value, each.name, None)) for each in fields(kind) if each.init}
-        return frozenset(
-            (each.name, item) for each, item in given.items() if item != _literals_in(each.default)
-        )
+        return tuple(map(_literal, value))
     return ...

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from types import FunctionType
+from types import FunctionType, ModuleType
 from typing import Any
 
 from superlearner.otp._classes import identity, models
@@ -26,6 +26,8 @@ VariableHashes = dict[str, list[bytes]]
 StoredCode = dict[ClassId, VariableHashes]
 #: In place of a path: the defaults and validators of a model class.
 _DECLARATIONS = ""
+#: In place of a path: the methods that initialise an object of the class.
+_CONSTRUCTOR = "()"
 
 
 def stored_code() -> StoredCode:
@@ -58,6 +60,7 @@ class CodeComparison:
         #: This program's classes, by the id of the same definition in the sandbox.
         self._classes: dict[ClassId, type] = {}
         self._entered: set[FunctionType] = set()
+        self._edited_constructors: set[type] = set()
 
     @staticmethod
     def has_same_body(old: Any, new: Any) -> bool:
@@ -100,9 +103,50 @@ class CodeComparison:
                 self._classes.setdefault(identify(cls).id, cls)
             else:
                 self.edited.add(cls.__qualname__)
+                own = [content_hash(_constructors(cls))]
+                if all(stored[id].get(_CONSTRUCTOR, own) != own for id in stored if id.name == name):
+                    self._edited_constructors.add(cls)
         for id, cls in self._classes.items():
             if id in stored:
                 self.edited.update(_edited_variables(cls, stored[id]))
+
+    def edits_behind(self, factory: Any) -> set[str]:
+        """Return the edited constructors, functions and globals with which a class or a function builds its object."""
+        names = set()
+        pending = [factory]
+        seen = set()
+        while pending:
+            code = pending.pop()
+            if id(code) in seen:
+                continue
+            seen.add(id(code))
+            if isinstance(code, type) and not is_library_code(code):
+                pending += [*code.__bases__, *_constructors(code)]
+                if code in self._edited_constructors:
+                    names.add(f"the constructor of {code.__qualname__}")
+            for function in functions_in(code):
+                for name, value in _named_by(function):
+                    pending.append(value)
+                    if name in self.edited and not isinstance(value, type):
+                        names.add(name)
+        return names
+
+
+def _constructors(cls: type) -> list[FunctionType]:
+    methods = (vars(cls).get(name) for name in ("__init__", "__post_init__"))
+    return [function for method in methods for function in functions_in(method)]
+
+
+def _named_by(function: FunctionType) -> Iterator[tuple[str, Any]]:
+    """Yield what a function of the user's refers to, under each name by which an edit may be reported."""
+    if is_library_code(function):
+        return
+    for name, value in _used_by(function).items():
+        yield name, value
+        yield f"{function.__module__}.{name}", value
+        if isinstance(value, ModuleType) and not is_library_code(value):
+            for attribute in vars(value).keys() & function.__code__.co_names:
+                yield f"{value.__name__}.{attribute}", vars(value)[attribute]
 
 
 def _used_by(function: FunctionType) -> dict[str, Any]:
@@ -114,7 +158,7 @@ def _used_by(function: FunctionType) -> dict[str, Any]:
 
 def _received_variables(cls: type) -> VariableHashes:
     """Hash the variables of a class, except those that the sandbox has changed: they are its state."""
-    hashes = {_DECLARATIONS: _declarations(cls)}
+    hashes = {_DECLARATIONS: _declarations(cls), _CONSTRUCTOR: [content_hash(_constructors(cls))]}
     for path, variable in find_variables(cls).items():
         hashes[path] = []
         if variable.key not in variable.versions or _is_generated(variable):

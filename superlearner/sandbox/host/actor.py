@@ -637,8 +637,10 @@ def actor_application(
     return supervisor([server], id="root", max_restarts=0)
 
 
-def with_class(application: Any, cls: type) -> Any:
+def with_class(application: Any, cls: type, functions: Mapping[Any, Any] | None = None) -> Any:
     """Return the application of an actor with a new class; None if the application runs no actor.
+
+    `functions` has the new versions of functions among its arguments.
 
     >>> class Counter: ...
     >>> class Renamed: ...
@@ -649,7 +651,13 @@ def with_class(application: Any, cls: type) -> Any:
     if setup_of(application) is None:
         return None
     (actor,) = application.children
-    return replace(application, children=(replace(actor, args=(cls, *actor.args[1:])),))
+    _, args, kwargs, *options = actor.args
+    new = {
+        id(old): function for old, function in (functions or {}).items()
+    }  # other arguments may be unhashable
+    args = tuple(new.get(id(value), value) for value in args)
+    kwargs = {name: new.get(id(value), value) for name, value in kwargs.items()}
+    return replace(application, children=(replace(actor, args=(cls, args, kwargs, *options)),))
 
 
 def described_by(application: Any) -> ActorClass | None:

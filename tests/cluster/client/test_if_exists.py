@@ -66,8 +66,8 @@ def cell(monkeypatch):
     main = types.ModuleType("__main__")
     monkeypatch.setitem(sys.modules, "__main__", main)
 
-    def run(old="", new=""):
-        exec(SOURCE.replace(old, new), vars(main))
+    def run(old="", new="", source=SOURCE):
+        exec(source.replace(old, new), vars(main))
         return main
 
     return run
@@ -96,6 +96,7 @@ def test_replace_starts_afresh_every_time(cluster, cell):
         {"node_selector": {"zone": "none"}},
         {"group": "none"},
         {"resources": {"GPU": 1}},
+        {"resources": sl.Resources(memory="5000 GiB")},
         {"get_if_exists": True},
         {"if_exists": "replaec"},
     ],
@@ -194,6 +195,77 @@ def test_literals_inside_an_argument_are_compared(cluster, cell, caplog):
         notes = [object(), float("nan"), main.Row({"rate": rate})]
         cluster.actor(main.Bank, notes=notes, name="bank", if_exists="reload")
         assert caplog.text.count("differs in argument notes") == warnings
+
+
+TRAINER = """
+import argparse, dataclasses
+
+SEED = 1
+
+@dataclasses.dataclass
+class Config:
+    rate: float = 0.1
+
+class Net:
+    def __init__(self):
+        self.width = 8
+
+    def forward(self):
+        return 100
+
+def build():
+    return [Net(), SEED]
+
+def loss():
+    return 10
+
+def other():
+    return 0
+
+class Base:
+    def __init__(self):
+        self.epochs = 3
+
+class Trainer(Base):
+    def __init__(self, config, loss, schedule, flags):
+        super().__init__()
+        self.net, self.seed = build()
+        self.config = config
+        self.loss = loss
+
+    def step(self):
+        return self.net.forward() + self.loss()
+
+arguments = [Config(), loss, lambda: 0.5, argparse.Namespace(batch=32)]
+"""
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "result", "told"),
+    [
+        ("SEED = 1", "SEED = 2", 110, "edited SEED."),
+        ("Net(), SEED", "Net(), -SEED", 110, "edited build."),
+        ("width = 8", "width = 9", 110, "edited the constructor of Net."),
+        ("epochs = 3", "epochs = 4", 110, "edited the constructor of Base."),
+        ("= 0.1", "= 0.2", 110, "argument config."),
+        ("(), loss,", "(), other,", 110, "argument loss."),
+        ("0.5", "0.6", 110, "argument schedule."),
+        ("32", "64", 110, "argument flags."),
+        ("= 0.1", "= 0.1\n    decay: int = 0", 110, None),
+        ("return 100", "return 200", 210, None),
+        ("return 10\n", "return 20\n", 120, None),
+    ],
+)
+def test_an_edit_of_what_built_the_object_takes_effect_or_is_named(
+    cluster, cell, caplog, old, new, result, told
+):
+    for edit, expected in [((), 110), ((), 110), ((old, new), result), ((old, new), result)]:
+        main = cell(*edit, source=TRAINER)
+        trainer = cluster.actor(main.Trainer, *main.arguments, name="bank", if_exists="reload")
+        assert trainer.step().result() == expected
+    assert reloads(cluster) <= 1
+    assert len(caplog.messages) == bool(told)
+    assert told is None or told in caplog.text
 
 
 def test_a_class_with_kwargs_takes_the_options_and_its_caller_is_told(cluster, caplog):
