@@ -26,6 +26,7 @@ from superlearner.errors import (
 from superlearner.otp.lowlevel import StoredCode
 from superlearner.sandbox.host.actor import setup_of, with_class
 from superlearner.sandbox.pickling import imported_code, payload
+from superlearner.sandbox.pickling.by_value import objects_in
 
 T = TypeVar("T")
 #: Seconds that a sandbox has to describe its code: for a warning, and for the decision to reload.
@@ -128,7 +129,7 @@ class Declaration:
             return  # the lookup reports that it is not an actor
         found = self._compare(stored, old)
         with suppress(SuperlearnerError):  # its calls report why it does not respond
-            yield from self._compare_running(found, _WARNING_TIMEOUT)
+            yield from self._compare_running(stored, found, _WARNING_TIMEOUT)
         self.session.state_warnings.warn_of_edits(self.spec.id, found.code.edited)
         self._warn_of_ignored(found)
 
@@ -138,7 +139,7 @@ class Declaration:
         old = _loaded(stored)
         self._check_reloadable(stored, old)
         found = self._compare(stored, old)
-        yield from self._compare_running(found, _RELOAD_TIMEOUT)
+        yield from self._compare_running(stored, found, _RELOAD_TIMEOUT)
         actor = setup_of(self.application)
         if found.code.edited or old is None:
             # An actor keeps its stored arguments, and the id of its process even if the class was renamed.
@@ -178,10 +179,12 @@ class Declaration:
             found.compare_applications(old, self.application)
         return found
 
-    def _compare_running(self, found: Differences, timeout: float) -> Steps[None]:
+    def _compare_running(self, stored: SandboxSpec, found: Differences, timeout: float) -> Steps[None]:
         """Add what only the sandbox's process knows: the variables of its classes, and what it has imported."""
         id = self.spec.id
         found.code.compare_running((yield _command(self.session, id, "stored_code", timeout=timeout)))
+        if not found.code.edited:
+            found.code.compare_pickles(objects_in(stored.application), objects_in(self.spec.application))
         packages = imported_code.packages_of(self.application) - {"__main__", "superlearner"}
         if packages:
             checksums = imported_code.checksums(self.application)

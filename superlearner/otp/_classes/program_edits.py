@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Container, Iterable, Iterator
 from types import FunctionType, ModuleType
 from typing import Any
 
 from superlearner.otp._classes import identity, models
 from superlearner.otp._classes.class_state import Variable, content_hash, find_variables, is_code
 from superlearner.otp._classes.cloudpickle_compat import extract_code_globals
+from superlearner.otp._classes.copied_modules import is_by_name
 from superlearner.otp._classes.fingerprints import (
     SCALARS,
     cells,
@@ -110,6 +112,18 @@ class CodeComparison:
             if id in stored:
                 self.edited.update(_edited_variables(cls, stored[id]))
 
+    def compare_pickles(self, old: Iterable[Any], new: Iterable[Any]) -> None:
+        """After `compare_running`, compare the globals that two pickled applications reach only through an object.
+
+        A sandbox keeps no versions for those of a function in a dict, a partial or a cache. The arguments yield the
+        objects of each pickle: both are loaded, since that may change a value's hash.
+        """
+        versioned = {path for cls in self._classes.values() for path in find_variables(cls, is_by_name)}
+        if before := _pickled_globals(old, versioned):
+            for path, hashes in _pickled_globals(new, versioned).items():
+                if not hashes <= before.get(path, hashes):
+                    self.edited.add(_global_name(path))
+
     def edits_behind(self, factory: Any) -> set[str]:
         """Return the edited constructors, functions and globals with which a class or a function builds its object."""
         names = set()
@@ -130,6 +144,21 @@ class CodeComparison:
                     if name in self.edited and not isinstance(value, type):
                         names.add(name)
         return names
+
+
+def _pickled_globals(objects: Iterable[Any], ignored: Container[str]) -> dict[str, set[bytes]]:
+    """Return the content hashes of the globals that the functions in a pickle use, by path."""
+    found = defaultdict(set)
+    for function in objects:
+        if type(function) is not FunctionType or is_by_name(function):
+            continue
+        scope = function.__globals__
+        for name in scope.keys() & extract_code_globals(function.__code__):
+            path = f"{scope.get('__name__')}:{name}"
+            value = scope[name]
+            if not (path in ignored or isinstance(value, type | ModuleType) or _holds_proxy(value)):
+                found[path].add(content_hash(value))
+    return found
 
 
 def _constructors(cls: type) -> list[FunctionType]:
@@ -225,4 +254,8 @@ def _display_name(cls: type, path: str) -> str:
     name = path.partition("/")[0]
     if name.isidentifier():
         return f"{cls.__qualname__}.{name}"
-    return name.removeprefix("__main__:").replace(":", ".")
+    return _global_name(name)
+
+
+def _global_name(path: str) -> str:
+    return path.removeprefix("__main__:").replace(":", ".")

@@ -10,7 +10,7 @@ import io
 import pickle
 import sys
 from collections import ChainMap
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -98,6 +98,25 @@ def _rebuild(version: tuple[int, int], folders: Collection[str], data: bytes, *b
         # At the end, so that modules installed here have priority.
         sys.path.extend(folder for folder in folders if folder not in sys.path and Path(folder).is_dir())
     return pickle.loads(data, buffers=buffers)
+
+
+def objects_in(data: bytes) -> Iterator[Any]:
+    """Load a pickle of `with_code`, and yield every object that this creates, even the code of a class known here."""
+    found: list[Any] = []
+
+    def rebuild(version: tuple[int, int], _folders: Collection[str], inner: bytes) -> Any:
+        unpickler = pickle.Unpickler(io.BytesIO(_checked(version, inner)))
+        value = unpickler.load()
+        found.extend(unpickler.memo.copy().values())
+        return value
+
+    class Unpickler(pickle.Unpickler):
+        def find_class(self, module: str, name: str) -> Any:
+            obj = super().find_class(module, name)
+            return rebuild if obj is _rebuild else obj
+
+    Unpickler(io.BytesIO(data)).load()
+    yield from found
 
 
 def _reduce_file(file: io.TextIOWrapper) -> Any:

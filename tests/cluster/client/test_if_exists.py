@@ -268,6 +268,22 @@ def test_an_edit_of_what_built_the_object_takes_effect_or_is_named(
     assert told is None or told in caplog.text
 
 
+@pytest.mark.parametrize(
+    "fee",
+    [
+        "functools.cache(flat)",
+        "functools.partial(flat)",
+        "lambda get=flat: get()",
+        "lambda: FEES['flat']()\nFEES = {'flat': flat}",
+    ],
+)
+def test_reload_finds_a_constant_that_is_reached_only_through_an_object(cluster, cell, fee):
+    for flat, total in [(0, 1), (0, 2), (10, 13), (10, 24), (0, 25)]:
+        main = cell(source=f"{SOURCE}\nimport functools\nFLAT = {flat}\ndef flat(): return FLAT\nfee = {fee}")
+        assert cluster.actor(main.Bank, name="bank", if_exists="reload").add(1).result() == total
+    assert reloads(cluster) == 2
+
+
 def test_a_class_with_kwargs_takes_the_options_and_its_caller_is_told(cluster, caplog):
     class Greedy:
         def __init__(self, **settings):
