@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import atexit
+import math
 import os
 import sys
 import threading
@@ -27,6 +28,7 @@ LAST_LINES_TIMEOUT = 1.0
 _FETCH_TIMEOUT = 0.5
 #: Seconds between two checks for room.
 _POLL = 0.05
+_RESET = "\x1b[0m"
 
 
 class ScriptText(CellText):
@@ -91,32 +93,34 @@ class ScriptOutput(SandboxOutput):
         #: Guards those two, and signals changes to them.
         self._changed = threading.Condition()
         self._writer: threading.Thread | None = None
-        self._declaring: set[str] = set()
+        #: When each sandbox's latest declaration ended; infinity while it is in progress.
+        self._declared_at: dict[str, float] = {}
         self._is_closing = False
         self._is_closed = False
 
     def follow_new(self, sandbox: str, *, is_traced: bool) -> None:
         """Follow a sandbox that is being declared; call `catch_up` afterwards."""
         if setting.get("script-output"):
-            super().follow_new(sandbox, is_traced=is_traced)
-            self._declaring.add(sandbox)
+            if sandbox in self:  # what it has printed since the earlier declaration may not have arrived yet
+                self._followed[sandbox].is_traced = is_traced
+            else:
+                super().follow_new(sandbox, is_traced=is_traced)
+            self._declared_at[sandbox] = math.inf
             _open[self] = (os.getpid(), asyncio.get_running_loop())
             self._start_writer()  # now, since the first line may arrive while the interpreter exits
 
     async def catch_up(self, sandbox: str) -> None:
         """Fetch a declared sandbox's output, also if it existed before. `close` waits for it, so this need not."""
-        self._declaring.discard(sandbox)
+        if sandbox in self._declared_at:
+            self._declared_at[sandbox] = time.monotonic()
         if self.streams is not None:
             self.streams.open_soon(sandbox)
 
     def forget(self, sandbox: str, destroyed_at: float) -> None:
         """Stop following a destroyed sandbox, unless its name was declared again."""
-        if (
-            sandbox in self
-            and sandbox not in self._declaring
-            and self._followed[sandbox].since < destroyed_at
-        ):
+        if sandbox in self and self._declared_at[sandbox] < destroyed_at:
             del self._followed[sandbox]
+            del self._declared_at[sandbox]
 
     def pause(self, sandbox: str) -> Awaitable[object] | None:
         """Return what to await while the allowance is used up; the node counts what it drops meanwhile."""
@@ -178,7 +182,17 @@ class ScriptOutput(SandboxOutput):
                 text = "".join(self._pending)
                 self._pending.clear()
             if text:
-                _write(printable(text))
+                _write(_with_reset(printable(text)))
+
+
+def _with_reset(text: str) -> str:
+    r"""End a colour that would spread to the script's own output, as when the line that ends it was omitted.
+
+    >>> _with_reset("\x1b[31mred\n"), _with_reset("\x1b[31mred\x1b[0m\n")
+    ('\x1b[31mred\n\x1b[0m', '\x1b[31mred\x1b[0m\n')
+    """
+    last_code = text.rfind("\x1b")
+    return text if last_code < 0 or text.startswith(_RESET, last_code) else text + _RESET
 
 
 def _write(text: str) -> None:

@@ -533,7 +533,7 @@ class HostConnection:
 
     def has_room(self, size: int, queue: int) -> bool:
         """See `Watchdog.has_room`."""
-        return self._watchdog.has_room(size, queue)
+        return self._watchdog.has_room(size, queue, self.stream.held)
 
     def ping(self) -> None:
         """Ping the host."""

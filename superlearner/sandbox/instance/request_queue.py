@@ -293,16 +293,16 @@ class RequestQueue:
         if len(self._inflight) + requests > MAX_REQUESTS:
             return _TOO_MANY
         size = _size(frame)
-        if (frame[0] in _CALLS or frame[0] == "calls") and not self._fits_in_host(host, size):
+        if (frame[0] in _CALLS or frame[0] == "calls") and not self._fits_in_host(size):
             return _NO_MEMORY
         return None if self._backlog.admits(self, size) else WORKER_FULL
 
-    def _fits_in_host(self, host: FrameStream, size: int) -> bool:
-        """Return whether the host has memory for more calls. It reads ahead, so what is unread will need some too."""
+    def _fits_in_host(self, size: int) -> bool:
+        """Return whether the host has memory for more calls."""
         queue = self._sizes.waiting + REQUEST_BYTES * len(self._inflight)
         if queue < SHORT_QUEUE or self._has_room is None:
             return True
-        return self._has_room(size + host.held, queue)
+        return self._has_room(size, queue)
 
     def _send(self, host: FrameStream, frame: list[Any], respond: ResponseCallback, came: float) -> None:
         verb, call_id, _, target, payload, timeout = frame

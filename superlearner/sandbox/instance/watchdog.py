@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Callable
 
 from superlearner._util.clocks import on_grid
@@ -13,6 +14,9 @@ from superlearner.sandbox.spawn.limits import broken_limit, free_memory, name_di
 
 #: Seconds between checks of the limits that the kernel does not enforce, and maximum seconds between pings.
 TICK = 1.0
+#: The free memory is measured again after these seconds, or when the queue has changed by this share of the limit.
+_ROOM_AGE = 0.1
+_ROOM_STEP = 1 / 256
 #: Minimum number of consecutive unanswered pings after which a host counts as unresponsive.
 MISSED_PINGS = 5
 #: The pause after measuring the disk usage, as a multiple of the time that took.
@@ -46,6 +50,8 @@ class Watchdog:
         self._timers: dict[str, asyncio.TimerHandle] = {}
         self._disk: asyncio.Task[None] | None = None
         self._shared = 0
+        #: The latest measurement of `has_room`: its time, the queue's size, and the free bytes.
+        self._room = (-math.inf, 0, 0)
         self._interval = min(TICK, spec.unresponsive_after / MISSED_PINGS)
         self._unanswered = 0
         #: Whether a ping has been sent since the last check; the node sends one with each extended lease.
@@ -63,12 +69,20 @@ class Watchdog:
         if resources.disk is not None:
             self._later("disk", TICK, self._check_disk)
 
-    def has_room(self, size: int, queue: int) -> bool:
-        """Return whether the host's memory limit leaves room for `size` more bytes in a queue of `queue` bytes."""
+    def has_room(self, size: int, queue: int, unread: int) -> bool:
+        """Return whether the host's memory limit leaves room for `size` more bytes in a queue of `queue` bytes.
+
+        The host reads ahead, so the `unread` bytes will need its memory too.
+        """
         limit = self._spec.resources.memory_bytes
         if limit is None:
             return True
-        return fits_in_sandbox(size, queue, free_memory(self._process.usage(), limit, self._shared), limit)
+        measured_at, queue_then, free = self._room
+        # Measuring takes far longer than passing on a call, and would stall the node during a burst of small ones.
+        if self._loop.time() - measured_at > _ROOM_AGE or abs(queue - queue_then) > limit * _ROOM_STEP:
+            free = free_memory(self._process.usage(), limit, self._shared) - unread
+            self._room = (self._loop.time(), queue, free)
+        return fits_in_sandbox(size, queue, free, limit)
 
     def health(self) -> None:
         """Start sending pings."""

@@ -296,7 +296,6 @@ def test_lock_names_holder_and_is_released_on_exit(tmp_path):
     held = tmp_path / "lock"
     program = f"""
 from pathlib import Path
-from superlearner.cluster.local.launch import DaemonFailed, start_daemon
 from superlearner.cluster.local.locks import locked
 with locked(Path({str(held)!r})):
     print("held", flush=True)
