@@ -1,5 +1,6 @@
 """A script's standard error shows what the sandboxes that it has declared print."""
 
+import asyncio
 import re
 import subprocess
 import sys
@@ -9,6 +10,7 @@ import pytest
 
 import superlearner as sl
 from superlearner.cluster.client.sandbox_output import own_program
+from superlearner.cluster.client.script_output import ScriptOutput
 from superlearner.testing import VirtualCluster
 from tests.support.pace import scaled
 
@@ -67,6 +69,19 @@ def test_only_a_program_that_declares_an_actor_shows_its_output(cluster, capfd):
         with connect(cluster) as script:
             script.actor(Talker, name="shared", **option).say("declared").result()
         assert capfd.readouterr() == ("", "[shared] declared\n")
+
+
+def test_declaring_again_still_fetches_what_was_printed_in_between():
+    async def declare_twice():
+        output = ScriptOutput()
+        output.follow_new("shop", is_traced=False)
+        await asyncio.sleep(0.05)
+        age = output.age("shop")
+        output.follow_new("shop", is_traced=False)
+        assert output.age("shop") >= age
+        await output.close()
+
+    asyncio.run(declare_twice())
 
 
 @pytest.mark.slow
