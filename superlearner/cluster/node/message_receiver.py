@@ -7,6 +7,7 @@ message                                                                     resp
 the same with verb ``cast`` or ``send``                                     ``("accepted", stream, seq)``, batched
 any of these for a sandbox that is not here                                 ``("refused", stream, generation, seq)``
 ``("urge", 0, stream, generation, seq)``: the sender waits for the arrival  ``("arrived", stream, generation, seq)``
+``("press", 0, stream, generation, seq, hops)``: a stop awaits the reply    as for ``urge``
 ``("forget", 0, stream, seq)``: the response is no longer needed            none needed
 ``("leave", 0, stream)``: the stream ends                                   none
 ==========================================================================  ========================================
@@ -14,7 +15,10 @@ any of these for a sandbox that is not here                                 ``("
 After a refusal, all messages of that stream and generation are dropped: the sender sends them again, in order.
 
 Messages for a sandbox that is stopping wait here, unconfirmed, until it admits them, resumes, or is sealed. If they
-were refused immediately, two stopping sandboxes could wait for each other's successors.
+were refused immediately, two stopping sandboxes could wait for each other's successors. A ``press`` is passed
+on along the calls that its receiver awaits, since they may lead to a sandbox that holds them until that stop has ended.
+
+A call whose arrival was confirmed outlives the connection: its caller's final checkpoint may count it as made.
 """
 
 from __future__ import annotations
@@ -87,6 +91,11 @@ class MessageReceiver:
         #: Responds to the request with this id, by which a node checks its new channel.
         self.on_hello: Callable[[int], None] = lambda _: None
         self._held: dict[int, _HeldStream] = {}
+        #: The last message whose arrival was confirmed, by stream.
+        self._confirmed: dict[int, int] = {}
+        self._closed = False
+        #: Called with the receiver of each such call that fails once no sender is left to report it.
+        self.on_dropped: Callable[[str], None] = lambda _: None
 
     def handle(self, message: tuple[Any, ...]) -> None:
         """Handle one message."""
@@ -95,8 +104,14 @@ class MessageReceiver:
                 self._forget((stream, seq))
             case ("leave", _, stream):
                 self._refused.pop(stream, None)
+                self._confirmed.pop(stream, None)
             case ("urge", _, stream, generation, seq):
                 self._urge(stream, generation, seq)
+            case ("press", _, stream, generation, seq, hops):
+                self._urge(stream, generation, seq)
+                instance, _ = self._open.get((stream, seq), (None, None))
+                if hops and instance is not None and instance.outgoing is not None:
+                    instance.outgoing.press(hops - 1)
             case ("hello", id):
                 self.on_hello(id)
             case (verb, _, *fields):
@@ -171,11 +186,17 @@ class MessageReceiver:
             self._urge(stream, *held.urged)
         return True
 
+    def release_held(self) -> None:
+        """Pass on or refuse the messages that need no longer be held, without waiting for the next attempt."""
+        for stream, held in list(self._held.items()):
+            self._release(stream, held)
+
     def _urge(self, stream: int, generation: int, seq: int) -> None:
         if (held := self._held.get(stream)) is not None:
-            held.urged = generation, seq
+            held.urged = max((generation, seq), held.urged or (0, 0))
             self._release(stream, held)
         else:
+            self._confirmed[stream] = max(seq, self._confirmed.get(stream, 0))
             # After any refusal, with which the sender has taken back the messages that did not arrive.
             self._push(("arrived", stream, generation, seq))
 
@@ -199,8 +220,12 @@ class MessageReceiver:
         self, instance: Instance, source: str, stream: int, generation: int, answer: list[Any]
     ) -> None:
         seq, status, body = answer
-        self._open.pop((stream, seq), None)
-        self._watches.pop((stream, seq), None)
+        was_open = self._open.pop((stream, seq), None) is not None
+        is_watch = self._watches.pop((stream, seq), None) is not None
+        if self._closed:
+            if status == REFUSED and was_open and not is_watch:
+                self.on_dropped(instance.spec.id)
+            return
         if status == REFUSED and Refusal.of(body).code == StaleEpoch.code:
             self._refuse(stream, generation, seq)
             return
@@ -232,7 +257,9 @@ class MessageReceiver:
             instance.forget(answer)
 
     def close(self) -> None:
-        """Cancel the requests and monitors of a node that has disconnected."""
+        """Cancel the monitors and the unconfirmed requests of a node that has disconnected."""
+        self._closed = True
         self._held.clear()
-        for which in list(self._open):
-            self._forget(which)
+        for stream, seq in list(self._open):
+            if (stream, seq) in self._watches or seq > self._confirmed.get(stream, 0):
+                self._forget((stream, seq))

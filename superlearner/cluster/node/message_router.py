@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 
 #: A host with this many senders closes its idle ones before it gets another.
 MAX_SENDERS = 1_000
+#: Minimum seconds between two presses by one host, which would otherwise multiply where calls branch and join.
+_PRESS_PAUSE = 0.05
 
 
 class Locator(Protocol):
@@ -73,6 +75,7 @@ class MessageRouter:
         self._streams = itertools.count(1)
         self._senders: dict[int, MessageSender] = {}
         self._served = ServedChannels()
+        self._receivers: list[MessageReceiver] = []
         #: The channels in use, each with a task that waits until it closes.
         self._close_watchers: dict[Channel, asyncio.Task[None]] = {}
 
@@ -87,13 +90,19 @@ class MessageRouter:
         channel = ServedChannel(comm)
         receiver = MessageReceiver(self._find, self._may_answer, channel.push, self._defer)
         receiver.on_hello = lambda request: channel.answer(request, OK, b"")
+        receiver.on_dropped = lambda sandbox: self._dropped.update((sandbox,))
+        self._receivers.append(receiver)
         try:
             await self._served.serve(channel, receiver.handle)
         finally:
+            self._receivers.remove(receiver)
             receiver.close()
 
     async def leave(self) -> None:
         """Announce this node's shutdown; return once the other nodes have stopped sending."""
+        # First: a sender resends what is refused, but gives up what is unanswered when the channel closes.
+        for receiver in self._receivers:
+            receiver.release_held()
         await self._served.leave()
 
     async def close(self) -> Counter[str]:
@@ -203,6 +212,7 @@ class OutgoingMessages:
         self._waiting = False
         self._loop = asyncio.get_running_loop()
         self._urgent = False
+        self._next_press = self._loop.time()
         self._senders = router.inherit(sandbox, self._answered, self._on_sender_ended)
         #: Messages waiting for a response, by number.
         self._pending: dict[int, tuple[MessageSender, Message]] = {}
@@ -244,6 +254,13 @@ class OutgoingMessages:
         self._urgent = urgent
         for sender in list(self._senders.values()):
             sender.set_urgent(urgent)
+
+    def press(self, hops: int) -> None:
+        """Make the calls that await a reply urgent, and those of their receivers, through `hops` more sandboxes."""
+        if self._loop.time() >= self._next_press:
+            self._next_press = self._loop.time() + _PRESS_PAUSE
+            for sender in list(self._senders.values()):
+                sender.press(hops)
 
     def awaited(self) -> set[str]:
         """Return the sandboxes that owe a response."""

@@ -265,6 +265,12 @@ class MessageSender:
         for last in {message.generation: message for message in in_order}.values():
             self._post(last.route, "urge", last.generation, last.seq)
 
+    def press(self, hops: int) -> None:
+        """Tell the receiver that a stop may be waiting for its replies."""
+        calls = (one for one in reversed(self._sent.values()) if one.verb in _CALLS and one.number > 0)
+        if (last := next(calls, None)) is not None:
+            self._post(last.route, "press", last.generation, last.seq, hops)
+
     def hand_over(self) -> None:
         """Close, but still deliver the calls; their responses are discarded."""
         self.on_room = None

@@ -18,6 +18,9 @@ from superlearner.sandbox.protocol.frames import Envelope, Request
 #: The first and the longest interval, in seconds, between checks of a goal.
 _FIRST_INTERVAL = 0.001
 _MAX_INTERVAL = 0.02
+#: Seconds between presses for the replies that a working host awaits, and how many sandboxes pass each one on.
+_PRESS_INTERVAL = 0.1
+_PRESS_HOPS = 8
 _CALLS = ("ask", "once")
 _MESSAGES = (*_CALLS, "cast", "send")
 
@@ -52,6 +55,7 @@ class HostGate:
         self._held: list[list[Any]] = []
         self._held_bytes = 0
         self._overflow: Counter[str] = Counter()
+        self._next_press = self._loop.call_later(_PRESS_INTERVAL, self._press)
         outgoing.set_urgent(True)
         write(["stopping"])
 
@@ -99,6 +103,13 @@ class HostGate:
         else:
             self._held.append(message)
             self._held_bytes += REQUEST_BYTES + len(body)
+
+    def _press(self) -> None:
+        """Unblock a handler whose receiver, in turn, waits for a sandbox that is stopping."""
+        if not self.sealed:
+            self._next_press = self._loop.call_later(_PRESS_INTERVAL, self._press)
+            if not self._halted:
+                self._outgoing.press(_PRESS_HOPS)
 
     def _release(self) -> None:
         self._halted = False
@@ -168,6 +179,7 @@ class HostGate:
 
     def close(self) -> None:
         """End all waits."""
+        self._next_press.cancel()
         self._over = True
         self.sealed = True
         self._notify()

@@ -31,6 +31,9 @@ class OutgoingMessages(Protocol):
     def set_urgent(self, urgent: bool) -> None:
         """Set whether the host is starting or stopping, so that receivers that are stopping may admit its messages."""
 
+    def press(self, hops: int) -> None:
+        """Make the calls that await a reply urgent, and those of their receivers, through `hops` more sandboxes."""
+
     def awaited(self) -> set[str]:
         """Return the sandboxes that owe a response."""
 

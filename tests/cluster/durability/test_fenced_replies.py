@@ -148,7 +148,7 @@ async def test_another_sandbox_learns_that_its_call_may_have_run(renewed):
     lease = ManualLease()
     lease.begin()
     pushed = []
-    instance = SimpleNamespace(request=request, outgoing=None)
+    instance = SimpleNamespace(request=request, outgoing=None, gate=None)
     receiver = MessageReceiver(lambda *_: instance, lambda: lease.holds, pushed.append, lease.defer)
     receiver.handle(("ask", 0, 1, 1, 1, "bank", "shop", 1, "till", b"", None))
     assert not pushed

@@ -142,6 +142,9 @@ class Ways:
     def set_urgent(self, urgent: bool) -> None:
         pass
 
+    def press(self, hops: int) -> None:
+        pass
+
     def has_arrived(self, *, answered: bool = False) -> bool:
         return True
 
