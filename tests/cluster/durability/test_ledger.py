@@ -1,5 +1,9 @@
 """Planned operations break no rule of the ledger; see `tests.support.ledger`."""
 
+import subprocess
+import sys
+from pathlib import Path
+
 import pytest
 
 from tests.support.ledger.deployments import DEPLOYMENTS
@@ -11,8 +15,12 @@ pytestmark = pytest.mark.timeout(600)
 REAL = [name for name in DEPLOYMENTS if name != "simulated"]
 
 
-def assert_no_violation(run):
-    assert not violations(run), "\n".join([str(run.plan), *run.history])
+def run_on(deployment, plan):
+    """Check a plan in another process, since Dask's nannies leave a resource tracker; return the output."""
+    command = [sys.executable, "-m", "tests.support.ledger", "--on", deployment, "--plan", repr(plan)]
+    done = subprocess.run(command, cwd=Path(__file__).parents[3], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
 
 
 @pytest.mark.parametrize(
@@ -26,16 +34,18 @@ def assert_no_violation(run):
 )
 def test_a_generated_plan_breaks_no_rule(deployment, seed):
     kind = DEPLOYMENTS[deployment]
-    assert_no_violation(play(generate(seed, kind.verbs, kind.crashes), kind))
+    plan = generate(seed, kind.verbs, kind.crashes)
+    if deployment in REAL:
+        run_on(deployment, plan)
+    else:
+        assert not violations(play(plan)), plan
 
 
 @pytest.mark.slow
 def test_a_retired_worker_counts_its_dropped_casts_exactly():
     backlog = Stream(0, "a", "cast", 100, 0)
     plan = Plan(0, (Box("a", "async_server", 0, 0.2),), (backlog,), (Op(0.5, 0, "retire", "a"),))
-    run = play(plan, DEPLOYMENTS["dask"])
-    assert_no_violation(run)
-    assert run.reports.dropped["a"]
+    assert "with reports of dropped messages" in run_on("dask", plan)
 
 
 RELAY = Plan(
