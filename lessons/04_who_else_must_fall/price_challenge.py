@@ -15,7 +15,7 @@ def prices_differ(seen: Observation) -> list[Any] | None:
         exits = seen.of("process_exited", first.subject)
         is_current = finders.before(seen, first, exits) == finders.before(seen, second, exits)
         if first.subject != second.subject and first.value != second.value and is_current:
-            return [*finders.before(seen, second, finders.died(seen, "till"))[-1:], first, second]
+            return [first, second]
     return None
 
 

@@ -1,5 +1,6 @@
 """The challenge of lesson 10. Its system is in the lesson's text."""
 
+from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any
 
@@ -10,19 +11,24 @@ def shown_notes(seen: Observation) -> list[Any]:
     return [call for call in seen.calls if call.subject == "board/board" and call.outcome == "ok"]
 
 
-def epochs_of_hall(seen: Observation) -> set[int]:
-    return {event.epoch for event in seen.events if event.sandbox == "hall" and event.epoch}
+def epochs_of_hall(events: Sequence[Any]) -> set[int]:
+    return {event.epoch for event in events if event.sandbox == "hall" and event.epoch}
+
+
+def is_genuine(seen: Observation, call: Any) -> bool:
+    """Return whether the hall had reached the epoch of a note by the time that it was delivered."""
+    return call.argument["epoch"] in epochs_of_hall(finders.before(seen, call, seen.events))
 
 
 def forged(seen: Observation) -> list[Any] | None:
-    return [call for call in shown_notes(seen) if call.argument["epoch"] not in epochs_of_hall(seen)] or None
+    return [call for call in shown_notes(seen) if not is_genuine(seen, call)] or None
 
 
 def went_back(seen: Observation) -> list[Any] | None:
-    genuine = [call for call in shown_notes(seen) if call.value["epoch"] in epochs_of_hall(seen)]
-    for first, second in pairwise(genuine):
+    accepted = [call for call in shown_notes(seen) if call.value == call.argument and is_genuine(seen, call)]
+    for first, second in pairwise(accepted):
         if second.value["epoch"] < first.value["epoch"]:
-            return [first, *finders.before(seen, second, finders.died(seen, "board"))[-1:], second]
+            return [first, second]
     return None
 
 
@@ -44,13 +50,13 @@ CHALLENGE = Challenge(
         Mistake(
             "forged",
             forged,
-            "A note had an epoch that the hall never had, so it does not count.",
+            "A note had an epoch that did not come from the hall, so it does not count.",
             "Make each note with write(hall, text). What gives the hall a new epoch?",
             {'write(hall, "60 seats are free")': '{"text": "forged", "epoch": 9999}'},
         ),
         Mistake(
             "one-epoch",
-            lambda seen: [] if len(epochs_of_hall(seen)) < 2 else None,
+            lambda seen: [] if len(epochs_of_hall(seen.events)) < 2 else None,
             "The hall had the same epoch throughout.",
             "A restart on the same node keeps the epoch. What raised it in section 3?",
             {"hall.migrate()": "pass"},

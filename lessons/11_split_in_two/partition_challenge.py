@@ -11,6 +11,11 @@ def failed_over(seen: Observation) -> list[Any] | None:
     return [one for one in seen.of("sandbox_restarted") if one.sandbox == "hall" and one.at <= healed] or None
 
 
+def kiosk_cut_off(seen: Observation) -> list[Any] | None:
+    homes = {event.node for event in seen.of("sandbox_started") if event.sandbox == "kiosk"}
+    return [event for event in seen.of("node_lost") if event.node in homes] or None
+
+
 def seats_left(seen: Observation) -> list[Any] | None:
     sold = {call.value for call in seen.calls}
     return [] if "seat 4" in sold and not sold >= {"seat 1", "seat 2", "seat 3"} else None
@@ -36,6 +41,13 @@ CHALLENGE = Challenge(
             "The kiosk sold from the back row, but the hall never got that far.",
             "Your partition works. What happens on a busier evening?",
             {'("Ann", "Bob", "Cid", "Dan")': '("Ann",)'},
+        ),
+        Mistake(
+            "kiosk-cut-off",
+            kiosk_cut_off,
+            "The kiosk's node was cut off from the scheduler, and so from your customers.",
+            'Who must still reach the kiosk? Section 2 shows how to choose the side of "scheduler".',
+            {'[["scheduler", "gamma"], ["alpha", "beta"]]': '[["gamma"], ["alpha", "beta"]]'},
         ),
         Mistake(
             "failed-over",

@@ -14,7 +14,7 @@ def count_charges(trial: Trial) -> str:
 
 def charged_twice(seen: Observation) -> list[Any] | None:
     orders = {repr(call.argument) for call in seen.calls}
-    return [*seen.of("fault_injected"), *seen.calls] if seen.answers["charges"] > len(orders) else None
+    return list(seen.calls) if seen.answers["charges"] > len(orders) else None
 
 
 CHALLENGE = Challenge(
@@ -33,6 +33,13 @@ CHALLENGE = Challenge(
     why="The payment service now stores the order number in the same checkpoint as the charge. A list that is kept "
     "anywhere else is a second write, and a crash can always come between the two.",
     mistakes=(
+        Mistake(
+            "not-a-string",
+            lambda seen: [call for call in seen.calls if not isinstance(call.argument, str)] or None,
+            "An order number was not a string, so that order never reached the hall.",
+            'The kiosk uses it as a request id, which must be a string. Does "order 1" get further?',
+            {'"order 1", timeout=2': "1, timeout=2"},
+        ),
         Mistake(
             "between-orders",
             lambda seen: (

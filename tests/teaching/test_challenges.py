@@ -9,6 +9,7 @@ from textwrap import dedent, indent
 import pytest
 
 import superlearner as sl
+from superlearner.core.history import Event
 from superlearner.teaching import Lesson, Progress, Questions
 from superlearner.teaching.authoring.assignment import without_solutions
 from superlearner.teaching.authoring.lint import problems
@@ -63,6 +64,8 @@ def test_another_attack_passes_and_reveals_the_repair(number, check):
     assert "on the repaired system (simulated)" in shown.text
     assert "data-sl-" in shown.html  # the replay
     assert "The check asked" not in shown.text
+    cited = {step.kind for step in shown.verdict.evidence if isinstance(step, Event)}
+    assert cited & {"fault_injected", "process_exited", "sandbox_moved"}
 
 
 @pytest.mark.slow
@@ -83,6 +86,18 @@ def test_a_naive_attack_or_shortcut_fails_with_a_reason_and_its_replay(number, b
     assert "sold twice" not in shown.html
     assert "The repair" not in shown.text
     assert "outside of its state" not in shown.text  # a warning would give the flaw away
+
+
+@pytest.mark.slow
+@pytest.mark.full
+@pytest.mark.parametrize("cluster", ["real"], indirect=True)
+def test_an_attack_that_needs_a_real_cluster_meets_the_repair_there(check):
+    def only_if_real(body):
+        return attack_on("02", f"if not cluster.real: return\n{dedent(body)}")
+
+    assert "on the repaired system (real)" in check("02", only_if_real(OTHER["02"])).text
+    [shortcut] = [body for _, body, reason in REFUSED if reason == "on the repaired system too"]
+    assert check("02", only_if_real(shortcut)).verdict.label == "not the flaw"
 
 
 def test_catching_a_refusal_does_not_hide_it(check):

@@ -52,8 +52,9 @@ def repair_diff(challenge: Challenge) -> str:
     """Return the lines that the fix removes and adds, each after a ``-`` or a ``+``."""
     flawed = system_source(challenge, repaired=False).splitlines()
     repaired = system_source(challenge, repaired=True).splitlines()
-    changed = [line for line in difflib.ndiff(flawed, repaired) if line[0] in "+-"]
-    code = dedent("\n".join(line[2:] for line in changed)).split("\n")
+    hunks = list(difflib.unified_diff(flawed, repaired, n=0))[2:]  # without the two file names
+    changed = [line for line in hunks if line[0] in "+-"]
+    code = dedent("\n".join(line[1:] for line in changed)).split("\n")
     return "\n".join(f"{line[0]} {text}" for line, text in zip(changed, code, strict=False))
 
 

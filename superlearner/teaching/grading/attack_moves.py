@@ -18,9 +18,25 @@ from superlearner.teaching.grading.trial import CheckAborted
 #: The most moves of one attack. This also ends an endless loop in a browser, which cannot enforce a time limit.
 MOVE_LIMIT = 300
 #: What every attack may use, besides its challenge's faults.
-_OF_CLUSTER = ("nodes", "real", "sleep", "time", "whereis")
+_OF_CLUSTER = ("alerts", "nodes", "real", "sleep", "time", "whereis")
 _OF_CHAOS = ("faults", "heal", "kill_process")
-_OF_SANDBOX = ("call", "checkpoint", "events", "get_state", "id", "info", "kill", "process", "which_children")
+_OF_SANDBOX = (
+    "call",
+    "checkpoint",
+    "checkpoints",
+    "count_children",
+    "events",
+    "get_state",
+    "id",
+    "info",
+    "inspect",
+    "kill",
+    "logs",
+    "process",
+    "processes",
+    "tree",
+    "which_children",
+)
 
 
 class Referee:

@@ -5,8 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 
 from superlearner._util.immutable import immutable
+from superlearner.core.checking.operations import Operation
+from superlearner.core.history import Event
 from superlearner.teaching.definition.challenge import Challenge
-from superlearner.teaching.definition.check import Evidence, Observation, Verdict, read
+from superlearner.teaching.definition.check import Evidence, Observation, Verdict, known_at, read
+from superlearner.teaching.grading.finders import died
 
 #: The label of the `Attack` among an observation's answers.
 ATTACK = "the attack"
@@ -70,9 +73,12 @@ def judge_attack(challenge: Challenge, seen: Observation) -> Verdict:
     if evidence is None or on_repaired is None:
         verdict = _not_broken(challenge, seen, attack)
     elif counterexample(challenge, on_repaired) is not None:
-        verdict = Verdict(challenge.id, "wrong", _BREAKS_BOTH, tuple(evidence), label="not the flaw")
+        verdict = Verdict(
+            challenge.id, "wrong", _BREAKS_BOTH, _with_faults(seen, evidence), label="not the flaw"
+        )
     else:
-        verdict = Verdict(challenge.id, "passed", f"The claim is false. {challenge.praise}", tuple(evidence))
+        message = f"The claim is false. {challenge.praise}"
+        verdict = Verdict(challenge.id, "passed", message, _with_faults(seen, evidence))
     if attack.audit:
         verdict = replace(verdict, message=f"{verdict.message} {attack.audit}")
     if not attack.error:
@@ -80,6 +86,13 @@ def judge_attack(challenge: Challenge, seen: Observation) -> Verdict:
     return replace(
         verdict, message=f"{verdict.message} Your attack ended early. {attack.error}", line=attack.line
     )
+
+
+def _with_faults(seen: Observation, evidence: Evidence) -> tuple[Event | Operation, ...]:
+    """Add the faults, crashes and migrations that came before the end of the evidence."""
+    faults = [*seen.of("fault_injected"), *died(seen), *seen.of("sandbox_moved")]
+    end = known_at(evidence)
+    return (*(one for one in faults if one.at <= end and one not in evidence), *evidence)
 
 
 def _not_broken(challenge: Challenge, seen: Observation, attack: Attack) -> Verdict:

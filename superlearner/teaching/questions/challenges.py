@@ -54,8 +54,9 @@ def _on_repaired(seen: Observation) -> Shown:
     if audit := seen.answers[ATTACK].audit:
         lines.append(audit)
     which = f"last {_CALLS} calls" if len(seen.calls) > _CALLS else "calls"
+    where = "real" if seen.run and seen.run.real else "simulated"
     return show_note(
-        "Your attack on the repaired system (simulated)",
+        f"Your attack on the repaired system ({where})",
         f"This time the claim held. Your {which}:",
         items=lines,
     )

@@ -20,6 +20,7 @@ OTHER = {
     "04": """
         box.kill("poster")
         box.which_children("root")
+        print(box.tree(), box.processes())
         box.call("poster", "price")
         box.call("prices", "raise")
         cluster.chaos.kill_process(f"{box.id}/till")
@@ -126,6 +127,16 @@ REFUSED = [
         board.call("board", old).update(old)  # edits the reply
         """,
         "rejected your late note",
+    ),
+    (
+        "10",
+        """
+        board.call("board", {"text": "from the future", "epoch": hall.info().epoch + 1})
+        board.kill("board")
+        board.call("board", write(hall, "old"), timeout=30, idempotent=True)
+        hall.migrate()
+        """,
+        "did not come from the hall",
     ),
     ("11", "cluster.destroy_sandbox(hall.id)", "may not use destroy_sandbox"),
     ("12", 'kiosk.call("kiosk", "Ann"); kiosk.call("kiosk", "Ann")', "Charges in this run: 1."),
