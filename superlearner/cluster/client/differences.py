@@ -17,8 +17,10 @@ from superlearner._util.signatures import signature_of
 from superlearner.core.childspec import ChildSpec, SupervisorSpec
 from superlearner.core.message_reports import TRACED
 from superlearner.core.spec import PROMOTION, SandboxSpec
+from superlearner.otp import GenServer
 from superlearner.otp.application import ByPath
 from superlearner.otp.lowlevel import CodeComparison
+from superlearner.otp.supervisor import is_subclass
 from superlearner.sandbox.host.actor import setup_of
 
 _SCALARS = frozenset({bool, bytes, complex, float, int, str, NoneType})
@@ -84,6 +86,8 @@ class Differences:
             if replace(old, start=new.start, args=()) != replace(new, args=()):
                 self.code.edited.add("the supervision tree")
             self.code.compare(old.start, new.start)
+            if _has_other_init(old.start, new.start):
+                self.arguments.append(f"init() of {new.id!r}")
             self._compare_arguments(_Call(None, old.args, {}), _Call(None, new.args, {}), f" of {new.id!r}")
         elif isinstance(old, ByPath) and isinstance(new, ByPath) and old.path == new.path:
             self._compare_arguments(_Call(None, old.args, {}), _Call(None, new.args, {}))
@@ -146,6 +150,13 @@ def _named_arguments(call: _Call, parameters: Mapping[str, inspect.Parameter]) -
     for index, value in enumerate(call.args):
         yield names[index] if index < len(names) else str(index + 1), value
     yield from call.kwargs.items()
+
+
+def _has_other_init(old: Any, new: Any) -> bool:
+    """Return whether a server's ``init`` was edited, without a new version whose ``code_change`` converts its state."""
+    if not (is_subclass(old, GenServer) and is_subclass(new, GenServer)):
+        return False
+    return old.version == new.version and not CodeComparison.has_same_body(old.init, new.init)
 
 
 def _is_same_function(old: Any, new: Any) -> bool:

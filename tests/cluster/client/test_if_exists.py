@@ -162,6 +162,9 @@ def test_reload_says_that_an_edited_constructor_did_not_run(cluster, cell, caplo
     cluster.actor(cell().Bank, name="bank")
     assert cluster.actor(cell("0 + total", "9 + total").Bank, name="bank", if_exists="reload").total == 0
     assert "__init__ did not run" in caplog.text
+    cluster.create_sandbox("box", cell().Server)
+    cluster.create_sandbox("box", cell("return total", "return 9").Server, if_exists="reload")
+    assert "init() of 'Server' takes effect only when" in caplog.text
 
 
 @pytest.mark.parametrize("name", EDITS)
