@@ -183,3 +183,8 @@ def test_table_is_shown_by_row(library):
         ("0", "item='tea', sold=3"),
         ("1", "item='jam', sold=4"),
     ]
+
+
+def test_matrix_is_shown_by_row():
+    _, *rows = state_rows(np.arange(14).reshape(2, 7))
+    assert [row.text for row in rows] == ["[0, 1, 2, 3, 4, 5, …]", "[7, 8, 9, 10, 11, 12, …]"]

@@ -14,6 +14,8 @@ from superlearner._util.value_text import ValueText, cut
 #: The characters in one piece of a long string, and the cells in the summary of a table's row.
 _PIECE = 80
 _CELLS = 6
+#: The dimensions of an array whose rows show their first items.
+_MATRIX = 2
 _short_text = ValueText(length=MAX_TEXT // 2, depth=1, items=4).of
 
 
@@ -57,7 +59,15 @@ def _sequence(values: Any) -> Items:
 
 
 def _array(array: Any) -> Items:
+    if array.ndim == _MATRIX:
+        return Items(len(array), lambda row: (str(row), _matrix_row(array[row])))
     return _sequence(array if array.ndim else array.reshape(1))
+
+
+def _matrix_row(row: Any) -> Section:
+    text = ", ".join(map(_short_text, row[:_CELLS]))
+    more = ", …" if len(row) > _CELLS else ""
+    return Section(cut(f"[{text}{more}]", MAX_TEXT), _sequence(row))
 
 
 def _record(record: Any) -> Items:
