@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import logging
 import re
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 #: Control characters that a terminal would obey, except for white space and the sequences that set a colour.
 _CONTROL = re.compile(r"(?!\x1b\[[0-9;]*m)[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]")
@@ -15,3 +18,20 @@ def printable(text: str) -> str:
     \x1b]0;another title\x07
     """
     return _CONTROL.sub(lambda found: f"\\x{ord(found[0]):02x}", text)
+
+
+class _PrintableFormatter(logging.Formatter):
+    def format(self, record: logging.LogRecord) -> str:
+        return printable(super().format(record))
+
+
+@contextmanager
+def printable_logs() -> Iterator[None]:
+    """Write out the escape codes in the log records that Python prints when no handler is configured."""
+    handler = logging.lastResort or logging.NullHandler()
+    previous = handler.formatter
+    handler.setFormatter(_PrintableFormatter())
+    try:
+        yield
+    finally:
+        handler.setFormatter(previous)

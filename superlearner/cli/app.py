@@ -11,7 +11,7 @@ import click
 from superlearner._util.install_command import install_command
 from superlearner._util.os_compat import shell
 from superlearner._util.os_compat.streams import prepare_output, raise_if_pipe_closed
-from superlearner._util.terminal_text import printable
+from superlearner._util.terminal_text import printable, printable_logs
 from superlearner.cli.output import echo, print_json
 from superlearner.cluster.client.sandbox_output import own_program
 from superlearner.errors import SuperlearnerError, did_you_mean
@@ -93,7 +93,7 @@ class Commands(click.Group):
         ``SUPERLEARNER_DEBUG=1`` shows the traceback instead.
         """
         try:
-            with own_program():
+            with own_program(), printable_logs():
                 return super().invoke(ctx)
         except KeyboardInterrupt:
             raise SystemExit(130) from None

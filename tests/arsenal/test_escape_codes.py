@@ -1,5 +1,6 @@
 """Commands print the terminal escape codes in an application's text as text."""
 
+import logging
 import re
 from pathlib import Path
 
@@ -38,6 +39,13 @@ def test_commands_write_out_escape_codes(world):
         printed = CliRunner().invoke(cli.main, words, color=True).output
         assert "another title" in printed, words
         assert not re.search("[\x1b\x07\x9b]", printed), words
+
+
+def test_logged_warning_is_written_out(monkeypatch):
+    logger = logging.getLogger(__name__)
+    monkeypatch.setattr(logger, "propagate", False)  # to pytest's handlers
+    monkeypatch.setattr(cli.main.get_command(None, "help"), "callback", lambda **_: logger.warning(CODE))
+    assert CliRunner().invoke(cli.main, ["help"]).output == "\\x1b]0;another title\\x07\\x9b2J\n"
 
 
 def test_commands_print_through_one_function():
