@@ -175,7 +175,10 @@ class Chart {
 
   /** @param {number} index */
   styleOf(index) {
-    return this.lines[index].label === "errors" ? "line-1 errors" : `line-${index}`;
+    const { label } = this.lines[index];
+    // By name rather than by rank, so that charts of the same sandboxes agree.
+    if (!this.selection.subject) return `line-${this.lines.filter((line) => line.label < label).length}`;
+    return label === "errors" ? "line-1 errors" : `line-${index}`;
   }
 
   /** The legend has the values at the mouse or the time cursor, and so is the chart's text version. */
