@@ -38,6 +38,18 @@ def container_base(value: Any) -> Any:
     return next((one for base in type(value).__mro__ for one in known if base is one), None)
 
 
+def extends_plain_data(value: Any) -> bool:
+    """Tell whether a value's class is the application's or a library's subclass of a container or a string.
+
+    Such a value counts as an object: its items may be its attributes, or its ``repr`` may mask them.
+    """
+    cls = type(value)
+    package, _, _ = library_name(cls).partition(".")
+    if package in ("builtins", "collections", "numpy", "superlearner") or issubclass(cls, enum.Enum):
+        return False
+    return container_base(value) is not None or issubclass(cls, (str, bytes, bytearray))
+
+
 def namespaces(value: Any) -> list[dict[Any, Any]]:
     """Return an object's ``__dict__`` and its slots."""
     if type(value) is container_base(value):

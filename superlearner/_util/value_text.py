@@ -18,6 +18,7 @@ from superlearner._util.value_parts import (
     class_attribute,
     container_base,
     exception_arguments,
+    extends_plain_data,
     field_names,
     first_attributes,
     first_items,
@@ -77,6 +78,8 @@ class ValueText(NamedTuple):
             return self.special(value) or repr(cut(value, self.length))
         if type(value) is bytes:
             return repr(value[: self.length])
+        if not self.attributes and extends_plain_data(value):
+            return type(value).__name__
         if (text := self.special(value) or leaf_text(value)) is not None:
             return text
         base = container_base(value)

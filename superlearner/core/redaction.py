@@ -43,6 +43,7 @@ def _redacted(data: Any) -> Any:
     shown = {name: _redacted(getattr(data, source)) for name, source in _sources(cast("Any", kind)).items()}
     if isinstance(data, Event):
         shown["detail"] = _public_detail(data)
+        shown["reason"] = data.detail.get("public_reason", data.reason)
     return changed(data, **shown)
 
 

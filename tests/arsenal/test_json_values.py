@@ -21,6 +21,7 @@ from hypothesis import strategies as st
 from superlearner import DurableDict
 from superlearner.arsenal.json_values import from_json_value
 from superlearner.errors import MessageTooLarge
+from superlearner.otp._processes.brief import brief
 from superlearner.sandbox.host.json_values import state_as_json, to_json_value
 from tests.support.arsenal.planted_secret import SECRET, Database
 
@@ -145,6 +146,17 @@ def test_reader_sees_plain_data_without_a_json_form(state):
 def test_reader_sees_no_object_within_plain_data(state):
     assert SECRET in str(read(state, attributes=True))
     assert SECRET not in str(read(state, attributes=False))
+
+
+@pytest.mark.parametrize("content", [{"password": SECRET}, [SECRET], SECRET, SECRET.encode()])
+def test_subclass_of_plain_data_is_an_object(content):
+    class Masked(type(content)):
+        def __repr__(self):
+            return "***"
+
+    state = {1: Masked(content)}
+    assert read(state, attributes=False) == brief(state, attributes=False) == "{1: Masked}"
+    assert read(state, attributes=True) == "{1: ***}"
 
 
 def test_plain_data_stays_whole_up_to_the_limit():

@@ -9,16 +9,22 @@ import pytest
 import superlearner as sl
 from superlearner.arsenal import shared
 from superlearner.errors import SuperlearnerError
-from superlearner.otp import child, supervisor
+from superlearner.otp import Stop, child, supervisor
 from superlearner.views.stage.playback import live_playback
 from tests.support.arsenal.arsenal_kit import by_rest
 from tests.support.arsenal.planted_secret import SECRET, Database, Keeper
 from tests.support.arsenal.served_page import page, runs
+from tests.support.cluster.signal_kit import until
 
 
 class Labelled(Keeper):
     def format_status(self, state):
         return Database("by choice")
+
+
+class Quitter(Keeper):
+    def handle_call(self, request, sender, state):
+        return Stop(request)
 
 
 def plant(world):
@@ -124,6 +130,38 @@ def test_only_operators_see_attributes(server, world):
     assert where("read", "out of tea") >= {"page", "later page", "list_events", "stream"}
     assert where("read", "about to crash") >= {"page", "get_sandbox_logs"}
     assert where("read", "PASSWORD") >= {"page", "get_sandbox"}
+
+
+def test_objects_in_exit_reasons_require_operate(server, world):
+    cluster = world.cluster
+    since = cluster.events()[-1].seq
+    reason = ("refused", Database())
+    with pytest.raises(SuperlearnerError, match="refused"):
+        cluster.create_sandbox(world.fresh(), child(Keeper, Stop(reason)))
+    children = [child(Quitter, 0, name="plain"), child(Quitter, 0, id="kept", name="kept", recover=True)]
+    shop = cluster.create_sandbox(
+        world.fresh(), supervisor(children, id="root", max_restarts=2, max_seconds=600)
+    )
+    # The third exit makes the supervisor give up.
+    for process, why in [("plain", Database()), ("plain", [reason]), ("plain", reason), ("kept", reason)]:
+        with pytest.raises(SuperlearnerError):
+            shop.call(process, why)
+        until(lambda: is_running(shop, "plain"))
+
+    last = cluster.events()[-1].seq
+    targets = [{"id": shop.id, "process": "plain"}]
+    shown = read_routes(server, "read", targets) | read_events(server, "read", since, last)
+    assert [place for place, text in shown.items() if SECRET in text] == []
+    assert '["refused", "Database"]' in shown["stream"]
+    assert "gave up" in shown["stream"]
+    assert SECRET in read_events(server, "operate", since, last)["stream"]
+
+
+def is_running(sandbox, process):
+    try:
+        return sandbox.get_state(process) == 0
+    except SuperlearnerError:
+        return False
 
 
 def test_past_from_the_scheduler_is_redacted(world, monkeypatch):

@@ -101,6 +101,19 @@ class TestState:
                 await rt.get_state("nobody")
 
     @asynchronous
+    async def test_request_that_timed_out_leaves_the_queue(self):
+        class Busy(GenServer):
+            async def handle_cast(self, message, state):
+                await asyncio.Event().wait()
+
+        async with running(child(Busy, name="it")) as rt:
+            await rt.cast("it", "running")
+            await rt.cast("it", "queued")
+            with pytest.raises(CallTimeout):
+                await rt.get_state("it", timeout=0.001)
+            assert (await rt.process("it")).mailbox == 1
+
+    @asynchronous
     async def test_request_to_exiting_process_reports_the_reason(self):
         entered = asyncio.Event()
 

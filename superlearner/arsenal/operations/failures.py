@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from typing import Annotated, Literal
 
+from superlearner.arsenal.access import caller_access, visible_to
 from superlearner.arsenal.json_output import plain_text
 from superlearner.arsenal.operation import DURATION, AwaitedCluster, Field, Result, operation
 from superlearner.arsenal.operations.supervisors import SUPERVISOR_ERRORS, ChildRow, children_of, info_of
@@ -42,7 +43,8 @@ async def list_restarts(cluster: AwaitedCluster, params: HistoryQuery) -> Histor
     included.
     """
     info = await info_of(cluster, params)
-    found = restarts(await cluster.events(sandbox=params.id), info.path or ())
+    events = visible_to(caller_access.get(), await cluster.events(sandbox=params.id))
+    found = restarts(events, info.path or ())
     found = [row for row in found if row.seq > params.since]
     return History(
         id=params.id, supervisor=params.supervisor, restarts=found[-params.limit :], total=len(found)
@@ -74,7 +76,7 @@ class FailureRate(Failures):
 async def get_failure_rate(cluster: AwaitedCluster, params: Window) -> FailureRate:
     """Count the failures of a supervisor's children, and the restarts that count toward its restart intensity."""
     info = await info_of(cluster, params)
-    events = await cluster.events(sandbox=params.id)
+    events = visible_to(caller_access.get(), await cluster.events(sandbox=params.id))
     now = time.time()
     place = info.path or ()
     found = failures(events, place, now - params.window, now)

@@ -9,6 +9,7 @@ from typing import Any
 from superlearner._util.value_parts import (
     MAPPINGS,
     container_base,
+    extends_plain_data,
     field_names,
     first_items,
     first_pairs,
@@ -17,6 +18,7 @@ from superlearner._util.value_parts import (
 from superlearner.otp.messages import (
     ABSENT,
     Down,
+    Exit,
     ExitSignal,
     Ignore,
     NoReply,
@@ -28,6 +30,8 @@ from superlearner.otp.messages import (
 )
 
 _MAX_DEPTH = 20
+#: The characters that are kept of each part of an exit reason.
+_MAX_REASON = 10_000
 #: The runtime's own wrappers around the application's values.
 _WRAPPERS = (Down, ExitSignal, Ignore, NoReply, Reply, Stop, Timeout)
 #: The packages whose values without parts are plain data.
@@ -50,6 +54,26 @@ def public_repr(value: Any, length: int = 80) -> str:
         return short_repr(excerpt(value, length, attributes=False), length)
     except Exception:  # a class may pose as a library's
         return type(value).__name__
+
+
+def public_reason(reason: Any) -> Any:
+    """Return an exit reason with each object as the name of its class. Exceptions keep their texts. This never raises.
+
+    >>> from types import SimpleNamespace
+    >>> public_reason(("refused", SimpleNamespace(password="moonlight"), KeyError("tea")))
+    ('refused', SimpleNamespace, KeyError('tea'))
+    """
+    kind = type(reason)
+    if reason is None or kind is str:
+        return reason
+    try:
+        if kind is tuple:
+            return tuple(map(public_reason, reason))
+        if kind is Exit and (inner := public_reason(reason.reason)) is not reason.reason:
+            return Exit(inner, reason.traceback)
+        return reason if issubclass(kind, BaseException) else excerpt(reason, _MAX_REASON, attributes=False)
+    except Exception:  # a class may pose as a library's
+        return kind.__name__
 
 
 class _Text:
@@ -80,6 +104,11 @@ class _Excerpt:
         if kind in _WRAPPERS:
             return kind(*(self.of(getattr(value, field.name), depth - 1) for field in fields(kind)))
         base = container_base(value)
+        if extends_plain_data(value):
+            if not self._attributes:
+                return _Text(kind.__name__)
+            if base is None or base.__len__(value) <= self._length:
+                return value  # with its own repr
         if base is not None and not field_names(kind):
             return self._container(value, base, depth - 1)
         if self._attributes or _is_plain(value):

@@ -20,6 +20,7 @@ from superlearner.errors import CallsItself, CallTimeout, InvalidSpec, NameTaken
 from superlearner.otp._pid import Pid, Ref, SecondsLeft, Timer
 from superlearner.otp._processes.brief import head
 from superlearner.otp._processes.deadlines import DEFAULT_TIMEOUT, Deadlines
+from superlearner.otp._processes.excerpts import public_reason
 from superlearner.otp._processes.gateway import (
     CallbackWatcher,
     Gateway,
@@ -194,6 +195,10 @@ class Kernel:
             details.setdefault("path", plain(process.path))
         if name is None and process is not None:
             name = label(process)
+        logged = plain(normalize_reason(reason))
+        public = public_reason(reason)
+        if public is not reason and (shown := plain(normalize_reason(public))) != logged:
+            details["public_reason"] = shown
 
         event = self.log.append(
             Event(
@@ -204,7 +209,7 @@ class Kernel:
                 epoch=self.epoch,
                 pid=None if process is None else str(process.pid),
                 name=plain(name),
-                reason=plain(normalize_reason(reason)),
+                reason=logged,
                 cause=cause,
                 detail=details,
             )
@@ -507,7 +512,11 @@ class Kernel:
         process = self.find(target)
         future = self.loop.create_future()
         process.deliver((SYSTEM, (work, future)))
-        return await self.answer(future, target, timeout)
+        try:
+            return await self.answer(future, target, timeout)
+        except CallTimeout:
+            process.drop_system(future)
+            raise
 
     # -- Monitors, timers, signals ----------------------------------------------------------------
 

@@ -208,6 +208,16 @@ class Process:
                 del self.mailbox[position]
                 return
 
+    def drop_system(self, future: asyncio.Future[Any]) -> None:
+        """Remove a system message that has timed out. It would never run, but would count as queued work."""
+        if self.receiver is not None:  # `receive` keeps its position in the mailbox while it waits
+            return
+        for position, entry in enumerate(self.mailbox):
+            kind, payload = without_stamp(entry)
+            if kind == SYSTEM and payload[1] is future:
+                del self.mailbox[position]
+                return
+
     async def _wait_for_mail(self, expires: float | None) -> bool:
         if expires is not None and self.loop.time() >= expires:
             return False

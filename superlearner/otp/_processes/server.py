@@ -23,7 +23,7 @@ from superlearner.otp._processes.brief import brief, head
 from superlearner.otp._processes.callback_check import class_findings, explain_refusal, explain_state
 from superlearner.otp._processes.class_host import ClassHost
 from superlearner.otp._processes.code_change import after_code_change, converts, why_doubtful, why_unfit
-from superlearner.otp._processes.excerpts import public_repr
+from superlearner.otp._processes.excerpts import public_reason, public_repr
 from superlearner.otp._processes.kernel import Kernel, label
 from superlearner.otp._processes.private_calls import PrivateCaller, PrivateExit
 from superlearner.otp._processes.process import (
@@ -199,7 +199,7 @@ class ServerProcess(Process):
             result = self.server.code_change(stored.current, state)
             state = classes.convert(changed_state(cls, await result if is_async(result) else result))
         except Exception as error:
-            why = one_line(exit_reason(error))
+            why = one_line(public_reason(exit_reason(error)))
             raise Exit(f"{cls.__name__}.code_change failed for version {stored.current!r}: {why}") from error
         self.set_version(after_code_change(stored, cls))
         self.kernel.converted_on_restore |= converts(cls)
@@ -238,7 +238,7 @@ class ServerProcess(Process):
         if self.recovers:
             # Immediately, even if supervision is paused: no checkpoint may be taken without this state.
             root.exit_cause = self.exit_as_cause
-            root.die(f"process {label(self)!r} exited: {one_line(reason)}")
+            root.die(f"process {label(self)!r} exited: {one_line(public_reason(reason))}")
         elif self.state is not None and self.kernel.on_reset is not None:
             self.kernel.on_reset(self)
 

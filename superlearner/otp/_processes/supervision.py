@@ -37,7 +37,7 @@ from superlearner.errors import (
     Unsupported,
 )
 from superlearner.otp._pid import Pid
-from superlearner.otp._processes.excerpts import public_repr
+from superlearner.otp._processes.excerpts import public_reason, public_repr
 from superlearner.otp._processes.kernel import Kernel, label
 from superlearner.otp._processes.process import CALL, CAST, INFO, SYSTEM, Process, Sender, is_async
 from superlearner.otp._processes.server import ServerProcess
@@ -170,7 +170,9 @@ class SupervisorProcess(Process):
         del self._keys[signal.pid]
         process = self.running[key]
         self._cause = process.exit_as_cause
-        exited = events.ChildExited(key, normalize_reason(process.reason), at=self.loop.time())
+        # A list becomes text here, after which its objects could no longer be redacted.
+        reason = public_reason(process.reason) if isinstance(process.reason, list) else process.reason
+        exited = events.ChildExited(key, normalize_reason(reason), at=self.loop.time())
         await self._handle(exited)
         self._remove_deleted(key)
 

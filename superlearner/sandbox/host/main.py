@@ -77,7 +77,7 @@ from superlearner.core.spec import Resources
 from superlearner.core.supervision.restart import is_normal
 from superlearner.errors import NotSerializable, StartFailed, SuperlearnerError, in_words
 from superlearner.otp import Runtime, as_application
-from superlearner.otp.lowlevel import Kernel, blocking_at
+from superlearner.otp.lowlevel import Kernel, blocking_at, public_reason
 from superlearner.otp.messages import add_explainer, normalize_reason, one_line
 from superlearner.sandbox.host import prompts
 from superlearner.sandbox.host.actor import ActorServer
@@ -497,7 +497,7 @@ class Host:
             if isinstance(reason, BaseException) and not isinstance(reason, SuperlearnerError):
                 reason = one_line(reason)
             self._event_sender.flush()
-            self.write(["failed", cut(in_words(reason))])
+            self.write(["failed", cut(in_words(public_reason(reason)))])
             self._finish(1)
             return
         self._event_sender.flush()
@@ -567,7 +567,7 @@ class Host:
                 # As in `run`: the application has cancelled all tasks, but the exit must still be reported.
                 continue
         self._event_sender.flush()
-        self.write(["ended", _plain_reason(normalize_reason(reason))])
+        self.write(["ended", _plain_reason(reason)])
         self._finish(0)
 
     async def _stop(self, reason: str, timeout: float) -> None:
@@ -595,6 +595,6 @@ def _target(target: Any) -> Any:
 
 
 def _plain_reason(reason: Any) -> Any:
-    if is_normal(reason):
-        return reason if isinstance(reason, str) else ["shutdown", cut(str(reason[1]))]
-    return cut(str(reason))
+    if is_normal(normalize_reason(reason)):
+        return reason if isinstance(reason, str) else ["shutdown", cut(str(public_reason(reason[1])))]
+    return cut(str(public_reason(reason)))

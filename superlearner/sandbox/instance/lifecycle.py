@@ -613,5 +613,5 @@ def _as_frame(payload: bytes | LargeState) -> Any:
 
 def _describe_give_up(gave_up: Mapping[str, Any]) -> str:
     child = gave_up["detail"].get("child")
-    reason = cut(in_words(gave_up["reason"]), MAX_REASON)
+    reason = cut(in_words(gave_up["detail"].get("public_reason", gave_up["reason"])), MAX_REASON)
     return f"{gave_up['name']!r} gave up: its child {child!r} exited too often, most recently with {reason!r}"
