@@ -35,6 +35,11 @@ from superlearner.core.instance.decisions import (
 )
 from superlearner.errors import CheckpointFailed, StaleEpoch
 
+#: The bytes per second at which a final checkpoint is expected to be taken and stored.
+_SAVE_RATE = 50 * 2**20
+#: Seconds for which even the largest sandbox serves its neighbours.
+_MIN_PATIENCE = 0.5
+
 
 @immutable
 class Deadlines:
@@ -53,6 +58,16 @@ class Deadlines:
     handover: float | None = None
     #: When to take a checkpoint as a precaution, if the node may be killed before the final one.
     precaution: float | None = None
+
+    def patience(self, size: int) -> float:
+        """Return how long a sandbox with a state of `size` bytes waits for the others on its leaving node.
+
+        A stuck neighbour must not use up the time that it needs for saving.
+
+        >>> [SHUTDOWN.patience(mebibytes * 2**20) for mebibytes in (0, 50, 500)]
+        [2.5, 1.5, 0.5]
+        """
+        return max(_MIN_PATIENCE, (self.handover or self.methods) - size / _SAVE_RATE)
 
 
 MIGRATION = Deadlines(backlog=5.0, calls=20.0, handlers=5.0, methods=30.0, handover=25.0)

@@ -153,12 +153,13 @@ class HostGate:
             return False
         return goal == "replied" or self._outgoing.has_arrived(answered=goal == "answered")
 
-    async def reach(self, goal: Goal, seconds: float, cohort: Cohort | None) -> bool:
-        """Execute `AwaitHost`."""
+    async def reach(self, goal: Goal, seconds: float, cohort: Cohort | None, alone_from: float) -> bool:
+        """Execute `AwaitHost`; from the loop time `alone_from`, do not wait for the cohort."""
         deadline = self._loop.time() + seconds
         interval = _FIRST_INTERVAL
         while not self._over:
-            if self.has_reached(goal) and (cohort is None or goal == "halted" or cohort.has_reached(goal)):
+            is_alone = goal == "halted" or self._loop.time() >= alone_from
+            if self.has_reached(goal) and (cohort is None or is_alone or cohort.has_reached(goal)):
                 return True
             if self._loop.time() >= deadline:
                 return False

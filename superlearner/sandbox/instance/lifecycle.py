@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import math
 from collections import Counter, defaultdict
 from collections.abc import Coroutine, Mapping, Sequence
 from dataclasses import replace
@@ -85,6 +86,8 @@ class Instance:
         self._last_gate: HostGate | None = None
         #: The sandboxes with which it stops together, once its node is closing.
         self.cohort: Cohort | None = None
+        #: The loop time from which it no longer waits for them, to have time for saving.
+        self._alone_from = math.inf
         #: The tail of the output of earlier hosts, including those on the node that it migrated from.
         self._earlier_output = order.output
         #: The size of that output before it was cut.
@@ -180,7 +183,11 @@ class Instance:
     async def leave(self, unreplicated: int, *, retired: bool = False) -> None:
         """Take a last checkpoint, as the node is about to shut down, see `quiescing.leave`."""
         deadlines = stopping.RETIREMENT if retired else stopping.SHUTDOWN
+        self._alone_from = asyncio.get_running_loop().time() + deadlines.patience(self._saved_size())
         await self._run(quiescing.leave(self._state, unreplicated, deadlines))
+
+    def _saved_size(self) -> int:
+        return next((version.total_size for version in self._services.checkpoints.newest(self.spec.id)), 0)
 
     def has_reached(self, goal: Goal) -> bool:
         """Return whether its `cohort` need not wait for it."""
@@ -246,12 +253,11 @@ class Instance:
             case decisions.SaveState():
                 if host is None or host.ended.done():
                     raise CheckpointFailed(self.spec.id, f"the sandbox is {self.status}")
-                last = next((version.total_size for version in services.checkpoints.newest(self.spec.id)), 0)
-                return await host.save(SAVE_TIMEOUT + last / SAVED_IN_A_SECOND)
+                return await host.save(SAVE_TIMEOUT + self._saved_size() / SAVED_IN_A_SECOND)
             case decisions.AwaitHost(goal, seconds):
                 if self.gate is None:
                     raise CheckpointFailed(self.spec.id, f"the sandbox is {self.status}")
-                return await self.gate.reach(goal, seconds, self.cohort)
+                return await self.gate.reach(goal, seconds, self.cohort, self._alone_from)
             case decisions.FetchVersions(sources):
                 return await services.fetch(self.spec.id, sources)
             case decisions.FlushReports(seconds):

@@ -5,6 +5,8 @@ import time
 
 import pytest
 
+import superlearner as sl
+from superlearner.core.instance import stopping
 from superlearner.testing import VirtualCluster
 
 
@@ -102,3 +104,23 @@ def test_held_calls_follow_a_sandbox_whose_node_leaves(cluster, seconds):
     cluster.remove_node("alpha")
     call.result()
     assert book.entries == ["slow", "held"]
+
+
+class SlowToSave(Book):
+    def __getstate__(self):
+        time.sleep(0.7)
+        return vars(self)
+
+
+def test_a_stuck_neighbour_leaves_a_large_sandbox_time_for_saving(cluster, monkeypatch):
+    monkeypatch.setattr(stopping, "_SAVE_RATE", 1)  # makes every state large
+    stuck = cluster.actor(Book, name="stuck", node="alpha")
+    large = cluster.actor(SlowToSave, name="large", node="alpha", checkpoint=sl.Checkpoint(every=None))
+    cluster.sandbox("large").checkpoint()
+    large.add("kept").result()
+    call = stuck.add("never", 1000)
+    cluster.sleep(0.1)
+    cluster.remove_node("alpha")
+    assert isinstance(call.exception(), sl.SuperlearnerError)
+    assert large.entries == ["kept"]
+    assert [event.sandbox for event in cluster.events(kind="checkpoint_failed")] == ["stuck"]
