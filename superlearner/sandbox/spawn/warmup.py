@@ -61,7 +61,7 @@ async def _run_host(application: bytes, checkpoint: bytes | None) -> bytes:
         "epoch": 1,
         "restore": checkpoint,
         "first_serial": 1,
-        "every": 1.0,
+        "every": 3600.0,  # a periodic checkpoint would hide that the requested one is not taken
         "messages": None,
         "durable": False,
         "request_ids": [1, 1.0],
@@ -76,7 +76,7 @@ async def _run_host(application: bytes, checkpoint: bytes | None) -> bytes:
     stream.write(["call", 1, _NAME, dumps("a request"), 5.0, 0.0])
     await wait_for(1)
     host.report_tree()
-    stream.write(["save", 1, 0])
+    stream.write(["save", 1])
     _number, payload, *_ = await wait_for("saved")
     stream.write(["stop", "shutdown", 5.0])
     await life
