@@ -9,8 +9,9 @@ status ``OK``: then id and payload are sequences.
 The first message in an event loop iteration is written immediately, and the rest as one batch. This gives the latency
 of a direct write and the throughput of batching, without a timer.
 
-A server announces its shutdown (`ServedChannels.leave`), like HTTP/2's GOAWAY. The client acknowledges that as its last
-message, so each of its requests has either been read or never sent.
+A server announces its shutdown (`ServedChannels.leave`), like HTTP/2's GOAWAY. The client acknowledges that after its
+last request, so each of its requests has either been read or never sent. The server then repeats the notice, and the
+second acknowledgement shows that its refusals have arrived.
 """
 
 from __future__ import annotations
@@ -449,6 +450,7 @@ class ServedChannel:
         self._writer = Writer(comm)
         self._tasks: set[asyncio.Task[None]] = set()
         self._ended = asyncio.Event()
+        self._has_goodbye = False
         #: Whether it closed on a timeout; the client may still be running.
         self.timed_out = False
 
@@ -476,10 +478,14 @@ class ServedChannel:
 
         def receive(messages: Sequence[Any]) -> None:
             for message in messages:
-                if message[0] == _GOODBYE[0]:
+                if message[0] != _GOODBYE[0]:
+                    handle(message)
+                elif self._has_goodbye:
                     self._ended.set()
                 else:
-                    handle(message)
+                    # An exit now could lose the refusal of a request that has crossed the first notice.
+                    self._has_goodbye = True
+                    self.push(_LEAVING)
 
         try:
             self.timed_out = await _read_all(self.comm, self._writer, receive)
