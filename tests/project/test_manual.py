@@ -87,7 +87,10 @@ def test_the_parameter_server_survives_a_killed_worker(tmp_path: Path):
 
 def test_the_guide_to_protocol_lessons_quotes_the_template():
     template = (ROOT / "superlearner/teaching/authoring/protocol_template/check.py.txt").read_text("utf-8")
-    excerpts = blocks(DOCS / "writing-lessons.md", "python")
+    page = DOCS / "writing-lessons.md"
+    # The challenge is not from the template; test_challenges.py runs it.
+    challenge = page.read_text("utf-8").partition("## Add a challenge")[2].partition("\n## ")[0]
+    excerpts = [block for block in blocks(page, "python") if block not in challenge]
     assert excerpts
     for excerpt in excerpts:
         assert ast.unparse(ast.parse(excerpt)) in ast.unparse(ast.parse(template))
