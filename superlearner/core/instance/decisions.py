@@ -51,6 +51,8 @@ class HostCheckpoint:
     segments: tuple[Content, ...] = ()
     #: A summary of each state by process name; None unless the sandbox is traced or watched.
     values: HostValues | None = None
+    #: The Unix time at which the host began it, sent with the values: a replay orders it among the calls.
+    taken_at: float | None = None
     #: The number of casts and sends that were queued or being handled; counted only for `SaveState`.
     unhandled: int = 0
 

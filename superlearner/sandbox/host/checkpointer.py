@@ -13,6 +13,7 @@ import os
 from collections.abc import Callable, Container, Mapping
 from typing import Any
 
+from superlearner._util.clocks import unix_time
 from superlearner._util.os_compat.file_io import delete
 from superlearner.core.durability.checkpoint_pace import CheckpointPace
 from superlearner.core.durability.checkpoints import LARGE
@@ -115,6 +116,8 @@ class Checkpointer:
         self._timers_changed = False
         #: Until when checkpoints have values; see `superlearner.core.snapshot.saved_values`.
         self._values_until = math.inf if config.get("traced") else None
+        #: The Unix time at which the last such checkpoint began.
+        self._taken_at: float | None = None
 
     def take_values(self) -> None:
         """Take values with the checkpoints of the next `WATCH_SECONDS`."""
@@ -355,6 +358,8 @@ class Checkpointer:
         if not is_for_reply or self._has_running_work or self._finds_running_work():
             self._list_background()
         self._saves += 1
+        if self._values_until is not None:
+            self._taken_at = unix_time()
         held_actors.before_checkpoint()
         folder = self._config["states"]
         path = host_file(folder, os.getpid(), self._saves) if folder else None
@@ -453,7 +458,7 @@ class Checkpointer:
                 self._segments.send(saving)
             skipped = [[path_name(path), why] for path, why in snapshot["skipped"].items()]
             payload = _large_state(path, snapshot, self._once_calls.memory.size) or dumps_snapshot(snapshot)
-            values = [snapshot["values"]] if "values" in snapshot else []
+            values = [snapshot["values"], self._taken_at] if "values" in snapshot else []
             return ["saved", number, payload, self._saved_at, snapshot["next_serial"], skipped, *values]
         except BaseException as error:  # pickling a value may raise SystemExit
             return ["not_saved", number, cut(f"{type(error).__name__}: {error}")]

@@ -17,7 +17,7 @@
  ``["unwatch", 0, key, payload, None]`` | ``[number of the watch, OK, nothing]`` |
  ``["in", number, status, payload]``: the response to an ``out`` | none |
  ``["save", number]`` | ``["saved", number, payload, handled, next_serial, skipped]``, ``["not_saved", ...]`` |
- ``["take_values"]``: for a while, append `HostCheckpoint.values` to each ``saved`` | none |
+ ``["take_values"]``: for a while, append `HostCheckpoint.values` and ``taken_at`` to each ``saved`` | none |
  ``["trace", seconds]``: report messages for that long, and take values | none |
  ``["stored"]``: the checkpoint for durable responses was stored, or has failed | none |
  ``["copied"]``: the last large checkpoint was stored, or has failed | none |

@@ -442,12 +442,12 @@ class Instance:
     def store(self, saved: HostCheckpoint) -> CheckpointVersion:
         """Number and store a checkpoint from the host."""
         self._values.taken(self._checkpoints.seq + 1, saved.values)
-        return decisions.run_now(self._state.store(saved, unix_time()), self._execute_now)
+        return decisions.run_now(self._state.store(saved, saved.taken_at or unix_time()), self._execute_now)
 
     def on_checkpoint(self, saved: HostCheckpoint) -> None:
         """Handle a checkpoint that the host took by its policy, or for durable replies."""
         self._values.taken(self._checkpoints.seq + 1, saved.values)
-        decisions.run_now(self._state.host_saved(saved, unix_time()), self._execute_now)
+        decisions.run_now(self._state.host_saved(saved, saved.taken_at or unix_time()), self._execute_now)
 
     async def take_values(self) -> None:
         """Have the host take values with its checkpoints for a while: a view is watching."""
