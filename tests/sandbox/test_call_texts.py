@@ -60,7 +60,7 @@ def test_no_copy_of_an_object_is_built(capsys):
             self.password = "secret"
 
         def __setstate__(self, state):
-            print("rebuilt")
+            print("rebuilt")  # noqa: T201
 
     class Call:
         def __reduce__(self):
@@ -80,3 +80,12 @@ def test_exceptions_and_unreadable_pickles():
     assert reply_text(Invoke, ("error", dumps_error(error))) == "Overdrawn('by 5')"
     assert reply_text(Invoke, ("value", b"nonsense")) == "a result"
     assert request_text(Invoke("f", b"nonsense")) == "f(…)"
+
+
+def test_tables_and_arrays_show_their_shape():
+    pd = pytest.importorskip("pandas")
+    table = pd.DataFrame({"who": ["ann", "bob", "cid"], "bid": [1, 2, 3]})
+    dated = table.set_index(pd.date_range("2020", periods=3))
+    grouped = table.set_index(["who", "bid"])
+    for value in (table, table[:0], table.iloc[[2, 0, 1]], table.T, table.bid, dated, grouped, table.values):
+        assert text_of(value) == f"f({type(value).__name__} {value.shape})"

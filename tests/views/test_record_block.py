@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import subprocess
 import sys
+import time
 
 import pytest
 
@@ -81,6 +82,79 @@ def test_the_replay_says_why_a_deposit_is_lost(cluster):
         cluster.chaos.kill_sandbox("bank")
         assert bank.balance().result() == 0
     assert "from scratch: there was no checkpoint" in str(run)
+
+
+@pytest.mark.parametrize(
+    ("amounts", "ending"),
+    [
+        ([], "."),
+        ([2], " taken before the last deposit(2): any change that this call made is lost."),
+        ([2, 3], " taken before its last 2 calls: any changes that they made are lost."),
+    ],
+)
+def test_a_restart_names_the_calls_that_its_checkpoint_lacks(either, amounts, ending):
+    with either.record() as run:
+        bank = new_bank(either, checkpoint=sl.Checkpoint(every=None))
+        bank.deposit(1).result()
+        either.sandbox("bank").checkpoint()
+        for amount in amounts:
+            bank.deposit(amount).result()
+        either.chaos.kill_sandbox("bank")
+        assert bank.balance().result() == 1
+    assert f"from a checkpoint{ending}" in str(run)
+
+
+@pytest.mark.slow
+def test_a_traced_checkpoint_has_the_time_at_which_it_began(real):
+    class Stamped:
+        def __getstate__(self):
+            return {"pickled_at": time.time()}
+
+    with real.record() as run:
+        actor = real.actor(Stamped, name="stamped", checkpoint=sl.Checkpoint(every=None))
+        real.sandbox("stamped").checkpoint()
+        real.chaos.kill_sandbox("stamped")
+        pickled_at = actor.pickled_at
+    [restart] = [event for event in run.events if event.kind == "sandbox_restarted"]
+    assert restart.detail["restored_at"] <= pickled_at
+
+
+def test_folding_keeps_a_call_with_its_reply(cluster):
+    with cluster.record() as run:
+        payer = new_bank(cluster, "payer")
+        payee = new_bank(cluster, "payee", durable=True)
+        for amount in range(10):
+            cluster.sleep(2)
+            payer.pay(payee, amount).result()
+        cluster.chaos.kill_sandbox("payee")
+        payee.balance().result()
+    assert "Earlier steps repeat" in str(run)
+    assert "The client calls payer with pay(<Actor payee>, 9)" in str(run)
+    assert "lost" not in str(run)
+
+
+def test_a_reload_is_one_step(cluster):
+    class Savings(Bank):
+        rate = 2
+
+    new_bank(cluster)
+    with cluster.record() as run:
+        cluster.actor(Savings, name="bank", if_exists="reload")
+    [_, step] = str(run).splitlines()
+    assert step.endswith("The code of bank was reloaded.")
+
+
+def test_a_harmless_delay_of_a_checkpoint_is_no_step(cluster):
+    with cluster.record() as run:
+        payer = new_bank(cluster, "payer")
+        payee = new_bank(cluster, "payee")
+        payer.deposit(1).result()
+        cluster.chaos.pause_sandbox("payee", seconds=4)
+        payer.pay(payee, 1).result()
+        cluster.sleep(2)
+    assert {"checkpoint_delayed", "state_safe"} <= {event.kind for event in run.events}
+    assert "delayed" not in str(run)
+    assert "saved again" not in str(run)
 
 
 def test_existing_actors_are_traced_from_the_first_call_and_others_are_omitted(either):

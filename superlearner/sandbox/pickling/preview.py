@@ -15,7 +15,7 @@ from functools import partial
 from typing import Any, ClassVar, Self
 
 from superlearner._util.cpython_compat.stdlib import DATACLASS_FIELDS
-from superlearner._util.value_parts import class_attribute
+from superlearner._util.value_parts import class_attribute, library_name
 from superlearner._util.value_text import ValueText
 from superlearner.core.message_reports import MAX_TEXT
 
@@ -56,6 +56,8 @@ class _StandIn:
     #: The values of an enum, by name.
     members: ClassVar[Mapping[str, Any]] = {}
     is_exception: ClassVar[bool] = False
+    #: The top-level package of an imported class or function.
+    package: ClassVar[str] = ""
     arguments: tuple[Any, ...] = ()
     state: Any = None
 
@@ -103,6 +105,8 @@ def _stand_in_text(value: Any, depth: int) -> str | None:
     if isinstance(value, _Label):
         return str(value.arguments[0])
     name = type(value).__name__
+    if shape := _shape(value):
+        return f"{'ndarray' if value.package == 'numpy' else name} {shape}"
     if name.islower() and value.arguments and _is_class(value.arguments[0]):
         return f"{value.arguments[0].__name__}(…)"  # a library's function rebuilds an object of that class
     for member, its_value in value.members.items():
@@ -114,6 +118,33 @@ def _stand_in_text(value: Any, depth: int) -> str | None:
     shown = [key for key in values if value.fields.get(key) and not key.startswith("_")]
     parts = [f"{key}={preview_text(values[key], depth - 1)}" for key in shown]
     return f"{name}({', '.join(parts) or '…'})"
+
+
+def _shape(value: _StandIn) -> tuple[int, ...] | None:
+    """Return the shape of a NumPy array or a pandas table; None for other values, and for unknown layouts."""
+    match value.package, value.state:
+        case "numpy", (int(), tuple(shape), *_):
+            return shape
+        case "pandas", {"_mgr": _StandIn(arguments=(_, list(axes))) | _StandIn(state=(list(axes), *_))}:
+            lengths = tuple(length for axis in reversed(axes) if (length := _length(axis)) is not None)
+            return lengths if len(lengths) == len(axes) else None
+    return None
+
+
+def _length(value: Any) -> int | None:
+    """Return the length of a pandas index, or of the array behind it."""
+    match value:
+        case _StandIn(arguments=(_, {"start": start, "stop": stop, "step": step})):
+            return len(range(start, stop, step))
+        case _StandIn(arguments=(_, {"data": array} | {"codes": [array, *_]})):
+            return _length(array)
+        case _StandIn(package="pandas", state=(_, array, *_) | {"_pa_array": array}):
+            return _length(array)
+        case _StandIn(package="numpy", state=(_, (int(length),), *_)):
+            return length
+        case _StandIn(package="pyarrow", arguments=((_, int(length), *_),)):
+            return length
+    return len(value) if library_name(type(value)) == "numpy.ndarray" else None
 
 
 def _fields(attribute: Callable[[str], Any]) -> dict[str, bool]:
@@ -133,7 +164,7 @@ class _Loader(pickle.Unpickler):
         found: Any = getattr(sys.modules.get(module), "__dict__", {}).get(name)
         if found is not None and name in _PLAIN.get(module.partition(".")[0], ()):
             return found
-        known: dict[str, Any] = {}
+        known: dict[str, Any] = {"package": module.partition(".")[0]}
         if issubclass(type(found), type):
             known["fields"] = _fields(partial(class_attribute, found))
             known["is_exception"] = issubclass(found, BaseException)

@@ -16,6 +16,7 @@ _SKIPPED = frozenset(
         *("sandbox_created", "sandbox_restarting", "sandbox_exited", "restart_scheduled", "move_completed"),
         *("alert_resolved", "alert_acknowledged", "operation_called"),
         "slow_call",  # the call's own steps show its wait
+        "checkpoint_delayed",  # if the delay loses anything, state_lost says so
         "stale_checkpoint",  # has the time of the checkpoint, not that of its rejection
     }
 )
@@ -93,6 +94,10 @@ def notable(events: Sequence[Event], early: Sequence[Event] = ()) -> Iterator[tu
             case "node_lost":  # a drained node is meant to exit
                 wanted = event.node not in drained
                 drained.discard(event.node)
+            case "state_safe":
+                wanted = event.detail.get("risk") != "delayed"
+            case "application_reloaded":  # without a warning, sandbox_reloaded says the same
+                wanted = event.reason is not None
             case "alert_firing":
                 wanted = event.sandbox is not None
             case kind:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal, NamedTuple
 
@@ -99,16 +99,29 @@ def fold(steps: Sequence[ReplayStep], keep: ReplayStep | None = None) -> Iterato
     """Replace each long run of steps that only repeat earlier ones by a summary; `keep` is never folded."""
     seen: set[tuple[object, ...]] = set()
     run: list[ReplayStep] = []
+    last_steps = {mark.call: step for step in steps for mark in step.marks if mark.call}
     for step in steps:
         patterns = {mark.pattern for mark in step.marks}
         if patterns <= seen and step is not keep and step.marks[0].lane != CLUSTER:
             run.append(step)
             continue
-        yield from _folded(run)
+        # The calls that this step interrupts stay apart, or their replies would seem to come from nowhere.
+        split = _first_unfinished(run, last_steps)
+        yield from _folded(run[:split])
+        yield from _folded(run[split:])
         yield step
         run = []
         seen |= patterns
     yield from _folded(run)
+
+
+def _first_unfinished(run: Sequence[ReplayStep], last_steps: Mapping[str, ReplayStep]) -> int:
+    """Return the index of the first step whose call ends after the run, or else the run's length."""
+    inside = set(map(id, run))
+    for index, step in enumerate(run):
+        if any(mark.call and id(last_steps[mark.call]) not in inside for mark in step.marks):
+            return index
+    return len(run)
 
 
 def _folded(run: list[ReplayStep]) -> list[ReplayStep]:

@@ -19,6 +19,7 @@ from superlearner.views.replay.focus import felt_by_caller, step_of
 from superlearner.views.replay.lifetimes import Lifetimes
 from superlearner.views.replay.placements import Placements
 from superlearner.views.replay.recording import Recording
+from superlearner.views.replay.restores import with_lost_calls
 from superlearner.views.replay.sales import seat_maps
 from superlearner.views.replay.startups import early_starts, shown_starting, with_inits
 from superlearner.views.replay.states import States
@@ -216,14 +217,14 @@ class Storyboard:
                 if report.phase in {"started", "delivered"} and sandbox_of(report.target) in complete:
                     complete[sandbox_of(report.target)] = report.at
         steps = [event_step(event, restart, orders[id(event)], name) for event, restart in chosen]
+        drawn = [call for call in calls if call.request.id not in omit]
+        steps = with_lost_calls(steps, shown, drawn)
         steps += [
             event_step(earlier, None, orders[id(event)]._replace(at=earlier.at), name)
             for event, _ in chosen
             if (earlier := self._states.suspension(event))
         ]
-        steps += call_steps(
-            (call for call in calls if call.request.id not in omit), name, complete, live=live
-        )
+        steps += call_steps(drawn, name, complete, live=live)
         notes = [f"Too many messages in {', '.join(sorted(busy))}: some are not shown."] if busy else []
         if self._recording.truncated:
             notes.append("The recording reached its size limit, so its end is incomplete.")

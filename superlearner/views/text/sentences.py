@@ -62,6 +62,7 @@ SENTENCES: dict[str, Row] = {
         WARNING,
         "{who} keeps {on_self} outside its state; such data is reset on restore from a checkpoint.",
     ),
+    "application_reloaded": (NOTE, "The processes under {who} switched to the new code{why}."),
     "misuse": (WARNING, "{who}: {text}"),
     "process_orphaned": (WARNING, "{who} could not be terminated and was abandoned."),
     # Sandboxes
@@ -94,7 +95,7 @@ SENTENCES: dict[str, Row] = {
     "sandbox_restarted/aged": (
         RESTARTED,
         "{sandbox} restarted{on}{in_epoch}{origin}, taken {restored_at:ago} earlier{why}.",
-        "{who} restarts on {node} (epoch {epoch}) from a checkpoint that is {restored_at:ago} old.",
+        "{who} restarts on {node} (epoch {epoch}) from a checkpoint.",
     ),
     "sandbox_moving": (
         MIGRATING,
@@ -114,6 +115,7 @@ SENTENCES: dict[str, Row] = {
         WARNING,
         "The migration of {sandbox} to {target} was rolled back{why}; it keeps serving.",
     ),
+    "sandbox_reloaded": (NOTE, "The code of {sandbox} was reloaded."),
     "sandbox_lost": (("?", "bad"), "{sandbox} is lost{why}; it will restart when a node can host it."),
     "sandbox_failed": (FAILED, "{sandbox} failed and will not be restarted{why}."),
     "sandbox_stopped": (STOPPED, "{sandbox} stopped and will not be restarted{why}."),
