@@ -1,4 +1,4 @@
-"""Compare the latency of plain and durable calls with another commit: ``python tests/benchmarks/compare.py COMMIT``.
+"""Compare calls, casts and migrations with another commit: ``python tests/benchmarks/compare.py COMMIT``.
 
 Each version has its own Dask cluster of three workers. They take turns in short rounds, so that both meet the same
 noise, and the ratio is the median over all pairs of rounds. Compare with HEAD to see how much noise remains.
@@ -24,6 +24,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 CASES = [f"{kind} {api}" for kind in ("plain", "durable") for api in ("sandbox.call", "cluster.actor")]
+CASES += ["500 calls in flight", "500 casts", "migration of 1 MB"]
 #: Seconds of sequential calls in one round.
 ROUND = 0.05
 #: Clusters per version and setup: two clusters of the same code differ by a few percent.
@@ -36,6 +37,44 @@ class Counter:
     def increment(self) -> int:
         self.n += 1
         return self.n
+
+
+class Megabyte(Counter):
+    def __init__(self) -> None:
+        self.data = os.urandom(10**6)
+
+
+def other_cases(cluster) -> dict[str, Callable[[], object]]:
+    from superlearner.otp import GenServer, Reply
+
+    class Sink(GenServer):
+        def init(self):
+            return 0
+
+        def handle_cast(self, message, state):
+            return state + 1
+
+        def handle_call(self, request, sender, state):
+            return Reply(state, state)
+
+    counter = cluster.actor(Counter)
+    sink = cluster.create_sandbox("sink", Sink)
+    traveller = cluster.actor(Megabyte, name="traveller")
+
+    def pipeline():
+        for call in [counter.increment() for _ in range(500)]:
+            call.result()
+
+    def cast():
+        for _ in range(500):
+            sink.cast("Sink", 1)
+        sink.call("Sink", "count")
+
+    def migrate():
+        cluster.sandbox("traveller").migrate()
+        traveller.increment().result()
+
+    return {"500 calls in flight": pipeline, "500 casts": cast, "migration of 1 MB": migrate}
 
 
 def serve(state_dir: str) -> None:
@@ -51,7 +90,7 @@ def serve(state_dir: str) -> None:
         LocalCluster(n_workers=3, threads_per_worker=1, silence_logs=logging.CRITICAL, **loopback) as dask,
         sl.connect(dask, state_dir=state_dir or None) as cluster,
     ):
-        calls = {}
+        calls = other_cases(cluster)
         for kind, durability in (("plain", "interval"), ("durable", "reply")):
             policy = sl.Checkpoint(durability=durability)
             box = cluster.create_sandbox(kind, "superlearner.cli.demo_app:Counter", checkpoint=policy)
