@@ -49,7 +49,8 @@ class SeatMap:
         """Return the numbers of tickets and seats."""
         if not self.tickets:
             return "No tickets yet"
-        return f"{count(sum(self.tickets.values()), 'ticket')} for {count(len(self.tickets) + len(self.unconfirmed), 'seat')}"
+        seats = len(self.tickets) + len(self.unconfirmed)
+        return f"{count(sum(self.tickets.values()), 'ticket')} for {count(seats, 'seat')}"
 
     def verdict(self) -> str:
         """Name the seats that are oversold or unconfirmed."""
