@@ -2,12 +2,14 @@
 
 import builtins
 import inspect
+import pkgutil
 import re
+from pathlib import Path
 from typing import Any
 
 from docutils import nodes
 from sphinx import addnodes
-from sphinx.util import logging
+from sphinx.util.nodes import make_refnode
 
 import superlearner
 import superlearner.errors
@@ -79,23 +81,29 @@ def _link_exactly(app: Any, doctree: Any) -> None:
             link.attributes.pop("refspecific", None)
 
 
+def _source_of(name: str) -> Path | None:
+    """Return the file that defines a module, class or function; None for anything else."""
+    try:
+        return Path(inspect.getfile(inspect.unwrap(pkgutil.resolve_name(name))))
+    except (AttributeError, ImportError, TypeError):
+        return None
+
+
 def _link_to_entries(app: Any, doctree: Any, docname: str) -> None:
-    """Point a link such as ``[`cluster.actor`](api/cluster.rst)`` at that entry, instead of the top of its page."""
+    """Point a link from a name to its source file, which suits a clone, at the name's entry in the API reference."""
     entries = app.env.get_domain("py").objects
-    for link in doctree.findall(nodes.reference):
-        page = re.fullmatch(r"(api/\w+)\.html", link.get("refuri", ""))
+    for link in list(doctree.findall(addnodes.download_reference)):
         code = link.next_node(nodes.literal)
-        if not page or not code:
+        if not code:
             continue
-        name = "." + code.astext().removeprefix("sl.").removesuffix("()")
-        on_page = {f".{path}": entry for path, entry in entries.items() if entry.docname == page[1]}
-        matches = [path for path in on_page if path.endswith(name)]
-        # An instance, such as `cluster`, stands for its class.
-        matches = matches or [path for path in on_page if path.lower().endswith(name)]
-        if matches:
-            link["refuri"] += f"#{on_page[min(matches, key=len)].node_id}"
-        else:
-            logging.getLogger(__name__).warning("%s has no entry %s", page[1], code.astext(), location=link)
+        # In lower case, because an instance, such as `cluster`, stands for its class.
+        name = "." + code.astext().removeprefix("sl.").removesuffix("()").lower()
+        for path in sorted((path for path in entries if f".{path}".lower().endswith(name)), key=len):
+            source = _source_of(path)
+            if source and source.match(link["reftarget"].removeprefix("../")):
+                entry = entries[path]
+                link.replace_self(make_refnode(app.builder, docname, entry.docname, entry.node_id, link.children))
+                break
 
 
 def setup(app: Any) -> None:

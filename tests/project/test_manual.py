@@ -29,7 +29,7 @@ from superlearner.testing import VirtualCluster
 from superlearner.testing.virtual import breakpoints, environment
 from superlearner.testing.virtual.patches import Attribute
 from tests.support.manual_kit import PAGES, README, ROOT, blocks, name_of, needs_cluster, prose, run_examples
-from tests.support.project import settings_page
+from tests.support.project import commands_page, settings_page
 
 DOCS = ROOT / "docs"
 each_page = pytest.mark.parametrize("page", PAGES, ids=name_of)
@@ -168,6 +168,10 @@ def test_every_link_leads_to_a_file_and_a_heading(page: Path):
     assert not broken
 
 
+def test_no_link_leads_to_a_page_that_is_empty_in_a_clone():
+    assert [name_of(page) for page in PAGES if re.search(r"\]\(\S*api/\w+\.rst", prose(page))] == []
+
+
 def has(file: Path, name: str) -> bool:
     """Return whether a file is the module with that name or path, or defines that name."""
     module = file.relative_to(ROOT).as_posix().removesuffix(".py").removesuffix("/__init__")
@@ -175,6 +179,7 @@ def has(file: Path, name: str) -> bool:
         return file.as_posix().endswith(f"/{name}")
     if name.startswith("superlearner."):
         return name == module.replace("/", ".")
+    name = re.sub(r"^(sl|cluster|ops)\.", "", name)  # variables of the examples
     code = file.read_text(encoding="utf-8")
     return all(
         re.search(rf"^(\s*(async )?(def|class) )?{word}\b", code, re.MULTILINE) for word in name.split(".")
@@ -230,7 +235,6 @@ LIMITS = {
     "250 calls": "cluster.client.session_calls:_MAX_DURABLE_CALLS",
     "20,000 characters of each": "cluster.client.cell_output:MAX_PER_SANDBOX",
     "100,000 characters in all": "cluster.client.cell_output:MAX_PER_CELL",
-    "up to 2,000,000 characters": "cluster.client.cell_output:MAX_OVERWRITTEN",
     "1 s after a cell": "cluster.client.cell_output:GRACE",
     "at most 5 such exceptions": "cluster.client.unread_errors:MAX_LOGGED",
     "in a period of 10 s": "cluster.client.unread_errors:INTERVAL",
@@ -479,9 +483,14 @@ def test_every_environment_variable_is_explained():
     )
 
 
-def test_every_command_is_listed():
-    listed = " ".join(rows(DOCS / "operations.md", "## Commands"))
-    assert [name for name in COMMANDS if not re.search(rf"\b{name}\b", listed)] == []
+def test_the_table_of_commands_and_operations_is_up_to_date():
+    text = commands_page.PAGE.read_text(encoding="utf-8")
+    assert commands_page.page() == text, "run `python -m tests.support.project.commands_page`"
+
+
+def test_the_notes_of_every_lesson_are_linked():
+    text = prose(DOCS / "notes.md")
+    assert [page.name for page in DOCS.glob("notes/*.md") if f"(notes/{page.name})" not in text] == []
 
 
 def test_every_fault_is_listed():

@@ -31,7 +31,7 @@ pytestmark = [
     pytest.mark.skipif(not shutil.which("prometheus"), reason="Prometheus is not installed"),
     pytest.mark.filterwarnings("ignore::superlearner.errors.DurabilityWarning"),
 ]
-MANUAL = Path(__file__).parents[3] / "docs" / "operations.md"
+MANUAL = Path(__file__).parents[3] / "docs" / "operations-reference.md"
 NODES = ["alpha", "beta", "gamma", "delta"]
 #: Scrape intervals, which also name their jobs. The short one only keeps the test short.
 OFTEN = "1s"
