@@ -102,7 +102,9 @@ def _link_to_entries(app: Any, doctree: Any, docname: str) -> None:
             source = _source_of(path)
             if source and source.match(link["reftarget"].removeprefix("../")):
                 entry = entries[path]
-                link.replace_self(make_refnode(app.builder, docname, entry.docname, entry.node_id, link.children))
+                link.replace_self(
+                    make_refnode(app.builder, docname, entry.docname, entry.node_id, link.children)
+                )
                 break
 
 

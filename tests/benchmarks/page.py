@@ -21,6 +21,8 @@ from run import Measurements
 
 ROOT = Path(__file__).parents[2]
 PAGE, README = ROOT / "docs" / "performance.md", ROOT / "README.md"
+#: A smaller factor between two medians does not show which is faster.
+NOISE = 1.25
 BEGIN, END = "<!-- begin of the figures -->\n", "<!-- end of the figures -->\n"
 #: What the page shows.
 SHOWN = {
@@ -104,8 +106,8 @@ def in_words(name: str, ratio: float, peer: str) -> str:
         return f"{ratio * 100:.0f} % of what {peer} uses"
     factor = max(ratio, 1 / ratio)
     times = f"{factor:.0f}" if factor >= 10 else f"{factor:.1f}"
-    if times == "1.0":
-        return f"as fast as {peer}"
+    if factor < NOISE:
+        return f"about as fast as {peer}"
     return f"{times} times as fast as {peer}" if ratio < 1 else f"takes {times} times as long as {peer}"
 
 
