@@ -179,7 +179,7 @@ def has(file: Path, name: str) -> bool:
         return file.as_posix().endswith(f"/{name}")
     if name.startswith("superlearner."):
         return name == module.replace("/", ".")
-    name = re.sub(r"^(sl|cluster|ops)\.", "", name)  # variables of the examples
+    name = re.sub(r"^(sl|cluster|sandbox|ops)\.", "", name)  # variables of the examples
     code = file.read_text(encoding="utf-8")
     return all(
         re.search(rf"^(\s*(async )?(def|class) )?{word}\b", code, re.MULTILINE) for word in name.split(".")
