@@ -164,6 +164,8 @@ def test_the_lesson_on_links_shows_them_and_who_holds_the_seat(cluster):
     assert "ann>" in opened_state(views["unwatched"])["processes"]["sandbox/hall"]["value"]
     assert opened_state(views["unwatched"])["ties"] == []
     assert opened_state(views["late"])["processes"]["sandbox/hall"]["value"] == "[Down(<dead ann>, 'noproc')]"
+    [notice] = [step["marks"][0] for step in views["late"]["steps"] if "receives Down" in step["text"]]
+    assert views["late"]["lanes"][notice["lane"]] == "sandbox", "a dead process sends nothing"
     state = opened_state(views["linked"])
     assert [(tie["kind"], tie["broken"]) for tie in state["ties"]] == [("link", True)] * 2
     assert captions.note(state, "sandbox/hall") == "was linked to ann, bob"

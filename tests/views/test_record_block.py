@@ -88,8 +88,8 @@ def test_the_replay_says_why_a_deposit_is_lost(cluster):
     ("amounts", "ending"),
     [
         ([], "."),
-        ([2], " taken before the last deposit(2): any change that this call made is lost."),
-        ([2, 3], " taken before its last 2 calls: any changes that they made are lost."),
+        ([2], " taken before it last answered deposit(2): any change that this call made is lost."),
+        ([2, 3], " taken before it answered 2 more calls: any changes that they made are lost."),
     ],
 )
 def test_a_restart_names_the_calls_that_its_checkpoint_lacks(either, amounts, ending):

@@ -208,6 +208,8 @@ def _request(
         summary=summary,
         note=note,
     )
+    if request.verb == "signal" and request.text.endswith("('noproc')"):  # its subject was dead already
+        mark = replace(mark, lane=f"{sandbox_of(call.target)}/", note="by the sandbox")
     return ReplayStep(attempt.sent, attempt.sent, text, (mark,))
 
 

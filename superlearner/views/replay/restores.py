@@ -63,6 +63,6 @@ def _ran_between(call: Call, since: float, until: float) -> bool:
 
 def _ending(lost: Sequence[Call]) -> str:
     if len(lost) > 1:
-        return f"taken before its last {len(lost)} calls: any changes that they made are lost."
+        return f"taken before it answered {len(lost)} more calls: any changes that they made are lost."
     request = fmt.shorten(lost[0].request.text, 40)
-    return f"taken before the last {request}: any change that this call made is lost."
+    return f"taken before it last answered {request}: any change that this call made is lost."
