@@ -10,6 +10,7 @@ import re
 from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import Field
+from io import TextIOWrapper
 from typing import Any, NamedTuple
 
 from superlearner._util.cpython_compat.stdlib import DATACLASS_FIELDS
@@ -59,7 +60,7 @@ class ValueText(NamedTuple):
     length: int
     depth: int
     items: int
-    #: Whether the name of a class surrounds its content.
+    #: Whether the name of a class surrounds its content. The fields of a nested object always have it.
     class_names: bool = True
     #: Without them, an object is only the name of its class.
     attributes: bool = True
@@ -85,7 +86,8 @@ class ValueText(NamedTuple):
         base = container_base(value)
         if base is not None and not (base is tuple and field_names(type(value))):
             return self._container(value, base, depth)
-        if depth <= 0 or not self.attributes:
+        # A text file stores only its mode, which is not its content.
+        if depth <= 0 or not self.attributes or type(value) is TextIOWrapper:
             return type(value).__name__
         if issubclass(type(value), BaseException):
             return self._exception(value, depth)
@@ -141,7 +143,10 @@ class ValueText(NamedTuple):
         parts = [f"{name}={self._text(part, depth - 1)}" for name, part in fields[: self.items]]
         inside = _listed(parts, len(fields))
         name = type(value).__name__
-        return f"{name}({inside})" if self.class_names else inside or name
+        if self.class_names:
+            return f"{name}({inside})"
+        is_nested = depth < self.depth  # its bare fields would read as those of its owner
+        return f"{name}({inside})" if inside and is_nested else inside or name
 
 
 def _listed(parts: list[str], size: int) -> str:

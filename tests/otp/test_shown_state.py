@@ -61,6 +61,11 @@ def test_state_shows_its_content(state, text):
     assert brief(state) == text
 
 
+def test_an_open_file_leaves_room_for_the_rest(tmp_path):
+    with (tmp_path / "sales").open("w") as paper:
+        assert brief({"paper": paper, "sold": 4}) == "{'paper': TextIOWrapper, 'sold': 4}"
+
+
 def test_durable_dict_shows_its_content():
     assert brief(DurableDict(tea=2)) == "{'tea': 2}"
 
@@ -81,4 +86,6 @@ def test_showing_state_runs_no_user_code():
         def __repr__(self):
             raise AssertionError("its repr ran")
 
-    assert (brief(Trap()), brief([Trap()]), len(brief("x" * 1000))) == ("open=True", "[open=True]", 40)
+    assert brief(Trap()) == "open=True"
+    assert brief([Trap()]) == "[Trap(open=True)]"
+    assert len(brief("x" * 1000)) == 40

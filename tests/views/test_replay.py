@@ -185,6 +185,16 @@ def test_partition_shows_the_old_owner_stopping_before_failover(cluster):
     assert "scheduler" in state["nodes"]["alpha"]["cut"]
 
 
+def test_the_seat_map_of_a_long_sale_follows_the_sold_seats(cluster):
+    with Recording(cluster) as recording:
+        hall = start(cluster)
+        for _ in range(39):
+            hall.call("Hall", "buy")
+    steps = Storyboard(recording, seats=True, stage={"layers": ["seats"]}).view()["steps"]
+    maps = [(seats["first"], sum(seats["tickets"])) for step in steps for seats in step["seats"]]
+    assert maps == [(1, 0), (1, 1), (10, 30)]
+
+
 def test_a_restart_storm_is_one_counted_step(cluster):
     with Recording(cluster) as recording:
         start(cluster)

@@ -94,7 +94,8 @@ def seat_maps(
         final = ended.seats()
         if final.oversold or final.unconfirmed or ended.double_orders() or (always and final.tickets):
             for step, drawn in zip(steps, maps, strict=True):
-                drawn.append(hall.at(step.end).drawn(_window(final)) | {"name": name})
+                now = hall.at(step.end)
+                drawn.append(now.drawn(_window(now.seats(), final)) | {"name": name})
     return maps
 
 
@@ -134,8 +135,9 @@ class _Hall(NamedTuple):
         }
 
 
-def _window(final: SeatMap) -> range:
-    """Return the seats to draw: the last ones that were sold, or those from the first wrong sale on."""
+def _window(now: SeatMap, final: SeatMap) -> range:
+    """Return the seats to draw: the last ones sold so far, or those from the first wrong sale on."""
+    newest = max([0, *now.tickets, *now.unconfirmed])
     last = max(MIN_SEATS, *final.tickets, *final.unconfirmed)
-    first = max(1, min([last - MAX_SEATS + 1, *final.oversold, *final.unconfirmed]))
+    first = max(1, min([newest - MAX_SEATS + 1, *final.oversold, *final.unconfirmed]))
     return range(first, min(last + 1, first + MAX_SEATS))
