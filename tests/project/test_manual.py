@@ -85,6 +85,11 @@ def test_the_parameter_server_survives_a_killed_worker(tmp_path: Path):
     assert [run_script(page, tmp_path)] == blocks(page, "text") == ["steps: 4\nsame weights: True\n"]
 
 
+def test_the_replay_in_the_readme_was_recorded_from_its_example():
+    (example,) = blocks(README, "py")
+    assert example.removeprefix("cluster = sl.connect()\n") in (DOCS / "screenshots.py").read_text("utf-8")
+
+
 def test_the_guide_to_protocol_lessons_quotes_the_template():
     template = (ROOT / "superlearner/teaching/authoring/protocol_template/check.py.txt").read_text("utf-8")
     page = DOCS / "writing-lessons.md"

@@ -1,0 +1,136 @@
+"""Take the manual's annotated screenshots from real runs: python docs/screenshots.py [NAME ...]
+
+Each picture numbers some parts of a view. The page that shows it explains those numbers.
+"""
+
+from __future__ import annotations
+
+import io
+import sys
+from pathlib import Path
+
+from picture import notebook
+from PIL import Image
+from playwright.sync_api import Locator, Page
+
+from superlearner.teaching.definition.lesson import find_lesson
+
+FOLDER = Path(__file__).with_name("screenshots")
+MARGIN = 32
+SETUP = """
+import superlearner as sl
+
+class Tickets:
+    sold = 0
+
+    def sell(self):
+        self.sold += 1
+        return f"seat {self.sold}"
+
+cluster = sl.connect()
+"""
+REPLAY = """
+with cluster.record():
+    tickets = cluster.actor(Tickets, name="tickets", durable=True, if_exists="replace")
+    tickets.sell().result()
+    cluster.chaos.kill_sandbox("tickets")
+    tickets.sell().result()
+"""
+DASHBOARD = """
+for name, node in {"cinema": "alpha", "opera": "beta", "theatre": "gamma"}.items():
+    cluster.actor(Tickets, name=name, node=node, durable=True).sell().result()
+cluster.chaos.kill_node("beta")
+cluster.actor("opera").sell().result()
+cluster
+"""
+SWEEP = '''
+from superlearner.views import sweep
+
+class Echo(sl.GenServer):
+    def handle_call(self, request, sender, state):
+        return sl.Reply(request, state)
+
+def run(cluster):
+    """How long does a frozen node keep the shop closed?"""
+    shop = cluster.create_sandbox("shop", Echo)
+    began = cluster.time()
+    cluster.chaos.pause_node(shop.info().node)
+    shop.call("Echo", "hello", timeout=60, idempotent=True)
+    return {"outage (s)": cluster.time() - began}
+
+panel = sweep(run, lease=(0.5, 8))
+points = panel.run_all()
+'''
+PUZZLE = "forgotten_vote"
+RUN_CELL = """async source => {
+    const notebook = jupyterapp.shell.currentWidget.content;
+    notebook.activeCellIndex = 0;
+    notebook.activeCell.model.sharedModel.setSource(source);
+    notebook.activeCell.inputHidden = true;
+    await jupyterapp.commands.execute("notebook:run-cell");
+}"""
+ADD_NUMBER = """(part, [number, left]) => {
+    const badge = document.createElement("div");
+    badge.className = "annotation";
+    badge.textContent = number;
+    badge.style.cssText = `position: fixed; z-index: 9999; left: ${left}px;
+        top: ${part.getBoundingClientRect().top}px; width: 24px; border-radius: 50%;
+        background: #6a1b9a; color: white; font: bold 15px/24px sans-serif; text-align: center`;
+    document.body.append(badge);
+}"""
+
+
+def save(name: str, view: Locator, *parts: str) -> None:
+    """Save a picture of a view, with a number in the margin beside the part that each selector finds."""
+    page = view.page
+    view.wait_for()
+    page.mouse.move(0, 0)
+    page.wait_for_timeout(3000)  # for charts and transitions
+    box = view.bounding_box()
+    assert box is not None
+    box["x"] -= MARGIN
+    box["width"] += MARGIN
+    for number, selector in enumerate(parts, 1):
+        view.locator(f"{selector}:visible").first.evaluate(ADD_NUMBER, [number, box["x"] + 2], timeout=15_000)
+    image = Image.open(io.BytesIO(page.screenshot(clip=box))).convert("RGB")
+    image.save(FOLDER / f"{name}.png", optimize=True)
+    page.locator(".annotation").evaluate_all("badges => badges.forEach(badge => badge.remove())")
+
+
+def replay(page: Page) -> None:
+    """Record the README's example."""
+    page.evaluate(RUN_CELL, SETUP + REPLAY)
+    save("replay", page.locator(".sl-replay"), ".controls", ".columns", ".sequence")
+
+
+def dashboard(page: Page) -> None:
+    """Show a cluster after a failover."""
+    page.evaluate(RUN_CELL, SETUP + DASHBOARD)
+    save("dashboard", page.locator(".sl-dashboard"), ".totals", ".node-card", ".history")
+
+
+def debugger(page: Page) -> None:
+    """Stop one step before the end of a puzzle."""
+    page.evaluate(RUN_CELL, f'import superlearner as sl\nsl.lesson("break_it").puzzle("{PUZZLE}")')
+    view = page.locator(".sl-debugger:not([aria-busy])")
+    for step, name in enumerate(find_lesson("break_it").questions()[PUZZLE].solution[:-1], 1):
+        view.get_by_role("button", name=name).click()
+        view.get_by_text(f"Step {step} of {step}").wait_for()
+    save("debugger", view, ".controls", "svg", ".flight")
+
+
+def sweep(page: Page) -> None:
+    """Measure the curve of the guide's example."""
+    page.evaluate(RUN_CELL, SETUP + SWEEP)
+    save("sweep", page.locator(".sl-panel"), ".widget-slider", "button:has-text('Run all')", ".sl-plot")
+
+
+SCENES = (replay, debugger, sweep, dashboard)
+
+if __name__ == "__main__":
+    FOLDER.mkdir(exist_ok=True)
+    with notebook("", width=1200) as opened:
+        opened.add_style_tag(content=".jp-OutputPrompt, .jp-OutputArea-promptOverlay { visibility: hidden }")
+        for scene in SCENES:
+            if scene.__name__ in sys.argv[1:] or not sys.argv[1:]:
+                scene(opened)
