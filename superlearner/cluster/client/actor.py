@@ -16,6 +16,7 @@ import uuid
 import zlib
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterator, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from functools import partial
 from typing import Any, NoReturn
@@ -82,6 +83,10 @@ class FromSandbox:
         if request_id is None:
             return kernel.call(target, request, None, self.process.pid)
         return kernel.call_once(target, request, None, self.process.pid, request_id)
+
+    def deferring(self, sandbox: str) -> AbstractContextManager[None]:
+        """Return the context in which a call waits for its arguments."""
+        return self.process.kernel.gateway.deferring(sandbox)
 
     def submit_call(self, future: ActorFuture[Any], sandbox: str, request: Invoke, id: str | None) -> bool:
         """Return False: there is no faster path."""
@@ -305,7 +310,10 @@ class Actor:
         try:
             if futures or self._held.unsent:
                 prepare = partial(_without_futures, request, futures, calls)
-                work = self._held.send(prepare, lambda ready: calls.call_actor(self._sandbox, ready, id))
+                waiting = calls.deferring(self._sandbox) if type(calls) is FromSandbox else nullcontext()
+                work = self._held.send(
+                    prepare, lambda ready: calls.call_actor(self._sandbox, ready, id), waiting
+                )
             elif type(request) is Invoke and calls.submit_call(future, self._sandbox, request, id):
                 return
             else:

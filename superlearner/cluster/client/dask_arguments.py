@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
+from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from superlearner.cluster.client.cancelled_calls import queued_in_client
@@ -86,14 +87,20 @@ class HeldCalls:
         self._turn = asyncio.Lock()
 
     def send(
-        self, prepare: Callable[[], Awaitable[Any]], send: Callable[[Any], Awaitable[T]]
+        self,
+        prepare: Callable[[], Awaitable[Any]],
+        send: Callable[[Any], Awaitable[T]],
+        waiting: AbstractContextManager[None],
     ) -> Coroutine[Any, Any, T]:
-        """Return a coroutine that sends the request from `prepare` after those of all earlier calls."""
+        """Return a coroutine that sends the request from `prepare` after those of all earlier calls.
+
+        It is inside `waiting` until then.
+        """
         self.unsent.append(None)
 
         async def in_turn() -> T:
             try:
-                with queued_in_client():
+                with queued_in_client(), waiting:
                     async with self._turn:
                         request = await prepare()
             finally:

@@ -28,6 +28,8 @@ from superlearner.sandbox.spawn.spawnserver import new_server
 logger = CellLogger(__name__)
 #: The name and address of the node.
 LOCAL = "local"
+#: Seconds for which closing runs stop hooks one at a time; the remaining ones then run together.
+_ONE_BY_ONE = 5.0
 #: Receives a report: its kind, its fields, and the node's address.
 Reporter = Callable[[str, dict[str, Any], str], None]
 
@@ -79,6 +81,7 @@ class LocalNode(Node):
             keep = self.writer is not None
             self._last_events = []
             self.stop_together()
+            await self._stop_actors_with_hooks(keep=keep)
             await self.end_instances(keep=keep)
             self.undelivered.update(await self.message_router.close())
             if keep:
@@ -88,6 +91,18 @@ class LocalNode(Node):
         if self.writer is not None:
             await self.writer.close()
         await self.fork_server.close()
+
+    async def _stop_actors_with_hooks(self, *, keep: bool) -> None:
+        """Stop these actors while the other sandboxes still reply; the newest first, as it may use older ones."""
+        actors = [instance for instance in self.instances.values() if instance.has_stop_hook]
+        if actors and keep:
+            await self.wind_down()
+        deadline = self._loop.time() + _ONE_BY_ONE
+        stops = []
+        for actor in reversed(actors):
+            stops.append(asyncio.create_task(actor.stop("the node is closing", keep)))
+            await asyncio.wait(stops[-1:], timeout=max(0.0, deadline - self._loop.time()))
+        await asyncio.gather(*stops, return_exceptions=True)
 
     # -- NodeServices ----------------------------------------------------------------------------
 

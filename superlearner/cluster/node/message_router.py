@@ -9,6 +9,7 @@ import asyncio
 import itertools
 from collections import Counter
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -17,6 +18,7 @@ from superlearner.cluster.node.message_receiver import Defer, MessageReceiver
 from superlearner.cluster.node.message_sender import Message, MessageSender, PeerChannel
 from superlearner.cluster.wire.channel import Channel, ServedChannel, ServedChannels
 from superlearner.core.durability.stamps import Stamps
+from superlearner.errors import SuperlearnerError
 from superlearner.sandbox.instance.backlog import Backlog
 from superlearner.sandbox.instance.lifecycle import Instance
 from superlearner.sandbox.instance.services import ResponseCallback
@@ -78,6 +80,7 @@ class MessageRouter:
         self._receivers: list[MessageReceiver] = []
         #: The channels in use, each with a task that waits until it closes.
         self._close_watchers: dict[Channel, asyncio.Task[None]] = {}
+        self._successor_watchers: set[asyncio.Task[None]] = set()
 
     def outgoing(
         self, sandbox: str, answer: ResponseCallback, wait: Callable[[bool], None]
@@ -114,9 +117,10 @@ class MessageRouter:
 
         ending = [task for sender in self._senders.values() if (task := sender.stop()) is not None]
         self._senders.clear()
-        for end in self._close_watchers.values():
-            end.cancel()
-        await asyncio.gather(*ending, *self._close_watchers.values(), return_exceptions=True)
+        watchers = [*self._close_watchers.values(), *self._successor_watchers]
+        for watcher in watchers:
+            watcher.cancel()
+        await asyncio.gather(*ending, *watchers, return_exceptions=True)
         await self._locator.close()
         return dropped
 
@@ -147,10 +151,26 @@ class MessageRouter:
         if not self._handed_over.get(sender.source):
             self._handed_over.pop(sender.source, None)
 
-    def keep(self, source: str, senders: dict[str, MessageSender]) -> None:
+    def keep(self, source: str, epoch: int, senders: dict[str, MessageSender]) -> None:
         """Keep the senders of a stopped host for its successor; each leaves `senders` when it ends."""
         if senders:
             self._handed_over[source] = senders
+        if any(sender.undelivered for sender in senders.values()):
+            watcher = self._loop.create_task(self._watch_successor(source, epoch, senders))
+            self._successor_watchers.add(watcher)
+            watcher.add_done_callback(self._successor_watchers.discard)
+
+    async def _watch_successor(self, source: str, epoch: int, senders: dict[str, MessageSender]) -> None:
+        """Drop and count the queued messages once `source` runs on another node, from where it could overtake them."""
+        place = None
+        with suppress(SuperlearnerError, OSError):  # it has no successor, or this node is closing
+            while senders:
+                place, channel = await self._locator.locate(source, place, None)
+                if channel is not None and place.epoch > epoch:
+                    for receiver, sender in list(senders.items()):
+                        if count := sender.withdraw():
+                            self._dropped[receiver] += count
+                    return
 
     def inherit(
         self, source: str, answer: ResponseCallback, ended: Callable[[MessageSender], None]
@@ -270,12 +290,19 @@ class OutgoingMessages:
         """Return whether all messages of an urgent host have arrived; `answered`: and none may need a retry."""
         return all(sender.has_arrived(answered=answered) for sender in self._senders.values())
 
-    def hand_over(self) -> None:
+    def recall(self, number: int) -> bool:
+        """Cancel a call; return whether it has certainly had no effect."""
+        if number not in self._pending:
+            return False
+        sender, message = self._pending.pop(number)
+        return sender.recall(message)
+
+    def hand_over(self, epoch: int) -> None:
         """Close after a planned stop. Calls are still delivered, before the messages of a successor on this node."""
         self._pending.clear()
         for sender in list(self._senders.values()):
             sender.hand_over()
-        self._router.keep(self._sandbox, self._senders)
+        self._router.keep(self._sandbox, epoch, self._senders)
 
     def withdraw(self) -> Counter[str]:
         """Drop the messages that wait for their receiver's address; return how many each receiver has lost."""

@@ -248,6 +248,12 @@ class MessageSender:
             self._landed.set()
         self._end_if_done()
 
+    def recall(self, message: Message) -> bool:
+        """Cancel a call; return whether it has certainly had no effect."""
+        is_unsent = message.seq in self._queue and not message.may_have_run
+        self.cancel(message)
+        return is_unsent
+
     def stop_sending(self, message: Message) -> None:
         """Make no further attempt to send a call; one that is in flight still gets its response."""
         message.may_resend = False

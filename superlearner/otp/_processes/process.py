@@ -93,6 +93,16 @@ class Sender:
         return self.future is None or self.future.done()
 
 
+class AsyncRun:
+    """One run of an async callback, including the tasks that it starts."""
+
+    #: The number of its messages to other sandboxes.
+    sent = 0
+
+
+async_run: ContextVar[AsyncRun | None] = ContextVar("superlearner_async_run", default=None)
+
+
 class Process:
     type: ClassVar[str] = "worker"
 
@@ -268,6 +278,7 @@ class Process:
         self.task = self.loop.create_task(self._guard(self._coro, then), context=self.context)
 
     async def _guard(self, coro: Coroutine[Any, Any, Any], then: Callable[[Any], None]) -> None:
+        async_run.set(AsyncRun())
         # SystemExit and KeyboardInterrupt also stop only their own process, and must not reach the event loop.
         try:
             result = await coro
@@ -280,6 +291,7 @@ class Process:
         if not self.dead:
             self.task = None
             self._coro = None
+            async_run.set(None)
             try:
                 then(result)
             except BaseException as error:  # even inspecting the result may raise

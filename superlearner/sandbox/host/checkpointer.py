@@ -88,6 +88,8 @@ class Checkpointer:
         self._unsaved = UnsavedStates(kernel)
         self._segments = SegmentSender(config.get("manifest", b""), config["states"], write)
         self._pace = CheckpointPace()
+        #: Called before each requested checkpoint during a planned stop.
+        self.before_final: Callable[[], None] = lambda: None
         #: The message count at the last checkpoint, or `_CHANGED`.
         self._saved_at = _CHANGED if config["dirty"] else kernel.handled
         #: The message count at which the next checkpoint is due.
@@ -318,6 +320,8 @@ class Checkpointer:
             self._forked.cancel()  # its state is older
             self._forked = None
 
+        if number and self._kernel.gate is not None:
+            self.before_final()
         if number and (unhandled := sum(map(_unhandled, self._kernel.processes.values()))):
             self._write(["unhandled", number, unhandled])
         began, path = self._begin_save(number)

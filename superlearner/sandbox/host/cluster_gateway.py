@@ -9,13 +9,15 @@ from __future__ import annotations
 import asyncio
 import functools
 import itertools
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any, Literal
 
 from superlearner.errors import CallTimeout, NoProcess, NotSerializable, SandboxFailed, SuperlearnerError
-from superlearner.otp.lowlevel import Kernel, OnDown, Pid, SandboxAddress
+from superlearner.otp.lowlevel import AsyncRun, ClassHost, Kernel, OnDown, Pid, SandboxAddress, async_run
 from superlearner.otp.messages import one_line
 from superlearner.sandbox.host.actor_messages import Invoke
+from superlearner.sandbox.host.deduplication import OnceSender
 from superlearner.sandbox.host.lifecycle_hooks import in_stop_hook
 from superlearner.sandbox.pickling.parcel import Payload
 from superlearner.sandbox.pickling.payload import cut, dumps, dumps_message, loads
@@ -41,6 +43,10 @@ class ClusterGateway:
         self._method_calls: dict[int, int] = {}
         #: By key: the request number and cancel function of each monitor that another sandbox holds here.
         self._watched: dict[int, tuple[int, Callable[[], None]]] = {}
+        #: The async callback that has made each unfinished call, by the call's number.
+        self._callers: dict[int, AsyncRun] = {}
+        #: The number of calls that wait for their arguments.
+        self.deferred = 0
 
     # -- Outgoing: the gateway
 
@@ -53,6 +59,9 @@ class ClusterGateway:
         what = (caller, request) if request_id is None else (caller, request_id, request)
         body = dumps_message(what, "the request")
         number = self._ask(verb, to, body, timeout, functools.partial(_set_result, future, to))
+        if (run := async_run.get()) is not None:
+            run.sent += 1
+            self._callers[number] = run
         if type(request) is Invoke:
             self._method_calls[request.ticket] = number
             future.add_done_callback(functools.partial(self._drop_method_call, request.ticket, number))
@@ -63,6 +72,34 @@ class ClusterGateway:
     def post(self, verb: Literal["cast", "send"], to: SandboxAddress, message: Any) -> None:
         """Send a message that gets no response."""
         self._out(verb, 0, to, dumps_message(message, "the message"), None)
+        if (run := async_run.get()) is not None:
+            run.sent += 1
+
+    @contextmanager
+    def deferring(self, sandbox: str) -> Iterator[None]:
+        """Announce a call that waits for its arguments, so that a planned stop waits for it or counts it."""
+        self.deferred += 1
+        self._write(["deferred", sandbox, "waiting"])
+        outcome = "failed"
+        try:
+            yield
+            outcome = "sent"
+        finally:
+            self.deferred -= 1
+            self._write(["deferred", sandbox, outcome])
+
+    def report_unfinished(self, kernel: Kernel) -> None:
+        """Report the messages of running handlers that a retry would run again from the next checkpoint."""
+        runs = {
+            run
+            for process in kernel.processes.values()
+            if process.current == "handle_call"
+            and not isinstance(getattr(process, "server", None), ClassHost)
+            and isinstance(next(reversed(process.unanswered), None), OnceSender)
+            and (run := process.context.get(async_run)) is not None
+        }
+        calls = [number for number, run in self._callers.items() if run in runs]
+        self._write(["unfinished", sum(run.sent for run in runs), calls])
 
     def watch(self, to: SandboxAddress, on_down: OnDown) -> Callable[[], None]:
         """Monitor a process; return a function that removes the monitor."""
@@ -116,6 +153,7 @@ class ClusterGateway:
             raise NotSerializable(f"the address {str(to)!r}", error) from None
 
     def _drop(self, number: int) -> None:
+        self._callers.pop(number, None)
         if self._waiting.pop(number, None) is not None:
             self._write(["out", "drop", number, "", None, b"", None])
 

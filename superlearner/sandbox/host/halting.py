@@ -19,6 +19,7 @@ from superlearner.sandbox.host.lifecycle_hooks import in_stop_hook
 
 if TYPE_CHECKING:
     from superlearner.core.instance.decisions import Stage
+    from superlearner.sandbox.host.cluster_gateway import ClusterGateway
 
 #: Seconds between checks: there is no event for an empty mailbox.
 _INTERVAL = 0.002
@@ -29,8 +30,9 @@ _QUIET_TURNS = 5
 class Halting:
     """Implements the kernel's ``gate`` from the first order of a stop until the host exits or resumes."""
 
-    def __init__(self, kernel: Kernel, write: Callable[[list[Any]], None]) -> None:
+    def __init__(self, kernel: Kernel, gateway: ClusterGateway, write: Callable[[list[Any]], None]) -> None:
         self._kernel = kernel
+        self._gateway = gateway
         self._write = write
         self._stage: Stage | None = None
         #: The number of the instance's last order, by which it recognises an outdated report.
@@ -177,6 +179,8 @@ class Halting:
         kernel = self._kernel
         busy = [server for server in self._servers() if not self._hold_next_call(server) and not server.idle]
         if kernel.in_place or (kernel.in_place.interruptible and self._stage == "handlers"):
+            return True
+        if self._stage == "backlog" and self._gateway.deferred:
             return True
         if self._stage == "backlog" and any(process.mailbox for process in kernel.processes.values()):
             return True

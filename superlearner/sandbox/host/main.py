@@ -36,6 +36,8 @@ The host also sends, without a request:
 
 - ``["events", events, changes of the process tree]``;
 - ``["unhandled", number, count]``, before a requested checkpoint that lacks the effects of some casts or sends;
+- ``["unfinished", count, numbers of open calls]``, before a final one: the messages that retried calls would repeat;
+- ``["deferred", sandbox, "waiting" or "sent" or "failed"]``, about a call that waits for a Dask future;
 - ``["saved", 0, ...]``, by its checkpoint policy; the payload of a large one is ``[file, size, checksum]``;
 - ``["segment", id, payload]`` for each new segment, and ``["manifest", ids]``, which applies to the next checkpoints;
 - ``["ended", reason]``, when its root supervisor exits on its own;
@@ -519,7 +521,8 @@ class Host:
         if config.get("traced_for") and not config["traced"]:
             trace_for(kernel, config["traced_for"])
             self._checkpointer.take_values()
-        self._halting = Halting(kernel, self.write)
+        self._halting = Halting(kernel, self._gateway, self.write)
+        self._checkpointer.before_final = functools.partial(self._gateway.report_unfinished, kernel)
         self._answers.after_handlers = self._checkpointer.save_if_due
         self._trees = TreeReports(lambda: self._rt.tree_now, lambda: len(kernel.processes), self.report_tree)
         kernel.on_change = self._trees.schedule

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import itertools
 import socket
+from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, replace
 from typing import Any, Protocol
@@ -23,6 +24,7 @@ from superlearner.sandbox.instance.inspections import Inspections
 from superlearner.sandbox.instance.output import Output
 from superlearner.sandbox.instance.request_queue import RequestQueue
 from superlearner.sandbox.instance.services import NodeServices, OutgoingMessages
+from superlearner.sandbox.instance.tentative_messages import TentativeMessages
 from superlearner.sandbox.instance.watchdog import Watchdog
 from superlearner.sandbox.protocol.frames import FrameError, FrameStream, pack
 from superlearner.sandbox.protocol.statuses import REFUSED, not_serializable
@@ -118,6 +120,13 @@ class HostConnection:
         #: Sends the host's messages to other sandboxes; None until the first one.
         self.outgoing: OutgoingMessages | None = None
         self._serving = False
+        self._epoch = 0
+        #: None except on a migration's target, until the commit.
+        self._tentative: TentativeMessages | None = None
+        #: The number of its calls that wait for their arguments, by receiver.
+        self._deferred: Counter[str] = Counter()
+        #: Those that have ended inside the host after its final checkpoint, which the gate does not see.
+        self._lost_while_sealed: Counter[str] = Counter()
         #: None except during a planned stop.
         self._gate: HostGate | None = None
         self._orders = itertools.count(1)
@@ -137,7 +146,7 @@ class HostConnection:
         #: Reports that a method is delaying a checkpoint, unless one arrives first; and whether it has fired.
         self._delay_timer: asyncio.TimerHandle | None = None
         self._delayed = False
-        self._stop_hook_pending = False
+        self.stop_hook_pending = False
         #: Counts from the last pong: handled messages, queued messages, and processes (None before the first).
         self.handled = 0
         self.mailbox = 0
@@ -164,6 +173,9 @@ class HostConnection:
         else:
             process = await fork_server.host_unless(stopping)
         connection = cls(spec, process, services, requests, owner)
+        connection._epoch = config["epoch"]
+        if config["tentative"]:
+            connection._tentative = TentativeMessages(connection._send_message)
         try:
             manifest = b"".join(segments)
             connection._segments = dict(segments)
@@ -259,6 +271,29 @@ class HostConnection:
             self.outgoing.set_urgent(not self._serving)  # a stopping sandbox may be waiting for this start
         return self.outgoing
 
+    def _send_message(self, message: list[Any]) -> None:
+        if self._gate is None:
+            (self.outgoing or self._open_outgoing()).take(message)
+        else:
+            self._gate.send(message)
+
+    def _note_deferred(self, receiver: str, status: str) -> None:
+        is_sealed = self._gate is not None and self._gate.sealed
+        if status == "waiting":
+            self._deferred[receiver] += 1
+        elif is_sealed and (status == "failed" or receiver == self._spec.id):
+            self._deferred[receiver] -= 1
+            self._lost_while_sealed[receiver] += 1
+        else:
+            self._deferred -= Counter([receiver])
+
+    def confirm_owner(self) -> None:
+        """Tell the host that its instance owns the sandbox, and send the messages that have waited for that."""
+        self.write(["own"])
+        if self._tentative is not None:
+            self._tentative.release()
+            self._tentative = None
+
     def set_serving(self) -> None:
         """Record that the host gets requests."""
         self._serving = True
@@ -279,6 +314,7 @@ class HostConnection:
         if self._gate is not None:
             self._gate.resume()
             self._gate = None
+        self._lost_while_sealed.clear()
         later = self._after_final
         self._after_final = None
         self._has_final = False
@@ -293,7 +329,7 @@ class HostConnection:
         if not self.ended.done():
             self._cause = f"killed: it did not stop within {timeout:g} s"
         await self.kill()
-        if planned and self._stop_hook_pending:
+        if planned and self.stop_hook_pending:
             advice = "It raised, or it or a running method took too long; shutdown= sets the time limit."
             self._owner.record("state_lost", "it stopped before __actor_stop__ had finished", advice=advice)
         return await self.ended
@@ -332,8 +368,7 @@ class HostConnection:
             if not saved.done():
                 saved.set_exception(CheckpointFailed(None, "the sandbox died while it was being saved"))
         if self._gate is not None:
-            self._gate.close()
-            self._open_outgoing().hand_over()
+            self._hand_over(self._gate)
         elif self.outgoing is not None:
             self.outgoing.close()
         if hasattr(self, "stream"):
@@ -341,6 +376,18 @@ class HostConnection:
         if self._output is not None:
             self._output.close()
         return self._reason(status)
+
+    def _hand_over(self, gate: HostGate) -> None:
+        """Leave the messages of a planned stop to the node, except those that the final checkpoint has not sent."""
+        gate.close()
+        gate.count_unsent(self._deferred + self._lost_while_sealed)
+        if self._has_final and (repeated := gate.recall_unfinished()):
+            self._owner.record(
+                "state_lost",
+                f"it stopped during a call, whose retry may repeat {repeated} of its messages to other sandboxes",
+                advice="Check the receivers for duplicates. Calls with a request_id take effect only once.",
+            )
+        self._open_outgoing().hand_over(self._epoch)
 
     def _reason(self, status: ExitStatus) -> Any:
         if self._cause is not None:
@@ -367,10 +414,10 @@ class HostConnection:
             return
         match frame:
             case ["out", *message]:
-                if self._gate is None:
-                    (self.outgoing or self._open_outgoing()).take(message)
+                if self._tentative is None:
+                    self._send_message(message)
                 else:
-                    self._gate.send(message)
+                    self._tentative.take(message, is_starting=not self._ready.done())
             case ["events", events, tree]:
                 self._owner.on_events(events, tree)
             case ["pong", mark, handled, mailbox, processes, delay, *queue]:
@@ -416,12 +463,16 @@ class HostConnection:
                 self._delay_timer = self._loop.call_later(seconds, self._report_delay)
             case ["unhandled", number, count] if number in self._saves:
                 self._unhandled[number] = count
+            case ["unfinished", count, calls] if self._gate is not None and not self._has_final:
+                self._gate.unfinished = count, calls
+            case ["deferred", receiver, status]:
+                self._note_deferred(receiver, status)
             case ["halted", order] if self._gate is not None:
                 self._gate.on_halted(order)
             case ["hook_out", *message]:
                 self._open_outgoing().take(message)
             case ["stop_hook", pending]:
-                self._stop_hook_pending = pending
+                self.stop_hook_pending = pending
             case ["inspected", number, status, payload] if self.inspections is not None:
                 self.inspections.on_response(number, status, payload)
             case ["ready", converted, dropped, *values]:

@@ -55,6 +55,8 @@ class HostGate:
         self._held: list[list[Any]] = []
         self._held_bytes = 0
         self._overflow: Counter[str] = Counter()
+        #: Of the handlers that a retry will run again: how many messages they have sent, and their open calls.
+        self.unfinished: tuple[int, list[int]] = 0, []
         self._next_press = self._loop.call_later(_PRESS_INTERVAL, self._press)
         outgoing.set_urgent(True)
         write(["stopping"])
@@ -121,6 +123,16 @@ class HostGate:
         self._held = []
         self._held_bytes = 0
         return held
+
+    def recall_unfinished(self) -> int:
+        """Cancel the calls that a retry will make again; return how many messages it may repeat nevertheless."""
+        sent, calls = self.unfinished
+        held = {number for verb, number, *_ in self._held if verb in _CALLS}
+        return sent - sum(self._outgoing.recall(number) or number in held for number in calls)
+
+    def count_unsent(self, counts: Counter[str]) -> None:
+        """Count messages that never left the host, by receiver."""
+        self._overflow += counts
 
     def take_unsent(self, *, withdraw: bool) -> Counter[str]:
         """Execute `TakeUnsent`."""

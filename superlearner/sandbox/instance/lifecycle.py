@@ -110,6 +110,11 @@ class Instance:
         """``starting running restarting migrating stopping stopped failed``."""
         return self._state.status
 
+    @property
+    def has_stop_hook(self) -> bool:
+        """Whether its actor has an ``__actor_stop__`` that has yet to run."""
+        return self._host is not None and self._host.stop_hook_pending
+
     # -- Operations
 
     async def start(self) -> dict[str, Any]:
@@ -377,6 +382,7 @@ class Instance:
             "request_ids": [setting.get(f"request-ids.{key}") for key in ("limit", "age", "reply-bytes")],
             "limit": setting.get("message-limit"),
             "class_mismatch": setting.get("class-mismatch"),
+            "tentative": self._checkpoints.tentative,
             "dirty": dirty,
             "strict": strict,
             "timer_deaths": self._requests.timer_deaths,
@@ -411,7 +417,7 @@ class Instance:
         started = await host.started(self.spec.start_timeout)
         self._send_trace()  # a host ignores requests during its start
         if not self._checkpoints.tentative:
-            host.write(["own"])
+            host.confirm_owner()
         if version is None:
             return started
         if started.values:
@@ -425,7 +431,7 @@ class Instance:
     def _confirm_owner(self) -> None:
         """Notify the host on a migration's target that the migration is committed."""
         if self._checkpoints.tentative and self._host is not None:
-            self._host.write(["own"])
+            self._host.confirm_owner()
 
     def ping(self) -> None:
         """Ping the host."""

@@ -40,7 +40,10 @@ class OutgoingMessages(Protocol):
     def has_arrived(self, *, answered: bool = False) -> bool:
         """Return whether all messages of an urgent host have arrived; `answered`: and none may need a retry."""
 
-    def hand_over(self) -> None:
+    def recall(self, number: int) -> bool:
+        """Cancel a call; return whether it has certainly had no effect."""
+
+    def hand_over(self, epoch: int) -> None:
         """Close after a planned stop. Calls are still delivered, before the messages of a successor on this node."""
 
     def withdraw(self) -> Counter[str]:

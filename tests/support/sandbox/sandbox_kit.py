@@ -154,7 +154,8 @@ class Ways:
     def close(self) -> None:
         self.closed = True
 
-    hand_over = close
+    def hand_over(self, epoch: int) -> None:
+        self.close()
 
 
 def first_attempt(target: Any) -> Envelope:
