@@ -31,6 +31,8 @@ DATACLASS_FIELDS = "__dataclass_fields__"
 DATACLASS_PREFIX = "__dataclass_"
 #: The attribute of an abstract base class that holds its registry and caches.
 ABC_STATE = "_abc_impl"
+#: In early releases of Python 3.13, the weak cache of a `functools.singledispatchmethod`; None turns it off.
+DISPATCH_CACHE = "_method_cache"
 #: The interpreter from which this virtual environment was made.
 BASE_EXECUTABLE: str = getattr(sys, "_base_executable", sys.executable)
 #: The file name of the frames between an import and a finder.

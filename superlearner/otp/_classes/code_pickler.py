@@ -18,6 +18,7 @@ from typing import Any, ClassVar, NamedTuple, TypeVar
 
 import cloudpickle
 
+from superlearner._util.cpython_compat.stdlib import DISPATCH_CACHE
 from superlearner._util.moved_modules import pickled_as_released
 from superlearner.otp._classes import copied_modules, lazy_annotations, variables
 from superlearner.otp._classes.class_state import Update
@@ -65,6 +66,13 @@ def _reduce_partial_method(method: functools.partialmethod[Any]) -> Any:
     return object.__new__, (type(method),), vars(method)
 
 
+def _reduce_dispatch_method(method: functools.singledispatchmethod[Any]) -> Any:
+    """Leave out its cache, which cannot be pickled."""
+    if DISPATCH_CACHE not in vars(method):
+        return method.__reduce_ex__(2)
+    return object.__new__, (type(method),), vars(method) | {DISPATCH_CACHE: None}
+
+
 def _reduce_code(code: CodeType) -> Any:
     """Keep the file name, for tracebacks; cloudpickle leaves it out."""
     for version in (2, marshal.version):  # later versions depend on reference counts, but have slices
@@ -87,6 +95,7 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
         {CACHED: _reduce_cache, functools.cached_property: _reduce_cached_property, CodeType: _reduce_code},
         {ModuleType: copied_modules.reduce_module, TypeVar: copied_modules.reduce_type_variable},
         {functools.partialmethod: _reduce_partial_method} if sys.version_info >= (3, 14) else {},
+        {functools.singledispatchmethod: _reduce_dispatch_method},
         lazy_annotations.REDUCERS,
         *cloudpickle.Pickler.dispatch_table.maps,
     )
