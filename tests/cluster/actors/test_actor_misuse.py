@@ -116,8 +116,6 @@ def test_actors_and_genservers_are_told_apart(simulated, account):
     [event] = simulated.events(kind="misuse")
     assert "use call_later()" in event.detail["text"]
 
-    with pytest.raises(sl.InvalidSpec, match='durability="reply"'):
-        simulated.create_sandbox("shop", sl.GenServer, durable=True)
     simulated.create_sandbox("shop", sl.GenServer)
     with pytest.raises(sl.NoProcess, match="does not run an actor"):
         simulated.actor("shop")

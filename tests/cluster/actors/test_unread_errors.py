@@ -106,7 +106,8 @@ print("done")
 def test_a_script_finds_exceptions_and_output_in_the_documented_logs(kind):
     done = subprocess.run([sys.executable, "-c", SCRIPT, kind], capture_output=True, text=True, check=False)
     assert done.stdout == "done\n", done.stderr
-    assert done.stderr.count("never retrieved") == 2
+    unread = [line.split()[0] for line in done.stderr.splitlines() if "never retrieved" in line]
+    assert sorted(unread) == ["[source]"] * (kind == "real") + ["superlearner:"] * 2
     assert "KeyError: 'id'" in done.stderr
     assert "TypeError" in done.stderr  # at the exit
-    assert "[sink]" not in done.stderr
+    assert ("[sink] adding" in done.stderr) == (kind == "real")
