@@ -348,4 +348,6 @@ def test_a_local_manager_warns_if_its_last_checkpoint_cannot_be_written(tmp_path
     with sl.LocalSandboxManager(state_dir=tmp_path) as manager:
         manager.create_sandbox("shop", Relay)
         monkeypatch.setattr(CheckpointFiles, "put", disk_full)
-    assert re.search(r"'shop' failed.*Later changes, and queued casts and sends, are lost", caplog.text)
+    assert re.search(
+        r"'shop' was not saved when it was closed.*without any queued casts and sends", caplog.text
+    )
