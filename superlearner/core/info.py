@@ -17,6 +17,8 @@ NodeStatus = Literal["joining", "up", "suspected", "draining", "down"]
 Health = Literal["healthy", "warning", "critical"]
 #: What happens without a majority of the known nodes: see `superlearner.core.control.records.ControlPolicy`.
 Partition = Literal["quorum", "availability"]
+#: The registered name of every actor's process; the sandbox has the actor's name.
+ACTOR_PROCESS = "actor"
 
 
 class ChildInfo(NamedTuple):

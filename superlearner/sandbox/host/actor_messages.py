@@ -7,13 +7,13 @@ from typing import Any, Literal
 
 from superlearner._util.immutable import immutable
 from superlearner._util.moved_modules import pickled_in
+from superlearner.core.info import ACTOR_PROCESS
 from superlearner.otp.lowlevel import (
     Conflict,
 )
 from superlearner.sandbox.pickling.parcel import Payload
 
-#: The registered name of every actor's process; the sandbox has the actor's name.
-PROCESS = "actor"
+PROCESS = ACTOR_PROCESS
 
 
 @pickled_in("sandbox.host.actor")

@@ -16,11 +16,10 @@ from typing import Any
 
 from superlearner.core.health.alerts import Alert, by_cause
 from superlearner.core.history import Event
-from superlearner.core.info import NodeInfo, ProcessInfo, SandboxInfo
+from superlearner.core.info import ACTOR_PROCESS, NodeInfo, ProcessInfo, SandboxInfo
 from superlearner.core.link_faults import SCHEDULER, cut_off, frozen
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.trees import Tree
-from superlearner.sandbox.host.actor_messages import PROCESS as ACTOR_PROCESS
 from superlearner.views.stage import captions
 from superlearner.views.stage.checkpoints import replicas, restore
 from superlearner.views.stage.network import cut_links, faulty_links, sides
