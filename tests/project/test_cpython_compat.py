@@ -5,6 +5,7 @@ import abc
 import ast
 import asyncio
 import dataclasses
+import functools
 import importlib
 import inspect
 import pickle
@@ -433,9 +434,15 @@ def test_each_wrapper_is_tested(module):
     assert set(wrappers) <= set(tested)
 
 
-def test_referents_reach_an_instances_dict_and_each_attribute_once():
+def test_a_dispatch_method_has_no_state_besides_its_cache():
+    attributes = vars(functools.singledispatchmethod(abs))
+    assert attributes.keys() - {stdlib.DISPATCH_CACHE} == {"dispatcher", "func"}
+
+
+@pytest.mark.parametrize("referents", [stdlib.referents, stdlib.referents_with_dict])
+def test_referents_reach_an_instances_dict_and_each_attribute_once(referents):
     row = type("Row", (), {})()
     row.tags = []
     attributes = vars(row)
-    found = list(map(id, stdlib.referents(row) + stdlib.referents(attributes)))
+    found = list(map(id, referents(row) + referents(attributes)))
     assert found.count(id(attributes)) == found.count(id(row.tags)) == 1

@@ -132,23 +132,16 @@ def factory_placeholder() -> object:
     return dataclasses._HAS_DEFAULT_FACTORY  # type: ignore[attr-defined]
 
 
-#: The flag of a class whose instances store their attributes inline, from Python 3.13 on.
-_INLINE_VALUES = 1 << 2
-
-
-def _hides_dicts() -> bool:
-    """Return whether the garbage collector skips an instance's ``__dict__``, as in early releases of Python 3.13."""
-    instance = type("Probe", (), {})()
-    attributes = vars(instance)
-    return all(one is not attributes for one in gc.get_referents(instance))
-
-
-def _referents_with_dict(obj: Any) -> list[Any]:
-    if not type(obj).__flags__ & _INLINE_VALUES:
+def referents_with_dict(obj: Any) -> list[Any]:
+    """Add an instance's ``__dict__``, which the garbage collector skips in early releases of Python 3.13."""
+    inline_values = 1 << 2  # Py_TPFLAGS_INLINE_VALUES
+    if not type(obj).__flags__ & inline_values:
         return gc.get_referents(obj)
     attributes = object.__getattribute__(obj, "__dict__")
     return [attributes, *(one for one in gc.get_referents(obj) if one is not attributes)]
 
 
 #: `gc.get_referents` for one object, including its ``__dict__`` if anything else could refer to that.
-referents: Callable[[Any], list[Any]] = _referents_with_dict if _hides_dicts() else gc.get_referents
+referents: Callable[[Any], list[Any]] = (
+    referents_with_dict if sys.version_info[:2] == (3, 13) else gc.get_referents
+)

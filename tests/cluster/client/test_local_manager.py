@@ -350,6 +350,7 @@ class TestStateDirectory:
                 manager.create_sandbox("shop", shop(), group="site").call("counter", "increment")
                 assert "Sandbox shop would not be fully restored" in firing().reason
                 assert {alert.rule for alert in manager.alerts("firing")} >= {"unsaved_state"}
+            assert manager.sandbox("shop").info().status == "running"
         with sl.LocalSandboxManager(tmp_path) as manager:
             assert manager.call("shop/counter", "value", timeout=10) == 1
             assert manager.group("site").members == ("shop",)
