@@ -230,7 +230,7 @@ def test_sampled_data_persists_across_events():
         picture.faults = (FaultRecord("pause_node-1", "pause_node", {"node": "beta"}, at=1.0),)
         injected = picture.attach_rows([Event("fault_injected", 100)])[-1].rows
         picture.faults = ()
-        measured = picture.measure("alpha", {"at": 2.0})
+        measured = picture.measure("alpha", {"at": 2.0, "sandboxes": {}})
         joined = picture.attach_rows([Event("node_joined", 101, node="beta")])[-1].rows
         return [len(injected.faults), measured.faults, joined.faults]
 
@@ -243,7 +243,7 @@ def test_event_overrides_sampled_data():
         plane.create("shop")
         publisher = plane.snapshots
         publisher.set_store_expired(expired=True)
-        measured = publisher.measure("alpha", {"at": 2.0})
+        measured = publisher.measure("alpha", {"at": 2.0, "sandboxes": {}})
         publisher.set_store_expired(expired=False)
         recorded = publisher.attach_rows([Event("alert_resolved", 100)])[-1].rows
         return [rows.sandboxes["shop"].status for rows in (measured, recorded)]
