@@ -42,9 +42,9 @@ class BlockRecording(Recording):
         with ExitStack() as on_error:
             on_error.callback(super().__exit__)
             self._requests = TraceRequests(session)
-            self._cleanup.callback(self._stop_tracing, session.loop, self._requests)
+            self._undo_on_exit.callback(self._stop_tracing, session.loop, self._requests)
             call_reports.creation_listeners[self._creating] = session.transport
-            self._cleanup.callback(call_reports.creation_listeners.pop, self._creating)
+            self._undo_on_exit.callback(call_reports.creation_listeners.pop, self._creating)
             if not session.output.is_quiet:  # a check or a sweep runs the block many times
                 self._live = LiveReplay(self, self._storyboard())
             on_error.pop_all()

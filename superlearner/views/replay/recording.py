@@ -56,7 +56,7 @@ class Recording:
                 "Recording needs a blocking cluster, such as superlearner.connect(); nothing is recorded."
             )
         self._cluster = cluster
-        self._cleanup = ExitStack()
+        self._undo_on_exit = ExitStack()
         self._reloading: asyncio.Task[None] | None = None
         #: Whether the cluster consists of real processes.
         self.real: bool = getattr(cluster, "real", True)
@@ -85,11 +85,11 @@ class Recording:
             cleanup.callback(call_reports.listeners.pop, self._add_own_message)
             cleanup.enter_context(SessionCalls.of(session).reporting())
             self.first = cluster.snapshot()  # from now on, events carry the rows that they change
-            self._cleanup = cleanup.pop_all()
+            self._undo_on_exit = cleanup.pop_all()
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._cleanup.close()
+        self._undo_on_exit.close()
         self._cluster = self._reloading = self.on_change = None
 
     def replay(self, title: str = "") -> ReplayWidget:
