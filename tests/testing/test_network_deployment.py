@@ -181,6 +181,8 @@ def test_a_member_restarts_on_its_own_node_after_a_fault(cluster, fault):
     target = {"kill_process": "beta/beta", "partition": [["beta"], ["alpha", "gamma"]]}.get(fault, "beta")
     with PROBES.deploy(cluster) as live:
         live.call("beta", ("save", 7))
+        cluster.sleep(1)  # a greeting that is still on its way could reach the restarted member
+        assert sorted(live.call("beta", "state")["heard"]) == ["alpha", "gamma"]
         getattr(cluster.chaos, fault)(target)
         if fault == "partition":
             cluster.sleep(5)
