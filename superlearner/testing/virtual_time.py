@@ -5,6 +5,7 @@ from __future__ import annotations
 import heapq
 from collections import deque
 from collections.abc import Callable, Coroutine, Generator
+from contextlib import ExitStack
 from typing import Any
 
 from superlearner.errors import SuperlearnerError
@@ -266,8 +267,9 @@ class SimulatedProcess:
             task.cancel()
         callbacks = self.on_death
         self.on_death = []
-        for callback in callbacks:
-            callback()
+        with ExitStack() as stack:  # all run even if one fails, or else its tasks would never be closed
+            for callback in reversed(callbacks):
+                stack.callback(callback)
 
     def spawn(self, work: Coroutine[Promise, None, Any]) -> Task:
         """Run a coroutine."""
