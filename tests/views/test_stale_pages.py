@@ -34,7 +34,9 @@ def frozen(process):
 
 
 def scheduler():
-    return next(child for child in psutil.Process().children() if "scheduler" in child.cmdline())
+    # Unlike `cmdline`, `as_dict` tolerates a child that has exited.
+    children = psutil.Process().children()
+    return next(child for child in children if "scheduler" in child.as_dict(["cmdline"], ())["cmdline"])
 
 
 @contextmanager
