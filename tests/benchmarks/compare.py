@@ -24,7 +24,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 CASES = [f"{kind} {api}" for kind in ("plain", "durable") for api in ("sandbox.call", "cluster.actor")]
-CASES += ["500 calls in flight", "500 casts", "migration of 1 MB"]
+CASES += ["500 calls in flight", "500 casts", "echo of 32 MB", "migration of 1 MB"]
 #: Seconds of sequential calls in one round.
 ROUND = 0.05
 #: Clusters per version and setup: two clusters of the same code differ by a few percent.
@@ -38,6 +38,9 @@ class Counter:
         self.n += 1
         return self.n
 
+    def echo(self, value):
+        return value
+
 
 class Megabyte(Counter):
     def __init__(self) -> None:
@@ -45,6 +48,8 @@ class Megabyte(Counter):
 
 
 def other_cases(cluster) -> dict[str, Callable[[], object]]:
+    import numpy as np
+
     from superlearner.otp import GenServer, Reply
 
     class Sink(GenServer):
@@ -60,6 +65,8 @@ def other_cases(cluster) -> dict[str, Callable[[], object]]:
     counter = cluster.actor(Counter)
     sink = cluster.create_sandbox("sink", Sink)
     traveller = cluster.actor(Megabyte, name="traveller")
+    mirror = cluster.actor(Counter)
+    array = np.ones(32 * 2**17)
 
     def pipeline():
         for call in [counter.increment() for _ in range(500)]:
@@ -74,7 +81,12 @@ def other_cases(cluster) -> dict[str, Callable[[], object]]:
         cluster.sandbox("traveller").migrate()
         traveller.increment().result()
 
-    return {"500 calls in flight": pipeline, "500 casts": cast, "migration of 1 MB": migrate}
+    return {
+        "500 calls in flight": pipeline,
+        "500 casts": cast,
+        "echo of 32 MB": lambda: mirror.echo(array).result(),
+        "migration of 1 MB": migrate,
+    }
 
 
 def serve(state_dir: str) -> None:
