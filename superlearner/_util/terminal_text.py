@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import re
+import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -27,11 +28,19 @@ class _PrintableFormatter(logging.Formatter):
 
 @contextmanager
 def printable_logs() -> Iterator[None]:
-    """Write out the escape codes in the log records that Python prints when no handler is configured."""
+    r"""Write out the escape codes in warnings, and in the log records that Python prints without a handler.
+
+    >>> with printable_logs():
+    ...     print(warnings.formatwarning("\x1b[2J", UserWarning, "<shop>", 0), end="")
+    <shop>:0: UserWarning: \x1b[2J
+    """
     handler = logging.lastResort or logging.NullHandler()
     previous = handler.formatter
     handler.setFormatter(_PrintableFormatter())
+    format_warning = warnings.formatwarning
+    warnings.formatwarning = lambda *args, **kwargs: printable(format_warning(*args, **kwargs))
     try:
         yield
     finally:
+        warnings.formatwarning = format_warning
         handler.setFormatter(previous)

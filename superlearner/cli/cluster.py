@@ -337,12 +337,13 @@ def status(*, as_json: bool) -> None:
     from superlearner.views.text.faults import faults
     from superlearner.views.text.nodes import nodes as cards
 
+    # First, since the nodes are usually healthy while a sandbox is not.
+    for finding in snapshot.findings():
+        echo(f"▲ {finding.summary} {finding.advice}")
     echo(cards(nodes, real=True, now=now, status=state, faults=snapshot.faults).text())
     if snapshot.faults:
         echo(faults(snapshot.faults, real=True).text())
         echo("`superlearner op heal` reverts all faults.")
-    for finding in snapshot.findings():
-        echo(f"▲ {finding.summary} {finding.advice}")
     if active(snapshot.alerts):
         echo(alerts(snapshot.alerts, snapshot.health, real=True).text())
 
