@@ -110,5 +110,8 @@ class SandboxOutput:
     def show(self, sandbox: str, data: bytes) -> None:
         """Show a piece of any sandbox's output, if it is followed."""
 
+    async def fetch_last_lines(self) -> None:
+        """Wait briefly for what the sandboxes have printed so far."""
+
     async def close(self) -> None:
         """Show the last lines."""

@@ -22,10 +22,9 @@ from superlearner.cluster.wire.output_gaps import lines_in_gap
 
 #: Seconds after which the allowance, which is that of a notebook's cell, is renewed.
 PERIOD = 1.0
-#: Maximum seconds that closing a session, or exiting, waits for the last lines.
-LAST_LINES_TIMEOUT = 1.0
-#: The part of that which may be spent on fetching them, so that a frozen node leaves time to write the others'.
+#: Maximum seconds that closing a session, or exiting, spends on fetching the last lines, and on writing them.
 _FETCH_TIMEOUT = 0.5
+_WRITE_TIMEOUT = 0.5
 #: Seconds between two checks for room.
 _POLL = 0.05
 _RESET = "\x1b[0m"
@@ -110,7 +109,7 @@ class ScriptOutput(SandboxOutput):
             self._start_writer()  # now, since the first line may arrive while the interpreter exits
 
     async def catch_up(self, sandbox: str) -> None:
-        """Fetch a declared sandbox's output, also if it existed before. `close` waits for it, so this need not."""
+        """Fetch a declared sandbox's output, also if it existed before. Closing waits for it, so this need not."""
         if sandbox in self._declared_at:
             self._declared_at[sandbox] = time.monotonic()
         if self.streams is not None:
@@ -141,21 +140,22 @@ class ScriptOutput(SandboxOutput):
                 self._pending.append(text)
             self._changed.notify()
 
-    async def close(self) -> None:
-        """Wait for the last lines, for at most `LAST_LINES_TIMEOUT`."""
-        if _open.pop(self, None) is None:
-            return
-        deadline = time.monotonic() + LAST_LINES_TIMEOUT
+    async def fetch_last_lines(self) -> None:
+        """Wait briefly for what the sandboxes have printed so far."""
         self._is_closing = True
-        try:
+        if self in _open and self.streams is not None:
             with suppress(TimeoutError):
                 async with asyncio.timeout(_FETCH_TIMEOUT):
-                    if self.streams is not None:
-                        await self.streams.flush()
-        finally:
-            with self._changed:
-                self._is_closed = True
-                self._changed.notify()
+                    await self.streams.flush()
+
+    async def close(self) -> None:
+        """Wait briefly until the last lines are written."""
+        if _open.pop(self, None) is None:
+            return
+        deadline = time.monotonic() + _WRITE_TIMEOUT
+        with self._changed:
+            self._is_closed = True
+            self._changed.notify()
         # It polls, since no thread can be started for a join while the interpreter exits.
         while self._writer is not None and self._writer.is_alive() and time.monotonic() < deadline:  # noqa: ASYNC110
             await asyncio.sleep(0.002)
@@ -217,12 +217,17 @@ def _write(text: str) -> None:
 _open: dict[ScriptOutput, tuple[int, asyncio.AbstractEventLoop]] = {}
 
 
+async def _finish(output: ScriptOutput) -> None:
+    await output.fetch_last_lines()
+    await output.close()
+
+
 @atexit.register
 def _show_last_lines() -> None:
     """Close the outputs of open sessions. It is registered before the handler that finishes calls, so it runs later."""
     closing: list[Future[None]] = [
-        asyncio.run_coroutine_threadsafe(output.close(), loop)
+        asyncio.run_coroutine_threadsafe(_finish(output), loop)
         for output, (pid, loop) in _open.copy().items()
         if pid == os.getpid() and loop.is_running()
     ]
-    wait(closing, LAST_LINES_TIMEOUT)
+    wait(closing, _FETCH_TIMEOUT + _WRITE_TIMEOUT)

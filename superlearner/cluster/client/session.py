@@ -260,10 +260,11 @@ class Session:
     async def _disconnect(self) -> None:
         self._closed = True
         try:
-            await self.output.close()  # first, since it needs the transport
+            await self.output.fetch_last_lines()  # first, since it needs the transport
         finally:
             if self._transport is not None:
                 await self._transport.close()
+            await self.output.close()  # last, since closing a local manager's transport runs the stop hooks
         if self._stop is not None and isinstance(self._connection_info, ConnectionInfo):
             await asyncio.to_thread(self._stop, self._connection_info)
 

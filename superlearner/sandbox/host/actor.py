@@ -11,6 +11,7 @@ import asyncio
 import contextvars
 import functools
 import inspect
+import logging
 import os
 import sys
 import threading
@@ -88,6 +89,7 @@ __all__ = [
     "stepped",
     "with_class",
 ]
+logger = logging.getLogger(__name__)
 
 #: The label of the sandboxes of actors that are destroyed with their proxy.
 UNNAMED_ACTOR = "superlearner-unnamed-actor"
@@ -414,6 +416,8 @@ class ActorServer(ClassHost):
             if hasattr(type(state), STOP_HOOK):  # a reload may have removed it
                 await self._run(STOP_HOOK, call_stop_hook, state)
         except Raised as raised:
+            # It has no caller, and the events of a cluster that is closing can no longer be read.
+            logger.warning("%s raised %s", STOP_HOOK, one_line(exit_reason(raised.error)))
             raise raised.error from None
         on_stop_hook(False)
 

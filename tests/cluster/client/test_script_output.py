@@ -122,3 +122,17 @@ talker.say("goodbye")
             assert script.wait(scaled(60)) == 0
         finally:
             script.kill()
+
+
+@pytest.mark.slow
+def test_closing_a_local_manager_shows_the_output_and_the_error_of_a_stop_hook(capfd):
+    class Exporter:
+        def __actor_stop__(self):
+            sys.stdout.write("exporting\n")
+            raise OSError("no disk")
+
+    with sl.LocalSandboxManager() as manager:
+        manager.actor(Exporter, name="exporter")
+    err = capfd.readouterr().err
+    assert "[exporter] exporting\n" in err
+    assert "no disk" in err
