@@ -96,9 +96,12 @@ def _link_to_entries(app: Any, doctree: Any, docname: str) -> None:
         code = link.next_node(nodes.literal)
         if not code:
             continue
-        # In lower case, because an instance, such as `cluster`, stands for its class.
-        name = "." + code.astext().removeprefix("sl.").removesuffix("()").lower()
-        for path in sorted((path for path in entries if f".{path}".lower().endswith(name)), key=len):
+        name = "." + code.astext().removeprefix("sl.").removesuffix("()")
+        # Ignore case, because an instance, such as `cluster`, stands for its class. But prefer an exact match:
+        # `Dashboard` is the class, and `dashboard` the function.
+        candidates = [path for path in entries if f".{path}".lower().endswith(name.lower())]
+        candidates.sort(key=lambda path: (not path.endswith(name), len(path)))
+        for path in candidates:
             source = _source_of(path)
             if source and source.match(link["reftarget"].removeprefix("../")):
                 entry = entries[path]

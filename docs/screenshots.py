@@ -6,7 +6,9 @@ Each picture numbers some parts of a view. The page that shows it explains those
 from __future__ import annotations
 
 import io
+import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 from picture import notebook
@@ -61,6 +63,40 @@ def run(cluster):
 panel = sweep(run, lease=(0.5, 8))
 points = panel.run_all()
 '''
+DETAILS = """
+PRICES = {"apple": 2, "pear": 3}
+
+class Cart:
+    def __init__(self):
+        self.items = []
+        self.total = 0
+
+    def add(self, item, n=1):
+        self.total += n * PRICES[item]
+        self.items.append(item)
+        return self.total
+
+cart = cluster.actor(Cart, name="cart", durable=True)
+cart.add("apple").result()
+cart.add("plum").exception()
+cluster
+"""
+SUBMISSION = """
+from superlearner.otp import Exit, ExitSignal, receive, spawn, trap_exit
+
+def start(spec):
+    return spawn(spec.start, *spec.args, link=True, name=spec.name)
+
+async def one_for_one(parent, children):
+    trap_exit()
+    running = {start(spec): spec for spec in children}
+    while True:
+        match await receive():
+            case ExitSignal(pid, reason) if pid == parent:
+                raise Exit(reason)
+            case ExitSignal(pid) if pid in running:
+                start(running.pop(pid))  # the mistake: the new pid is forgotten
+"""
 PUZZLE = "forgotten_vote"
 RUN_CELL = """async source => {
     const notebook = jupyterapp.shell.currentWidget.content;
@@ -125,7 +161,33 @@ def sweep(page: Page) -> None:
     save("sweep", page.locator(".sl-panel"), ".widget-slider", "button:has-text('Run all')", ".sl-plot")
 
 
-SCENES = (replay, debugger, sweep, dashboard)
+def details(page: Page) -> None:
+    """Select an actor that has raised an exception, and call it."""
+    page.evaluate(RUN_CELL, SETUP + DETAILS)
+    page.get_by_label("Find a sandbox").fill("cart")
+    page.locator(".node-card", has_text="cart").wait_for()
+    page.keyboard.press("Enter")
+    panel = page.get_by_role("region", name="Details")
+    panel.get_by_label("Arguments").fill('"pear", n=2')
+    panel.get_by_label("Arguments").press("Enter")
+    panel.locator(".reply", has_text="→").wait_for()
+    panel.get_by_role("button", name="items").click()
+    page.add_style_tag(content=".sl-dashboard { visibility: hidden } .details { visibility: visible }")
+    save("details", panel, ".exception", "[role=tablist]", ".send")
+
+
+def marking(page: Page) -> None:
+    """Mark a submission with a mistake, and open its feedback page."""
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "sample.py").write_text(SUBMISSION, "utf-8")
+        command = "lessons grade 13 sample.py --points restart=2 --gradebook marks.csv --html feedback"
+        subprocess.run([sys.executable, "-m", "superlearner", *command.split()], cwd=folder, check=True)
+        page.goto(Path(folder, "feedback", "sample.html").as_uri())
+        save("marking", page.locator("body"), "p", "div", ".sl-replay")
+
+
+# The order matters: the scenes share a cluster, and the last one leaves JupyterLab.
+SCENES = (replay, debugger, sweep, dashboard, details, marking)
 
 if __name__ == "__main__":
     FOLDER.mkdir(exist_ok=True)

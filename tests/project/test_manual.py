@@ -354,7 +354,7 @@ def test_a_limit_is_stated_once_and_matches_the_code(phrase: str, manual: str):
 
 
 def test_the_table_of_deadlines_matches_the_code():
-    table = (ROOT / "docs/sandboxes.md").read_text("utf-8").partition("| Deadline for")[2]
+    table = (ROOT / "docs/sandboxes-reference.md").read_text("utf-8").partition("| Deadline for")[2]
     stated = [list(map(float, re.findall(r"([\d.]+) s\b", row))) for row in table.splitlines()[2:7]]
     kinds = MIGRATION, RESTART, SHUTDOWN
     assert stated == [

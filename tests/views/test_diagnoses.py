@@ -1,6 +1,6 @@
 """Seven problems among 60 sandboxes are each found within five clicks, on a laptop's screen.
 
-It saves screenshots in the folder named by SUPERLEARNER_SCREENSHOTS; ``served-sent.png`` is docs/details.png.
+It saves screenshots in the folder named by SUPERLEARNER_SCREENSHOTS.
 """
 
 from __future__ import annotations

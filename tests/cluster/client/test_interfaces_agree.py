@@ -65,7 +65,7 @@ def test_a_sandbox_of_another_cluster_does_not_stand_for_its_namesake(target):
 
 
 def test_every_option_whose_documented_default_is_none_accepts_it(cluster):
-    manual = (ROOT / "docs/sandboxes.md").read_text("utf-8")
+    manual = (ROOT / "docs/sandboxes-reference.md").read_text("utf-8")
     tables = "".join(re.findall(r"\| Option of `create_sandbox`.*?\n\n", manual, re.DOTALL))
     options = dict.fromkeys(re.findall(r"^\| `(\w+)` \| `?None`? \|", tables, re.MULTILINE))
     assert "resources" in options

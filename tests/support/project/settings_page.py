@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -16,7 +15,6 @@ import yaml
 ROOT = Path(__file__).parents[3]
 PAGE = ROOT / "docs" / "settings.md"
 BEGIN, END = "<!-- begin of the generated table -->\n", "<!-- end of the generated table -->\n"
-LONGEST_CELL = 125
 
 
 def rows(schema: dict[str, Any], defaults: Any, prefix: str = "") -> Iterator[tuple[str, str, str]]:
@@ -31,19 +29,14 @@ def rows(schema: dict[str, Any], defaults: Any, prefix: str = "") -> Iterator[tu
 
 
 def table() -> str:
-    """Return a table of all settings, and a paragraph for each whose description is too long for it."""
+    """Return a table of all settings."""
     package = ROOT / "superlearner"
     schema = yaml.safe_load((package / "setting" / "superlearner-schema.yaml").read_text(encoding="utf-8"))
     defaults = yaml.safe_load((package / "setting" / "superlearner.yaml").read_text(encoding="utf-8"))
     lines = ["| Setting | Default | Meaning |", "|---|---|---|"]
-    details = []
     for setting, default, meaning in rows(schema["properties"]["superlearner"], defaults["superlearner"]):
-        summary = meaning
-        if len(meaning) > LONGEST_CELL:
-            summary = re.split(r"[.;] ", meaning)[0] + " ([details](#details))."
-            details += ["", f"**`{setting}`**: {meaning}"]
-        lines.append(f"| `{setting}` | `{default}` | {summary} |")
-    return "\n".join([*lines, "", "## Details", *details]) + "\n"
+        lines.append(f"| `{setting}` | `{default}` | {meaning} |")
+    return "\n".join(lines) + "\n"
 
 
 def page(text: str) -> str:
