@@ -172,7 +172,9 @@ def details(page: Page) -> None:
     panel.get_by_label("Arguments").press("Enter")
     panel.locator(".reply", has_text="→").wait_for()
     panel.get_by_role("button", name="items").click()
-    page.add_style_tag(content=".sl-dashboard { visibility: hidden } .details { visibility: visible }")
+    # As tall as on a laptop, and with a blank margin for the numbers.
+    style = f"height: 480px; min-height: 0; position: relative; z-index: 99; box-shadow: -{MARGIN}px 0 white"
+    panel.evaluate("(panel, style) => { panel.style.cssText = style }", style)
     save("details", panel, ".exception", "[role=tablist]", ".send")
 
 
@@ -183,7 +185,8 @@ def marking(page: Page) -> None:
         command = "lessons grade 13 sample.py --points restart=2 --gradebook marks.csv --html feedback"
         subprocess.run([sys.executable, "-m", "superlearner", *command.split()], cwd=folder, check=True)
         page.goto(Path(folder, "feedback", "sample.html").as_uri())
-        save("marking", page.locator("body"), "p", "div", ".sl-replay")
+        page.add_style_tag(content="body { max-width: 60em }")  # leaves a margin for the numbers
+        save("marking", page.locator("body"), "p:has-text('points')", ".sl-verdict", "iframe")
 
 
 # The order matters: the scenes share a cluster, and the last one leaves JupyterLab.
