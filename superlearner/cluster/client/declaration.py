@@ -20,11 +20,12 @@ from superlearner.errors import (
     NoPlacement,
     NoSandbox,
     SandboxExists,
+    SandboxFailed,
     SuperlearnerError,
     no_such_node,
 )
 from superlearner.otp.lowlevel import StoredCode
-from superlearner.sandbox.host.actor import setup_of, with_class
+from superlearner.sandbox.host.actor import ActorClass, setup_of, with_class
 from superlearner.sandbox.pickling import imported_code, payload
 from superlearner.sandbox.pickling.by_value import objects_in
 
@@ -106,14 +107,11 @@ class Declaration:
             name: amount - reserved.get(name, 0) for name, amount in (spec.worker_resources or {}).items()
         }
         memory = (spec.resources.memory_bytes or 0) - (old.resources.memory_bytes or 0)
-        # The old sandbox may be all that violates the other rules.
         relaxed = replace(
             spec,
             application=b"",
             resources=Resources(memory=memory if memory > 0 else None, cpu=0),
             worker_resources={name: amount for name, amount in excess.items() if amount > 0},
-            labels={},
-            anti_affinity={},
         )
         rows = await ask("explain", spec=relaxed)
         is_explained = spec.node in {"auto", *(row.node for row in rows)}  # not a dual manager's local node
@@ -139,7 +137,12 @@ class Declaration:
         old = _loaded(stored)
         self._check_reloadable(stored, old)
         found = self._compare(stored, old)
-        yield from self._compare_running(stored, found, _RELOAD_TIMEOUT)
+        try:
+            yield from self._compare_running(stored, found, _RELOAD_TIMEOUT)
+        except SandboxFailed:
+            yield self._restart_failed()
+            self._warn("had failed, and was restarted to reload it.")
+            yield from self._compare_running(stored, found, _RELOAD_TIMEOUT)
         actor = setup_of(self.application)
         if found.code.edited or old is None:
             # An actor keeps its stored arguments, and the id of its process even if the class was renamed.
@@ -159,6 +162,16 @@ class Declaration:
                 found.arguments.clear()
         self._warn_of_ignored(found)
 
+    async def _restart_failed(self) -> None:
+        """Start a failed sandbox with its stored code, since only a running one can be reloaded."""
+        try:
+            await self.session.transport.ask("restart", sandbox=self.spec.id)
+        except SuperlearnerError as error:
+            error.add_note(
+                f"Nothing was reloaded: {self.spec.id!r} has failed, and its stored code does not start. {_REPLACE}"
+            )
+            raise
+
     def _check_reloadable(self, stored: SandboxSpec, old: Any) -> None:
         pairs = [(_durability(stored), _durability(self.spec))]
         if old is not None:
@@ -169,6 +182,8 @@ class Declaration:
                     f"{stored.id!r} is {existing}, but is now declared as {declared}, which a reload cannot change; "
                     f"nothing was changed. Declare it as before to keep its state. {_REPLACE}"
                 )
+        if (before := setup_of(old)) and (after := setup_of(self.application)):
+            _check_successor(stored.id, before.factory, after.factory)
 
     def _compare(self, stored: SandboxSpec, old: Any) -> Differences:
         found = Differences(self.passed)
@@ -231,6 +246,18 @@ def _loaded(spec: SandboxSpec) -> Any:
         return payload.loads(spec.application, "the application")
     except Exception:
         return None
+
+
+def _check_successor(id: str, old: Any, new: Any) -> None:
+    """Refuse a class that has neither the name nor the methods of the stored one: it may be another actor."""
+    if not (isinstance(old, type) and isinstance(new, type)) or old.__name__ == new.__name__:
+        return
+    if missing := set(ActorClass.of(old).methods) - set(ActorClass.of(new).methods):
+        raise InvalidSpec(
+            f"{id!r} is an actor of class {old.__name__}, but is now declared as {new.__name__}, which has no method "
+            f"{min(missing)}(); nothing was changed. For a separate actor, choose another name. To give the state to "
+            f"the new class, call cluster.sandbox({id!r}).reload({new.__name__}) once. {_REPLACE}"
+        )
 
 
 def _durability(spec: SandboxSpec) -> str:

@@ -7,6 +7,7 @@ from functools import partial
 import pytest
 
 import superlearner as sl
+from superlearner.errors import NoPlacement
 from superlearner.testing import VirtualCluster
 
 SOURCE = """
@@ -109,6 +110,17 @@ def test_replace_keeps_the_state_if_the_spec_is_invalid(cluster, cell, mistake):
     assert bank.total == 5
 
 
+@pytest.mark.parametrize("option", ["labels", "anti_affinity"])
+def test_replace_checks_anti_affinity_first_but_not_against_its_predecessor(cluster, cell, option):
+    job = {"job": "pay"}
+    declare = partial(cluster.actor, cell().Bank, 5, if_exists="replace")
+    for name, node in [("other", "alpha"), ("bank", "beta"), ("bank", "beta")]:
+        bank = declare(name=name, node=node, labels=job, anti_affinity=job)
+    with pytest.raises(NoPlacement, match="other"):
+        declare(name="bank", node="alpha", **{option: job})
+    assert bank.total == 5
+
+
 def test_a_failed_start_says_that_the_old_state_is_gone(cluster, cell):
     cluster.actor(cell().Bank, name="bank")
     with pytest.raises(TypeError, match="old state is gone"):
@@ -156,6 +168,41 @@ def test_reload_refuses_another_durability_or_kind(cluster, cell, durable):
     with pytest.raises(sl.InvalidSpec, match="is an actor"):
         cluster.create_sandbox("bank", cell().Server, durable=durable, if_exists="reload")
     assert bank.add(1).result() == 1
+
+
+def test_reload_accepts_a_renamed_class_but_not_an_unrelated_one(cluster, cell):
+    declare = partial(cluster.actor, name="bank", if_exists="reload")
+    declare(cell().Bank).add(5).result()
+    bank = declare(cell("Bank", "Savings").Savings)
+    unrelated = cell("def add", "def push", SOURCE.replace("Bank", "Stack")).Stack
+    with pytest.raises(sl.InvalidSpec, match=r"no method add\(\); nothing was changed.*reload\(Stack\)"):
+        declare(unrelated)
+    assert bank.add(1).result() == 6
+    cluster.sandbox("bank").reload(unrelated)
+    assert declare(unrelated).push(1).result() == 7
+
+
+def fail(cluster, id):
+    while cluster.sandbox(id).info().status != "failed":
+        cluster.chaos.kill_sandbox(id)
+        cluster.sleep(3)
+
+
+def test_reload_repairs_a_failed_actor_and_keeps_its_state(cluster, cell, caplog):
+    declare = partial(cluster.actor, name="bank", durable=True, max_restarts=0, if_exists="reload")
+    declare(cell().Bank).add(5).result()
+    fail(cluster, "bank")
+    assert declare(cell(*EDITS["Bank"]).Bank).add(1).result() == 7
+    assert "had failed, and was restarted" in caplog.text
+
+
+def test_reload_says_what_to_do_if_the_stored_code_does_not_start(cluster, cell):
+    declare = partial(cluster.actor, name="bank", durable=True, max_restarts=0, if_exists="reload")
+    declare(cell("unused = 0", "def __setstate__(self, state): 1 / 0").Bank).add(5).result()
+    fail(cluster, "bank")
+    with pytest.raises(sl.SuperlearnerError, match=r'Nothing was reloaded.*"replace"'):
+        declare(cell().Bank)
+    assert cluster.sandbox("bank").checkpoints()
 
 
 def test_reload_says_that_an_edited_constructor_did_not_run(cluster, cell, caplog):
