@@ -203,12 +203,6 @@ def safe_repr(value: Any, how: Callable[[Any], str] = repr) -> str:
         return f"<{type(value).__name__}, whose {how.__name__} failed>"
 
 
-def short_repr(value: Any, limit: int = 80) -> str:
-    """Return `safe_repr`, cut to `limit` characters."""
-    text = safe_repr(value)
-    return text if len(text) <= limit else text[: limit - 3] + "..."
-
-
 def add_explainer(add: Callable[[BaseException], None]) -> None:
     """Register a function that adds details to each exception that crashes a process, before it is reported."""
     _explainers.append(add)

@@ -13,6 +13,7 @@ from typing import Any, Literal
 
 from superlearner._util.clocks import unix_time
 from superlearner._util.immutable import immutable
+from superlearner._util.value_text import ValueText
 from superlearner.otp._pid import Pid
 from superlearner.otp._processes.class_host import ClassHost
 from superlearner.otp._processes.excerpts import public_repr
@@ -28,13 +29,13 @@ from superlearner.otp._processes.process import (
     Sender,
     current,
 )
-from superlearner.otp.messages import short_repr
 
 #: Stands for the kind of an entry in the trace of a reply, which passes no mailbox.
 _REPLY = -1
 _FORMS = {CALL: "call", CAST: "cast", INFO: "info", SYSTEM: "system", _REPLY: "reply"}
 #: Characters of a message that a trace keeps.
 _MAX_MESSAGE_LENGTH = 200
+_MESSAGE_TEXT = ValueText(_MAX_MESSAGE_LENGTH, depth=4, items=10)
 
 
 @immutable
@@ -209,7 +210,7 @@ class Tracer:
             payload = payload.request
         elif entry[0] == SYSTEM:
             payload = getattr(payload[0], "__name__", "").strip("_")
-        text = short_repr(payload, _MAX_MESSAGE_LENGTH)
+        text = _MESSAGE_TEXT.of(payload)
         # An actor's reply is a pickle, in which attributes can be read.
         is_pickled = form == "reply" and self._is_actor(pid if kind == "send" else peer)
         public = "…" if is_pickled else public_repr(payload, _MAX_MESSAGE_LENGTH)

@@ -15,6 +15,7 @@ from superlearner._util.value_parts import (
     first_pairs,
     leaf_text,
 )
+from superlearner._util.value_text import cut
 from superlearner.otp.messages import (
     ABSENT,
     Down,
@@ -26,7 +27,6 @@ from superlearner.otp.messages import (
     Stop,
     Timeout,
     one_line,
-    short_repr,
 )
 
 _MAX_DEPTH = 20
@@ -51,7 +51,7 @@ def excerpt(value: Any, length: int, *, attributes: bool) -> Any:
 def public_repr(value: Any, length: int = 80) -> str:
     """Return a short ``repr`` without the attributes of objects, for a text that readers see. This never raises."""
     try:
-        return short_repr(excerpt(value, length, attributes=False), length)
+        return cut(repr(excerpt(value, length, attributes=False)), length)
     except Exception:  # a class may pose as a library's
         return type(value).__name__
 
