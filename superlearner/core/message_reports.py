@@ -54,6 +54,10 @@ class MessageReport(NamedTuple):
     source_name: str = ""
     #: How many logged events precede it, in its batch or in its recording; this breaks ties between timestamps.
     after: int = 0
+    #: What identifies a proxy's call on both sides; other messages have nothing like it.
+    ticket: str = ""
+    #: In a reply: the call has read an actor's attribute, or run a method that is declared read-only.
+    read_only: bool = False
 
 
 def message_text(value: Any) -> str:

@@ -20,7 +20,7 @@ from superlearner.views.stage.playback import Playback
 from tests.support.teaching.judge_solution import LESSONS
 from tests.support.teaching.lesson_kit import cells_of, replay_view
 from tests.support.views import lab
-from tests.support.views.replay_invariant import assert_only_the_running_act
+from tests.support.views.replay_invariant import assert_only_the_running_act, assert_true_in_every_detail
 
 #: For each experiment: a label of its cause, the label at which it rests, and the tickets for seats 1 to 5 if it
 #: has a seat map.
@@ -95,14 +95,18 @@ def cluster(monkeypatch):
         yield cluster
 
 
-def resting_views(number):
+def replays_of(number):
     """Run a lesson up to its last experiment, without its checks and live views."""
     lesson = find_lesson(number, LESSONS)
     cells = [cell for cell in cells_of(lesson, solution=True) if "q.check(" not in cell]
     last = max(place for place, cell in enumerate(cells) if "q.experiment(" in cell)
     source = re.sub(r"live = watch\((.*)\)", r"\1", "\n\n".join(cells[: last + 1]))
     memory = run_source(source, f"<{lesson.name}>")["q"]._context.memory
-    return {about: memory.replays[about].view() for about in memory.seen}
+    return {about: memory.replays[about] for about in memory.seen}
+
+
+def resting_views(number):
+    return {about: replay.view() for about, replay in replays_of(number).items()}
 
 
 def tickets_at_rest(view):
@@ -114,10 +118,11 @@ def tickets_at_rest(view):
 
 @pytest.mark.parametrize("number", POINTS)
 def test_each_experiment_rests_on_its_answer(cluster, number):
-    views = resting_views(number)
-    assert views.keys() == POINTS[number].keys()
+    replays = replays_of(number)
+    assert replays.keys() == POINTS[number].keys()
     for about, (_, answer, tickets) in POINTS[number].items():
-        view = views[about]
+        assert_true_in_every_detail(replays[about])
+        view = replays[about].view()
         assert_only_the_running_act(view)
         assert answer in view["steps"][view["opened"]]["marks"][-1]["label"], transcript(view)
         assert tickets_at_rest(view)[:5] == tickets, transcript(view)

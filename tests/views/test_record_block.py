@@ -16,6 +16,7 @@ from superlearner.core.snapshot.saved_values import WATCH_SECONDS
 from superlearner.examples.hall import Hall
 from superlearner.testing import VirtualCluster
 from superlearner.views import Recording
+from superlearner.views.replay.calls import join
 from tests.support.browser_kit import MISSING, without
 
 
@@ -32,8 +33,23 @@ class Bank:
     def balance(self):
         return self.total
 
+    @sl.read_only
+    def is_empty(self):
+        return not self.total
+
     async def pay(self, other, amount):
         return await other.deposit(amount)
+
+
+class Notes(sl.GenServer):
+    def init(self):
+        return []
+
+    def handle_cast(self, note, notes):
+        return [*notes, note]
+
+    def handle_call(self, request, sender, notes):
+        return sl.Reply(notes, notes)
 
 
 @pytest.fixture(scope="module")
@@ -88,8 +104,8 @@ def test_the_replay_says_why_a_deposit_is_lost(cluster):
     ("amounts", "ending"),
     [
         ([], "."),
-        ([2], " taken before it last answered deposit(2): any change that this call made is lost."),
-        ([2, 3], " taken before it answered 2 more calls: any changes that they made are lost."),
+        ([2], " taken before it last answered deposit(2): if this call changed its state, that is lost."),
+        ([2, 3], " taken before it answered 2 more calls: if they changed its state, that is lost."),
     ],
 )
 def test_a_restart_names_the_calls_that_its_checkpoint_lacks(either, amounts, ending):
@@ -102,6 +118,60 @@ def test_a_restart_names_the_calls_that_its_checkpoint_lacks(either, amounts, en
         either.chaos.kill_sandbox("bank")
         assert bank.balance().result() == 1
     assert f"from a checkpoint{ending}" in str(run)
+
+
+@pytest.mark.parametrize("options", [{"durable": True}, {"checkpoint": sl.Checkpoint(every=None)}])
+def test_a_restart_loses_no_read(either, options):
+    with either.record() as run:
+        bank = new_bank(either, **options)
+        bank.deposit(1).result()
+        either.sandbox("bank").checkpoint()
+        assert bank.total == 1
+        assert not bank.is_empty().result()
+        either.chaos.kill_sandbox("bank")
+        assert bank.balance().result() == 1
+    assert "from a checkpoint." in str(run)
+
+
+def test_a_restart_names_a_lost_cast(cluster):
+    with cluster.record() as run:
+        box = cluster.create_sandbox(
+            "box", sl.child(Notes, name="Notes", recover=True), checkpoint=sl.Checkpoint(every=None)
+        )
+        box.checkpoint()
+        box.cast("Notes", "milk")
+        cluster.sleep(0.1)
+        cluster.chaos.kill_sandbox("box")
+        assert box.call("Notes", "read") == []
+    assert "taken before it last received 'milk'" in str(run)
+
+
+def test_each_delivery_of_a_burst_is_matched_to_its_message(either):
+    with either.record() as run:
+        bank = new_bank(either)
+        box = either.create_sandbox("box", Notes, if_exists="replace")
+        futures = [bank.deposit(1, [*range(10), number]) for number in range(80)]
+        futures[-1].result()
+        with either.chaos.pause_sandbox("box"):
+            for number in range(80):
+                box.cast("Notes", number)
+        box.call("Notes", "read")
+    *calls, _ = join(run.messages, {})
+    assert [call.attempts[0].reply.report.text for call in calls[:80]] == [str(n + 1) for n in range(80)]
+    assert [call.attempts[0].delivery.report.text for call in calls[80:]] == [str(n) for n in range(80)]
+
+
+def test_a_pid_in_a_message_has_the_name_of_its_process(cluster):
+    box = cluster.create_sandbox("box", Notes)
+    with cluster.record() as run:
+        box.cast("Notes", box.process("Notes").pid)
+    assert "casts <Notes> to" in str(run)
+    with cluster.record() as run:
+        old = box.process("Notes").pid
+        box.kill("Notes")
+        cluster.sleep(1)
+        box.cast("Notes", [old, box.process("Notes").pid])
+    assert "casts [<Notes.2>, <Notes.3>] to" in str(run)
 
 
 @pytest.mark.slow
@@ -284,6 +354,7 @@ def test_a_reader_gets_no_traced_argument(cluster):
 @pytest.mark.slow
 def test_recording_needs_neither_dask_nor_threads():
     program = f"""{without(*MISSING)}
+import superlearner as sl
 from superlearner.testing import VirtualCluster
 {inspect.getsource(Bank)}
 with VirtualCluster() as cluster, cluster.record() as run:

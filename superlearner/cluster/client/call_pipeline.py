@@ -117,7 +117,7 @@ class _ReportedCall(_Call):
 
     def _request(self) -> Any:
         if type(self._body) is not bytes:  # large arguments are not read
-            return Invoke(self._future._method, self._body)  # noqa: SLF001
+            return Invoke(self._future._method, self._body, self._future._ticket)  # noqa: SLF001
         message = payload.loads(self._body)  # the arguments in it stay pickled
         return message if self._verb == "call" else message[-1]
 

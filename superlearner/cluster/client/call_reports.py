@@ -9,7 +9,7 @@ from typing import Any
 
 from superlearner._util.clocks import unix_time
 from superlearner.core.message_reports import MessageReport, Phase
-from superlearner.sandbox.host.call_texts import chosen_id, reply_text, request_text
+from superlearner.sandbox.host.call_texts import chosen_id, reply_text, request_text, ticket_of
 
 #: Each listener, with the transport whose messages it receives. It is called on that transport's event loop.
 listeners: dict[Callable[[MessageReport], None], object] = {}
@@ -28,7 +28,9 @@ class SentMessage:
         self._transport = transport
         self._type = type(message)
         id = str(next(_numbers))
-        self._common = MessageReport("sent", 0.0, id, "", "", target, verb, chosen_id(message, request_id))
+        self._common = MessageReport(
+            "sent", 0.0, id, "", "", target, verb, chosen_id(message, request_id), ticket=ticket_of(message)
+        )
         self.report("sent", request_text(message))
 
     def report(self, phase: Phase, text: str = "") -> None:

@@ -49,4 +49,9 @@ def reply_text(request_type: type, reply: Any) -> str:
 
 def chosen_id(request: Any, request_id: str | None) -> str | None:
     """Return a request's id, unless a proxy has generated it."""
-    return None if type(request) in (Invoke, Read) and request.ticket else request_id
+    return None if ticket_of(request) else request_id
+
+
+def ticket_of(request: Any) -> str:
+    """Return the number of a proxy's call, which is too large for a frame's integers; empty for other messages."""
+    return str(request.ticket) if type(request) in (Invoke, Read) and request.ticket else ""

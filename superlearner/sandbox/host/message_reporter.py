@@ -4,22 +4,42 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-from typing import Any
+from typing import Any, NamedTuple
 
 from superlearner._util.clocks import unix_time
+from superlearner._util.value_parts import class_attribute
 from superlearner.core.history import Event
 from superlearner.core.message_reports import MESSAGE, MessageReport, Phase, message_text
-from superlearner.otp.lowlevel import CALL, CAST, INFO, Entry, Kernel, Pid, Process, Sender, label
+from superlearner.otp.lowlevel import (
+    CALL,
+    CAST,
+    INFO,
+    Entry,
+    Kernel,
+    Pid,
+    Process,
+    Sender,
+    is_read_only,
+    label,
+)
 from superlearner.otp.messages import Down, ExitSignal
 from superlearner.otp.tracing import Tracer
-from superlearner.sandbox.host.actor_messages import Describe
-from superlearner.sandbox.host.call_texts import chosen_id, reply_text, request_text
+from superlearner.sandbox.host.actor_messages import Describe, Invoke, Read
+from superlearner.sandbox.host.call_texts import chosen_id, reply_text, request_text, ticket_of
 
 #: Maximum burst of messages, and messages per second after that. Each produces up to two reports, which count against
 #: the larger limit of the `EventSender`.
 BURST = 600
 RATE = 100
 _VERBS = {CALL: "call", CAST: "cast", INFO: "send"}
+
+
+class _Pending(NamedTuple):
+    """What the report of a reply needs from its request, which the sender has dropped by then."""
+
+    id: str
+    request_type: type
+    read_only: bool
 
 
 def trace_for(kernel: Kernel, seconds: float) -> None:
@@ -47,8 +67,8 @@ class MessageReporter(Tracer):
         self._warned_at = float("-inf")
         #: When the current call to another sandbox began; it may arrive before `note_call` runs.
         self._sending_since: float | None = None
-        #: The report ids of the newest pending calls.
-        self._unanswered: dict[Sender, str] = {}
+        #: The newest pending calls.
+        self._unanswered: dict[Sender, _Pending] = {}
         self._expiry: asyncio.TimerHandle | None = None
         self._report(MessageReport("started", unix_time(), "", target=f"{kernel.sandbox}/"))
 
@@ -70,16 +90,16 @@ class MessageReporter(Tracer):
             source = message.pid if isinstance(message, Down | ExitSignal) else self._sender(entry)
             address = self._address(target)
             if kind == CALL:
-                self._call_delivered(message, address)
+                self._call_delivered(message, target, address)
             elif source != target.pid:  # not its own timers
                 self._begin("delivered", source, address, message, _VERBS[kind])
         return super().sent(target, entry) if self.collectors else entry
 
-    def _call_delivered(self, sender: Sender, address: str) -> None:
+    def _call_delivered(self, sender: Sender, target: Process, address: str) -> None:
         if sender.pid in self._kernel.processes and sender.future is not None:
             self.note_call(address, sender.request, sender.pid, None, sender.future)
         if id := self._begin("delivered", sender.pid, address, sender.request):
-            self._unanswered[sender] = id
+            self._unanswered[sender] = _Pending(id, type(sender.request), _only_reads(sender.request, target))
             if len(self._unanswered) > BURST:
                 del self._unanswered[next(iter(self._unanswered))]
 
@@ -112,8 +132,9 @@ class MessageReporter(Tracer):
 
     def note_reply(self, callee: Pid, sender: Sender, value: Any) -> None:
         """Report a reply."""
-        if id := self._unanswered.pop(sender, None):
-            self._report(MessageReport("replied", unix_time(), id, reply_text(type(sender.request), value)))
+        if call := self._unanswered.pop(sender, None):
+            text = reply_text(call.request_type, value)
+            self._report(MessageReport("replied", unix_time(), call.id, text, read_only=call.read_only))
         if self.collectors:
             super().note_reply(callee, sender, value)
 
@@ -139,7 +160,10 @@ class MessageReporter(Tracer):
         if isinstance(message, Down | ExitSignal):
             verb = "signal"
             text = f"{type(message).__name__}({message_text(message.reason)})"
-        report = MessageReport(phase, at, id, text, pid, target, verb, chosen_id(message, request_id), name)
+        chosen = chosen_id(message, request_id)
+        report = MessageReport(
+            phase, at, id, text, pid, target, verb, chosen, name, ticket=ticket_of(message)
+        )
         if verb == "call":
             self._report(report)
         else:  # no reply follows: let the handler run first, so that the new state is reported too
@@ -167,3 +191,10 @@ class MessageReporter(Tracer):
         self._emit(
             Event(MESSAGE, sandbox=kernel.sandbox, node=kernel.node, epoch=kernel.epoch, detail=detail)
         )
+
+
+def _only_reads(request: Any, callee: Process) -> bool:
+    if type(request) is not Invoke:
+        return type(request) is Read
+    actor = getattr(callee, "state", None)
+    return is_read_only(class_attribute(type(actor), request.method))

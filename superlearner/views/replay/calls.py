@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import islice
 from math import inf
 from typing import NamedTuple
 
@@ -14,7 +15,7 @@ from superlearner.views.text import numbers as fmt
 
 #: A sentence mentions a wait of at least this many seconds.
 LONG_WAIT = 0.5
-#: A delivery is matched against this many of its sender's newest messages.
+#: A delivery without a ticket is matched against this many of its sender's newest messages, and the oldest like it.
 _CANDIDATES = 64
 
 
@@ -77,7 +78,7 @@ def join(reports: Sequence[MessageReport], names: Mapping[str, str]) -> list[Cal
         one.report.id: one for one in observed if one.report.phase in {"returned", "failed", "replied"}
     }
     calls: dict[str, Call] = {}
-    recent: defaultdict[tuple[str, ...], deque[Call]] = defaultdict(lambda: deque(maxlen=_CANDIDATES))
+    routes: defaultdict[tuple[str, ...], _Route] = defaultdict(_Route)
     for one in observed:
         order, report = one
         # A callee only knows the sender of a call, not of other messages from outside.
@@ -86,12 +87,12 @@ def join(reports: Sequence[MessageReport], names: Mapping[str, str]) -> list[Cal
         ending = endings.get(report.id)
         if report.phase == "sent":
             calls[report.id] = Call(report, source or CLIENT, lane(report.target), [Attempt(order)], ending)
-            recent[route].append(calls[report.id])
+            routes[route].add(calls[report.id])
         elif report.phase == "resent" and report.id in calls:
             calls[report.id].attempts.append(Attempt(order))
         elif report.phase in {"delivered", "duplicate"}:
             local = report.verb != "call" and report.source
-            call = None if local else _origin(recent[route], one, ending)
+            call = None if local else routes[route].origin(one, ending)
             if call is None:
                 call = calls[report.id] = Call(report, source or OUTSIDE, lane(report.target))
             if not call.attempts or call.attempts[-1].delivery is not None:
@@ -103,13 +104,42 @@ def join(reports: Sequence[MessageReport], names: Mapping[str, str]) -> list[Cal
     return list(calls.values())
 
 
-def _origin(candidates: Iterable[Call], delivery: Observation, reply: Observation | None) -> Call | None:
-    """Return the call that a delivery belongs to. Messages carry no trace id, but they arrive in order."""
+class _Route:
+    """The messages of one kind from one sender to one sandbox."""
+
+    def __init__(self) -> None:
+        self._by_ticket: dict[str, Call] = {}
+        self._newest: deque[Call] = deque(maxlen=_CANDIDATES)
+        #: By text, oldest first. In a burst, the next to arrive is not among the newest.
+        self._alike: defaultdict[str, deque[Call]] = defaultdict(deque)
+
+    def add(self, call: Call) -> None:
+        """Note a message that was sent."""
+        if call.request.ticket:
+            self._by_ticket[call.request.ticket] = call
+        else:
+            self._newest.append(call)
+            self._alike[call.request.text].append(call)
+
+    def origin(self, delivery: Observation, reply: Observation | None) -> Call | None:
+        """Return the call that a delivery belongs to; None if its sender has not reported it."""
+        if delivery.report.ticket:
+            return self._by_ticket.get(delivery.report.ticket)
+        alike = self._alike[delivery.report.text]
+        while alike and (alike[0].attempts[-1].delivery or _ended_before(alike[0], delivery)):
+            alike.popleft()
+        return _best_fit([*islice(alike, 1), *self._newest], delivery, reply)
+
+
+def _ended_before(call: Call, delivery: Observation) -> bool:
+    return call.outcome is not None and call.outcome.order.at < delivery.order.at
+
+
+def _best_fit(candidates: Iterable[Call], delivery: Observation, reply: Observation | None) -> Call | None:
+    """Choose among messages that carry no id. Unequal texts tell them apart; those that read alike arrive in order."""
 
     def is_open(call: Call) -> bool:
-        return call.request.verb == "call" and (
-            call.outcome is None or call.outcome.order.at >= delivery.order.at
-        )
+        return call.request.verb == "call" and not _ended_before(call, delivery)
 
     def undelivered(call: Call) -> bool:
         return call.attempts[-1].delivery is None
@@ -142,7 +172,8 @@ def call_steps(
         key = (call.source, call.target, call.request.text, call.request.request_id)
         before = earlier.get(key)
         earlier[key] = call
-        again = before is not None and (call.request.request_id is not None or _failed(before))
+        is_whole = "…" not in call.request.text and "..." not in call.request.text
+        again = before is not None and (call.request.request_id is not None or (_failed(before) and is_whole))
         for attempt in call.attempts:
             retried = attempt is not call.attempts[-1]
             unanswered = retried or _failed(call)

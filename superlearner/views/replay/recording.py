@@ -40,8 +40,8 @@ class Recording:
     - A traced sandbox reports a burst of 600 messages, then 100 per second, and 256 KiB of output per second. A
       recording keeps 20,000 events and 20,000 message reports, and a replay shows 200 steps. The replay says when it
       has reached a limit.
-    - Steps are ordered by timestamp, and deliveries are matched to calls by sender, content and order. Across
-      machines, clock skew can reorder steps, or separate a call from its delivery.
+    - Steps are ordered by timestamp, and deliveries are matched to calls by sender, text and order; only a proxy's
+      calls carry an id. Across machines, clock skew can reorder steps, or separate a call from its delivery.
 
     Examples
     --------

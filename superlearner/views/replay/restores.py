@@ -1,4 +1,4 @@
-"""Says which calls a restored checkpoint is too old for, so that a replay explains a lost write."""
+"""Says which messages a restored checkpoint is too old for, so that a replay explains a lost write."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from superlearner.views.text import numbers as fmt
 def with_lost_calls(
     steps: Iterable[ReplayStep], events: Iterable[Event], calls: Sequence[Call]
 ) -> list[ReplayStep]:
-    """Add to each restart the calls that its sandbox answered after the checkpoint that it restores."""
+    """Add to each restart the messages that its sandbox handled after the checkpoint that it restores."""
     endings = dict(_endings(events, calls))
     return [
         replace(step, text=f"{step.text.removesuffix('.')} {endings[step.seq, step.end.at]}")
@@ -41,28 +41,36 @@ def _endings(events: Iterable[Event], calls: Sequence[Call]) -> Iterator[tuple[t
                 call
                 for call in calls
                 if sandbox_of(call.target) == event.sandbox != sandbox_of(call.source)
-                and _ran_between(call, since, until)
+                and _may_have_written(call, since, until)
             ]
             if lost:
                 yield (event.seq, event.at), _ending(lost)
 
 
-def _ran_between(call: Call, since: float, until: float) -> bool:
-    """Return whether a call is known to have begun and ended between two times."""
-    if any(attempt.delivery for attempt in call.attempts):
-        return any(
-            one.delivery and one.reply and since < one.delivery.order.at and one.reply.order.at <= until
-            for one in call.attempts
-        )
-    # The callee is not traced, or died before its report. A request with an id may have got a stored reply.
+def _may_have_written(call: Call, since: float, until: float) -> bool:
+    """Return whether a message came between two times, is not known to be a read, and is not repeated later."""
+    last = call.attempts[-1]
+    if call.request.verb != "call":
+        return last.delivery is not None and since < last.delivery.order.at <= until
     outcome = call.outcome
-    if outcome is None or outcome.report.phase != "returned" or call.request.request_id:
+    if outcome is not None and outcome.report.phase != "returned":
+        return False  # its caller got no answer
+    if last.delivery is not None:
+        if last.reply is None or last.reply.report.read_only:
+            return False
+        return since < last.delivery.order.at and last.reply.order.at <= until
+    # The callee is not traced, or its node died before the report. Only it knows whether a method is read-only, and
+    # whether a request with an id got a stored reply.
+    if outcome is None or call.request.ticket or call.request.request_id:
         return False
     return since < call.attempts[0].sent.at and outcome.order.at <= until
 
 
 def _ending(lost: Sequence[Call]) -> str:
+    are_calls = all(call.request.verb == "call" for call in lost)
+    verb = "answered" if are_calls else "received"
+    noun = "call" if are_calls else "message"
     if len(lost) > 1:
-        return f"taken before it answered {len(lost)} more calls: any changes that they made are lost."
+        return f"taken before it {verb} {len(lost)} more {noun}s: if they changed its state, that is lost."
     request = fmt.shorten(lost[0].request.text, 40)
-    return f"taken before it last answered {request}: any change that this call made is lost."
+    return f"taken before it last {verb} {request}: if this {noun} changed its state, that is lost."

@@ -5,6 +5,8 @@ The log has a process's start only when its ``init`` has returned, and a sandbox
 
 from __future__ import annotations
 
+from bisect import bisect, insort
+from collections import defaultdict
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from dataclasses import replace
 
@@ -42,19 +44,25 @@ def early_starts(events: Sequence[tuple[Position, Event]], calls: Iterable[Call]
 def with_inits(
     steps: Iterable[ReplayStep],
     calls: Iterable[Call],
-    events: Iterable[tuple[Position, Event]],
+    events: Sequence[tuple[Position, Event]],
     known: Container[str],
     name: Callable[[str], str],
 ) -> Iterator[ReplayStep]:
     """Add the beginning of an ``init`` to the first message that it sends; `known` has the pids that ever ran."""
     started = {event.pid: order for order, event in events if event.kind == "process_started"}
-    first: dict[str, Call] = {}
+    failures: defaultdict[str, list[Position]] = defaultdict(list)
+    for order, event in events:
+        if event.kind == "start_failed":
+            insort(failures[lane_of(event)], order)
+    # By pid and earlier failures: the sandbox's next OS process may reuse the pid of a failed start.
+    first: dict[tuple[str, int], Call] = {}
     for call in calls:
         if call.request.source and call.request.source_name and call.request.verb != "signal":
-            first.setdefault(call.request.source, call)
+            earlier = bisect(failures[call.source], call.attempts[0].sent)
+            first.setdefault((call.request.source, earlier), call)
     from_init = {
         call.request.id
-        for pid, call in first.items()
+        for (pid, _), call in first.items()
         if (call.attempts[0].sent < started[pid] if pid in started else pid not in known)
     }
     starting = set()

@@ -12,6 +12,7 @@ from typing import Any
 
 from superlearner.core.checking.operations import Operation
 from superlearner.core.history import Event
+from superlearner.core.message_reports import MessageReport
 from superlearner.core.snapshot.rows import MEASURED
 from superlearner.views.replay.calls import Call, call_steps, join, join_round_trips, sandbox_of, waiting_at
 from superlearner.views.replay.events import event_step, lane_of, notable
@@ -43,6 +44,8 @@ from superlearner.views.text.status_marks import origin
 
 #: The process of an actor, whose name is that of its sandbox.
 _ACTOR = "actor"
+#: A pid in a message; a client has it as a string.
+_PID = re.compile(r"('?)(?P<pid><[^<>\s]+\.(?P<serial>\d+)>)\1")
 #: Maximum steps of a replay, and maximum lanes for processes.
 MAX_STEPS = 200
 MAX_LANES = 4
@@ -182,11 +185,10 @@ class Storyboard:
         recorded = list(self._recording.events)
         orders = {id(event): Position(event.at, number) for number, event in enumerate(recorded)}
         events = [event for event in recorded if isinstance(event, Event) and event.kind != MEASURED]
-        reports = [
-            report._replace(text=self._shorten(report.text)) for report in list(self._recording.messages)
-        ]
+        reports = list(self._recording.messages)
         traced = {sandbox_of(one.target) for one in reports if one.phase in {"started", "delivered"}}
         self._states.follow(recorded, traced)
+        reports = self._with_names(reports)
         calls = [call for call in join(reports, self._states.names) if self._wanted(sandbox_of(call.target))]
         self._hide_idle(events, calls)
         calls = [
@@ -276,6 +278,19 @@ class Storyboard:
 
     def _shorten(self, text: str) -> str:
         return short_names(text, self._prefix) if self._prefix else text
+
+    def _with_names(self, reports: Iterable[MessageReport]) -> list[MessageReport]:
+        """Shorten the ids in the texts. A pid reads ``<ann>``, or ``<ann.3>`` if several processes had that name."""
+        lanes = {pid: lane for pid, lane in self._states.names.items() if self._wanted(sandbox_of(lane))}
+        lives = Counter(lanes.values())
+        name = self._namer(lives)
+
+        def named(found: re.Match[str]) -> str:
+            if (lane := lanes.get(found["pid"])) is None:
+                return found[0]
+            return f"<{name(lane)}>" if lives[lane] == 1 else f"<{name(lane)}.{found['serial']}>"
+
+        return [report._replace(text=self._shorten(_PID.sub(named, report.text))) for report in reports]
 
     def _sentence(self, text: str) -> str:
         """Capitalise a sentence, unless it starts with an identifier."""

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import re
+from math import inf
+from unittest.mock import patch
 
+from superlearner.views.replay import storyboard
 from superlearner.views.replay.storyboard import transcript
 from superlearner.views.stage.playback import merged
 
@@ -15,9 +18,7 @@ _NO_SINGLE_ACT = re.compile(
 
 def assert_only_the_running_act(view):
     """Compare each step of a replay with the stage that is drawn before and after it."""
-    states = [view["start"]]
-    for step in view["steps"]:
-        states.append(merged(states[-1], step))
+    states = _stages(view)
     processes = {name for state in states for key in state["processes"] for name in _names(state, key)}
     announced = set()
     machines = set()
@@ -42,6 +43,28 @@ def assert_only_the_running_act(view):
                 assert _runs(before, lane, machines) or _runs(after, lane, machines), (
                     f"{step['text']}\n{transcript(view)}"
                 )
+
+
+def assert_true_in_every_detail(replay):
+    """Apply the rule also to what a replay folds or draws on a shared lane, and to the receivers of exit notices."""
+    unabridged = {"fold": lambda steps, _: steps, "without_numbers": str, "MAX_LANES": inf, "MAX_STEPS": inf}
+    with patch.multiple(storyboard, **unabridged):
+        view = replay.view()
+    assert_only_the_running_act(view)
+    states = _stages(view)
+    for step, before, after in zip(view["steps"], states, states[1:], strict=False):
+        if re.search(" receives .* about ", step["text"]):
+            receiver = view["lanes"][step["marks"][0]["to"]]
+            assert _runs(before, receiver, ()) or _runs(after, receiver, ()), (
+                f"{step['text']}\n{transcript(view)}"
+            )
+
+
+def _stages(view):
+    states = [view["start"]]
+    for step in view["steps"]:
+        states.append(merged(states[-1], step))
+    return states
 
 
 def _names(state, key):
