@@ -19,7 +19,7 @@ from superlearner.teaching import (
     exercise,
 )
 from superlearner.teaching.content.register import CLIENTS, MAJORITY, perform
-from superlearner.teaching.protocols import LATENCY, NODES, text_of
+from superlearner.teaching.protocols import LATENCY, NODES, content_of
 
 #: Seconds in which `ask_majority` must return if no message to or from a majority is lost.
 PROMPT = 0.15
@@ -248,10 +248,10 @@ def reads_change_replicas(run):
     with suppress(InvalidSpec):  # this run has failed too
         perform(calm, "ann", "write", 40)
         calm.sleep(1)
-        before = text_of(calm.states["alpha"])
+        before = content_of(calm.states["alpha"])
         perform(calm, "bob", "read")
         calm.sleep(1)
-        return text_of(calm.states["alpha"]) != before
+        return content_of(calm.states["alpha"]) != before
     return False
 
 

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 from kiosk_pictures import KIOSKS, stamp_cells, timestamps, vectors
 
 from superlearner.otp import GenServer, Reply, cast
-from superlearner.teaching.protocols import LATENCY, LessonNetwork, text_of
+from superlearner.teaching.protocols import LATENCY, LessonNetwork, content_of, text_of
 from superlearner.testing import Contradiction
 
 #: Failures show the learner's lines, not these.
@@ -42,8 +42,9 @@ class Event(NamedTuple):
     kiosk: str
     step: int
     stamp: Any
-    #: The timestamp as it looked when it was returned.
+    #: The timestamp as it was when it was returned: to show, and to compare.
     text: str
+    content: Any
     #: How many events of each kiosk have led to this one, which is included.
     past: dict[str, int]
     #: The previous event of its kiosk and, for a receive, the send.
@@ -91,7 +92,9 @@ def timestamps_are_returned(run):
         past[name] += 1
         local_kind = "send" if run.sent else "sale"
         kind = f"from {send.kiosk}" if send else local_kind
-        event = Event(name, len(run.steps), stamp, text_of(stamp), past, previous, send, kind)
+        event = Event(
+            name, len(run.steps), stamp, text_of(stamp), content_of(stamp), past, previous, send, kind
+        )
         events.append(event)
         for message in run.sent:  # a duplicate has the same payload
             memo[message.payload] = event
@@ -112,7 +115,7 @@ def timestamps_never_change(run):
     """Require that a timestamp does not change after it has been returned."""
     event = run.memo["event"]
     old = event.previous if event else None
-    if old and text_of(old.stamp) != old.text:
+    if old and content_of(old.stamp) != old.content:
         in_sequence = [(old.kiosk, old.number)]
         raise Contradiction(
             f"{old} was stamped {old.text}, and that timestamp has changed to {text_of(old.stamp)}.",
@@ -170,7 +173,7 @@ def finds_every_cause(run):
         replies = run.ask(event.kiosk, [(a.stamp, b.stamp) for a, b in pairs])
         for (a, b), before in zip(pairs, replies, strict=True):
             if a.precedes(b) and not before:
-                run.memo["equal"] = a.text == b.text
+                run.memo["equal"] = a.content == b.content
                 raise Contradiction(
                     f"{a} happened before {b}, but before({a.text}, {b.text}) is false.",
                     a.step,

@@ -40,20 +40,13 @@ def test_positions_are_pairs():
 
 
 def test_a_counter_that_keeps_changing_is_not_progress():
-    frames = [
-        Frame("timer", at, variables={"a": {"log": str(min(at, 2)), "ticks": str(at)}}) for at in range(9)
-    ]
-    assert last_progress(ProtocolTrace(("a",), frames=frames)) == 2
+    trace = ProtocolTrace(("a",), frames=[Frame("timer", at) for at in range(9)])
+    assert last_progress(trace, lambda step: [("log", min(step, 2)), ("ticks", step)]) == 2
 
 
 def test_the_picture_decides_what_progress_is():
-    frames = [
-        Frame(
-            "timer", at, variables={"a": {"x": str(min(at, 3))}}, picture=(Row("a", {1: Cell(str(at > 0))}),)
-        )
-        for at in range(9)
-    ]
-    assert last_progress(ProtocolTrace(("a",), frames=frames)) == 1
+    frames = [Frame("timer", at, picture=(Row("a", {1: Cell(str(at > 0))}),)) for at in range(9)]
+    assert last_progress(ProtocolTrace(("a",), frames=frames), lambda step: [("x", min(step, 3))]) == 1
 
 
 def test_a_stall_says_whether_anything_is_left():

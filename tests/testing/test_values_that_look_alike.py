@@ -1,6 +1,7 @@
 """Values whose shortened texts are equal are still told apart."""
 
 import threading
+import time
 from collections import Counter, deque
 from types import SimpleNamespace
 
@@ -8,11 +9,12 @@ import pytest
 
 from superlearner import DurableDict
 from superlearner.otp import GenServer, self_, send_after
+from superlearner.teaching.grading.comparable import comparable
 from superlearner.testing import Network, explore
 from superlearner.testing.differences import first_difference
 
 
-def ticking(make, change):
+def ticking(make, change, **options):
     class Member(GenServer):
         def init(self):
             send_after(self_(), "tick", 1)
@@ -23,7 +25,7 @@ def ticking(make, change):
             change(state["data"])
             return state
 
-    return Network(Member, nodes=2).run()
+    return Network(Member, nodes=2, **options).run()
 
 
 def timers_fired(run):
@@ -56,6 +58,35 @@ def test_timer_step_of_a_released_token_fires_the_same_timers():
     run = ticking(lambda: list(range(40)), lambda log: log.append(0))
     run.take("timer", "alpha", "change")
     assert len(run.states["alpha"]["data"]) == 100
+
+
+def test_a_change_in_the_middle_of_a_long_list_is_progress():
+    def change(log):
+        log[50] = min(log[50] + 1, 2)
+
+    run = ticking(lambda: [0] * 100, change, eventually=[lambda _: False])
+    run.stabilize()
+    assert run.trace.violation.stalled == 5, "stabilize, and two timers of each member"
+
+
+def test_a_script_reproduces_what_the_debugger_rounds_away():
+    class Member(GenServer):
+        def handle_cast(self, message, state):
+            self.at = time.monotonic()
+            return state
+
+    network = Network(Member, nodes=1)
+    run = network.run()
+    run.take("request", "alpha", ("now",), at=0.0001)
+    assert "at=0.0001" in run.as_python()
+
+
+def test_long_arrays_are_compared_in_full():
+    numpy = pytest.importorskip("numpy")
+    changed = numpy.zeros(5000)
+    assert comparable(changed) == comparable(numpy.zeros(5000))
+    changed[2500] = 1
+    assert comparable(changed) != comparable(numpy.zeros(5000))
 
 
 def test_failed_comparison_shows_where_the_values_differ():

@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
 
 from superlearner.core.checking.protocol_trace import Frame, ProtocolTrace
 
+#: A part of the state, and what identifies its value.
+Part = tuple[Hashable, Hashable]
 
-def last_progress(trace: ProtocolTrace) -> int:
+
+def last_progress(trace: ProtocolTrace, variables_after: Callable[[int], Iterable[Part]]) -> int:
     """Return the last step that gave a part of the state a value that it never had before.
 
     The parts are the members' rows in the picture, or else their variables. A part that is still changing in the second
     half of the wait for liveness, such as a timer's counter, has not led anywhere, and does not count.
+
+    A frame has only shortened texts of the variables, so `variables_after` is asked for them, with ascending steps.
     """
     frames = trace.frames
     waiting_since = max((frame.at for frame in frames if frame.kind == "stabilize"), default=0.0)
@@ -20,23 +25,19 @@ def last_progress(trace: ProtocolTrace) -> int:
     seen = set()
     last_new: dict[Hashable, int] = {}
     for index, frame in enumerate(frames):
-        for part, value in _parts(frame, trace.members):
+        for part, value in list(_pictured(frame, trace.members)) or variables_after(index):
             if (part, value) not in seen:
                 seen.add((part, value))
                 last_new[part] = index
     return max((index for index in last_new.values() if frames[index].at <= halfway), default=0)
 
 
-def _parts(frame: Frame, members: tuple[str, ...]) -> Iterator[tuple[Hashable, str]]:
+def _pictured(frame: Frame, members: tuple[str, ...]) -> Iterator[Part]:
     rows = [row for row in frame.picture or () if row.label in members]
     for row in rows:
         yield (row.label, None), row.note
         for column, cell in row.cells.items():
             yield (row.label, column), repr(cell)
-    if not rows:
-        for member, variables in frame.variables.items():
-            for name, text in (variables or {}).items():
-                yield (member, name), text
 
 
 def stall_sentence(step: int, *, idle: bool) -> str:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Hashable
+from dataclasses import field
 from typing import Any
 
 from superlearner._util.immutable import immutable
@@ -10,10 +12,11 @@ from superlearner.core.checking.operations import Operation
 
 @immutable
 class Opaque:
-    """A value whose ``==`` does not return a bool, kept as its type and a short ``repr``."""
+    """A value whose ``==`` does not return a bool, kept as its type, a short ``repr`` and its content."""
 
     type: str
-    text: str
+    text: str = field(compare=False)
+    content: Hashable = None
 
     def __repr__(self) -> str:
         return self.text
@@ -40,7 +43,9 @@ def comparable(value: Any) -> Any:
             return value
     except Exception:  # noqa: S110 - a learner's own __eq__ may raise anything
         pass
-    return Opaque(type(value).__name__, short(value))
+    from superlearner.testing.network.simulation.contents import content_of  # slow to import
+
+    return Opaque(type(value).__name__, short(value), content_of(value))
 
 
 def short(value: Any) -> str:

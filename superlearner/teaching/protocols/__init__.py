@@ -8,6 +8,7 @@ allows the members ``REST`` seconds to finish their work.
 from superlearner.teaching.protocols.long_waits import outlast_timers
 from superlearner.teaching.protocols.quiescence import REST, silence_between
 from superlearner.teaching.protocols.runner import LATENCY, MAX_RATE, NODES, LessonNetwork, names
+from superlearner.testing.network.simulation.contents import content_of
 from superlearner.testing.network.simulation.variables import text_of
 
 __all__ = [
@@ -16,6 +17,7 @@ __all__ = [
     "NODES",
     "REST",
     "LessonNetwork",
+    "content_of",
     "names",
     "outlast_timers",
     "silence_between",

@@ -14,9 +14,10 @@ from superlearner.core.checking.network_steps import MessageId, NetworkStep
 from superlearner.core.checking.step_kinds import STEP_KINDS
 from superlearner.errors import InvalidSpec
 from superlearner.testing.network.python_text import comment, expression
+from superlearner.testing.network.simulation.contents import content_of
 from superlearner.testing.network.simulation.message import Message
 from superlearner.testing.network.simulation.recorder import message_key
-from superlearner.testing.network.simulation.variables import text_of
+from superlearner.testing.network.simulation.variables import text_of, variable_contents
 from superlearner.testing.network.simulation.world import World
 
 if TYPE_CHECKING:
@@ -42,7 +43,7 @@ def python_script(run: NetworkRun) -> str:
         with suppress(InvalidSpec):
             writer = _Writer(run, style)
             writer.write()
-            is_precise = style == "exact" or _states(writer.copy) == _states(run)
+            is_precise = style == "exact" or _contents(writer.copy) == _contents(run)
             if is_precise and _outcome(writer.copy) == outcome:
                 return _function(run, writer.lines)
     raise InvalidSpec(
@@ -64,12 +65,11 @@ def _world(run: NetworkRun) -> World:
     return run._world  # noqa: SLF001
 
 
-def _states(run: NetworkRun) -> str | None:
-    """Return the last states in full, if they are plain data. The debugger's text rounds and shortens them."""
-    try:
-        return expression(run.states)
-    except (InvalidSpec, RecursionError):
-        return None
+def _contents(run: NetworkRun) -> object:
+    """Return the last states and all messages in full. The debugger's text rounds and shortens them."""
+    world = _world(run)
+    states = [one.instance and variable_contents(one.instance.server) for one in world.members.values()]
+    return states, [content_of(message.value) for message in world.messages.values()]
 
 
 def _outcome(run: NetworkRun) -> object:

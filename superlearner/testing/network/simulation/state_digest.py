@@ -7,7 +7,7 @@ import pickle
 from types import FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
-from superlearner.testing.network.simulation.variables import variables_of
+from superlearner.testing.network.simulation.variables import variable_contents
 
 if TYPE_CHECKING:
     from superlearner.testing.network.simulation.member import Instance
@@ -46,5 +46,5 @@ def state_digest(instance: Instance) -> object:
     try:
         _Pickler(file, pickle.HIGHEST_PROTOCOL).dump(data)
     except Exception:  # it is nested too deeply, say
-        return variables_of(process)
+        return variable_contents(process)
     return file.getvalue()

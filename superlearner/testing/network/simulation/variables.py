@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Hashable
 from itertools import islice
 from typing import Any
 
 from superlearner._util.cpython_compat import event_loops
 from superlearner.core.checking.protocol_trace import EffectKind
 from superlearner.otp.lowlevel import Deadlines, Kernel
+from superlearner.testing.network.simulation.contents import content_of
 from superlearner.testing.repr_text import MAX_FIELDS, ReprText, fields_of
 
 #: The most variables of one member that the debugger lists.
@@ -90,6 +92,11 @@ def shown_variables(process: Any) -> dict[str, str]:
     if len(variables) > _MAX_SHOWN:
         shown["…"] = f"{len(variables) - _MAX_SHOWN} more variables are omitted"
     return shown
+
+
+def variable_contents(process: Any) -> dict[str, Hashable]:
+    """Return all variables of a server's process, in a form that can be compared."""
+    return {name: content_of(value) for name, value in _variables(process).items()}
 
 
 def _variables(process: Any) -> dict[str, Any]:

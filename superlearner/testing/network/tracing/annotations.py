@@ -6,7 +6,7 @@ run, and a run that nobody looks at does not pay for them.
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
 from itertools import islice
@@ -23,14 +23,14 @@ from superlearner.core.checking.protocol_trace import (
     TracedSource,
     TracedViolation,
 )
-from superlearner.core.checking.stalls import last_progress, stall_sentence
+from superlearner.core.checking.stalls import Part, last_progress, stall_sentence
 from superlearner.errors import NoProcess
 from superlearner.otp.messages import one_line
 from superlearner.testing.network.simulation.member import Halt, Member
 from superlearner.testing.network.simulation.message import Message
 from superlearner.testing.network.simulation.recorder import message_id
 from superlearner.testing.network.simulation.spec import Network
-from superlearner.testing.network.simulation.variables import text_of
+from superlearner.testing.network.simulation.variables import text_of, variable_contents
 from superlearner.testing.network.simulation.world import World
 from superlearner.testing.network.tracing.code_tracer import StepTracer, add_methods
 from superlearner.testing.network.tracing.field_names import (
@@ -188,7 +188,7 @@ class Annotator:
         if violation is not None:
             self._explain(trace, violation)
         if violation is not None and violation.stalled is not None and not violation.stall:
-            step = last_progress(trace)
+            step = self._last_progress(trace, steps)
             trace.violation = replace(violation, stalled=step, stall=stall_sentence(step, idle=False))
 
     def messages(self, world: World) -> list[StepMessage]:
@@ -199,6 +199,23 @@ class Annotator:
     def _messages(self, world: World) -> list[StepMessage]:
         messages = world.sent if world.received is None else [world.received, *world.sent]
         return [StepMessage(one.source, one.target, one.value, self._fields(one)) for one in messages]
+
+    def _last_progress(self, trace: ProtocolTrace, steps: Sequence[NetworkStep]) -> int:
+        """Find where a run has stalled. It is repeated only as far as its picture lacks the members."""
+        world = World(self._network, self._seed)
+        repeated = (index for index in range(len(trace.frames)) if _take(world, steps, index))
+
+        def variables_after(index: int) -> Iterator[Part]:
+            if index not in repeated:  # this takes the steps up to it
+                return
+            for member in trace.frames[index].variables:
+                if (instance := world.instance_of(member)) is not None:
+                    for name, content in variable_contents(instance.server).items():
+                        # Keeping every version of a growing log would take quadratic memory.
+                        yield (member, name), hash(content)
+
+        with world.active(), closing(world):
+            return last_progress(trace, variables_after)
 
     # -- Code and names
 
