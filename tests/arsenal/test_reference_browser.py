@@ -11,6 +11,7 @@ import pytest
 
 from superlearner.errors import ClusterNotFound
 from tests.support.arsenal.arsenal_kit import Running
+from tests.support.pace import scaled
 from tests.support.views import lab
 
 pytestmark = [
@@ -77,7 +78,7 @@ def opened(browser, server):
         known = {"username": "anybody", "password": server.tokens["read"]}
         contexts.append(browser.new_context(http_credentials=known, **options))
         page = contexts[-1].new_page()
-        page.set_default_timeout(10_000)
+        page.set_default_timeout(scaled(10_000))
         page.goto(f"{server.url}/api/v1/{path}")
         return page
 
