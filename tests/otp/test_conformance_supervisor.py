@@ -708,12 +708,15 @@ class TestShutdown:
     @asynchronous
     async def test_requests_to_exiting_supervisor_fail_and_start_nothing(self):
         log = []
-        inner = supervisor([child(Stubborn, log, "s", id="s", shutdown=0.02)], id="in", name="in")
+        inner = supervisor([child(Stubborn, log, "s", name="s", shutdown="infinity")], id="in", name="in")
         async with running(inner) as rt:
             stopping = asyncio.ensure_future(rt.terminate_child("root", "in"))
             await turns_until(lambda: "~s" in log)
+            starting = asyncio.ensure_future(rt.start_child("in", member(log, "late")))
+            await turns_until(lambda: rt.kernel.find("in").mailbox)
+            await rt.kill("s")
             with pytest.raises(ProcessDied) as died:
-                await rt.start_child("in", member(log, "late"))
+                await starting
             assert died.value.reason == "shutdown"
             await stopping
             assert took(log) == "+s ~s"
