@@ -773,3 +773,28 @@ def test_the_story_of_a_group_has_one_cause():
     assert {"group_restarting", "sandbox_exited", "sandbox_restarting", "sandbox_restarted"} <= of_it
     assert RecordEvent not in map(type, sim.orders)
     assert not [order for order in sim.orders if isinstance(order, StopInstance | SetTimer | Reply)]
+
+
+@pytest.mark.parametrize("drain_first", [False, True])
+def test_a_drain_migrates_the_members_after_their_groups_restart(drain_first):
+    sim = group(nodes=("alpha",))
+    sim.join("beta")
+    if drain_first:
+        sim.drain("alpha")
+    sim.restart_group("shop")
+    if not drain_first:
+        sim.drain("alpha")
+    sim.rest()
+    kinds = [event.kind for event in sim.records]
+    assert kinds.count("sandbox_restarted") == kinds.count("sandbox_moved") == len(IDS)
+    assert "node_drained" in kinds
+    assert {record.node for record in sim.state.sandboxes.values()} == {"beta"}
+
+
+def test_a_new_member_joins_after_its_groups_restart():
+    sim = group()
+    sim.restart_group("shop")
+    sim.create("late", group="shop")
+    assert list(filter(sim.state.joins_after_restart, sim.state.sandboxes)) == ["late"]
+    sim.rest()
+    assert not sim.state.joins_after_restart("late")

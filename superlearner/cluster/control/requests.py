@@ -293,6 +293,8 @@ class Requests:
             record = self._plane.state.sandboxes.get(sandbox)
             if record is None:
                 raise self._plane.actor_collector.not_found(sandbox)
+            if for_sandbox and self._plane.state.joins_after_restart(sandbox):
+                raise NoSandbox(sandbox)  # a member that waited for it could not finish, and so not save
             if record.status == "failed":
                 raise sandbox_failure(sandbox, record.reason)
             if record.status == "stopped":

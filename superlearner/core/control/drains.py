@@ -2,6 +2,9 @@
 
 A draining node gets no new sandboxes. Those that are starting migrate once they run. If one cannot migrate, the drain
 fails: the node accepts sandboxes again, and nothing is lost.
+
+A drain pauses during the requested restart of a group. The members restart on the node, which has their final
+checkpoints and their undelivered messages, and migrate afterwards.
 """
 
 from __future__ import annotations
@@ -11,6 +14,7 @@ from itertools import islice
 
 from superlearner.core.control.events import ControlEvent, DrainRequested
 from superlearner.core.control.facts import MigrateCommand
+from superlearner.core.control.groups import Groups
 from superlearner.core.control.instructions import Refuse, Reply
 from superlearner.core.control.nodes import Nodes
 from superlearner.core.control.outbox import Outbox
@@ -30,6 +34,7 @@ class Drains:
 
     _registry: Registry
     _nodes: Nodes
+    _groups: Groups
     _lifecycle: Lifecycle
     _outbox: Outbox
     _active: dict[str, Drain] = field(default_factory=dict)
@@ -44,17 +49,23 @@ class Drains:
         elif (refusal := self._nodes.no_quorum) is not None:
             self._outbox.add(Refuse(event.cause, refusal))
         else:
-            self._nodes.put(replace(node, load=replace(node.load, draining=True)))
+            self._mark(event.node, draining=True)
             self._active[event.node] = Drain(event.cause)
             here = len(self._registry.by_node.at(event.node))
             self._outbox.record("node_draining", event, node=event.node, detail={"sandboxes": here})
 
     def run(self, event: ControlEvent) -> None:
         """Start the next migrations from each draining node, or complete its drain."""
+        # Mark all first, so that no sandbox migrates to a node whose drain is about to continue.
+        paused = set(filter(self._groups.restarts_on, self._active))
+        for name in self._active:
+            self._mark(name, draining=name not in paused)
         for name, drain in list(self._active.items()):
             here = self._registry.by_node.at(name)
             if name not in self._nodes.records:
                 self._fail(name, event, "it was lost meanwhile")
+            elif name in paused:
+                continue
             elif not here and not self._registry.by_target.at(name):
                 del self._active[name]
                 self._outbox.record("node_drained", event, node=name, detail={"moved": list(drain.attempts)})
@@ -84,8 +95,11 @@ class Drains:
 
     def _fail(self, name: str, event: ControlEvent, reason: str) -> None:
         drain = self._active.pop(name)
-        node = self._nodes.records.get(name)
-        if node is not None:
-            self._nodes.put(replace(node, load=replace(node.load, draining=False)))
+        self._mark(name, draining=False)
         self._outbox.record("drain_failed", event, node=name, reason=reason)
-        self._outbox.add(Refuse(drain.cause, DrainFailed(name, reason, node is not None)))
+        self._outbox.add(Refuse(drain.cause, DrainFailed(name, reason, name in self._nodes.records)))
+
+    def _mark(self, name: str, *, draining: bool) -> None:
+        node = self._nodes.records.get(name)
+        if node is not None and node.load.draining != draining:
+            self._nodes.put(replace(node, load=replace(node.load, draining=draining)))

@@ -67,6 +67,12 @@ class Groups:
             return NoGroup(spec.group)
         return GroupFailed(spec.group, group.reason) if group.status == "failed" else None
 
+    def restarts_on(self, node: str) -> bool:
+        """Return whether a group with a member on this node is being restarted on request."""
+        groups = (group for group in self.by_id.values() if group.stopping or group.starting)
+        members = (self._registry.entries[id] for group in groups for id in group.members)
+        return any(node in (entry.record.node, entry.prefer) for entry in members)
+
     # -- Requests --
 
     def create(self, event: GroupCreateRequested) -> None:

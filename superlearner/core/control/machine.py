@@ -89,7 +89,7 @@ class ControlState:
         self._lifecycle = lifecycle = Lifecycle(registry, nodes, replicas, sandboxes, migrations, outbox)
         standalone = StandaloneRestarter(policy, sandboxes, migrations, outbox)
         self._groups = groups = Groups(registry, nodes, sandboxes, migrations, lifecycle, outbox, standalone)
-        self._drains = drains = Drains(registry, nodes, lifecycle, outbox)
+        self._drains = drains = Drains(registry, nodes, groups, lifecycle, outbox)
         self._leases = leases = Leases(policy, nodes, outbox)
         self._node_events = node_events = NodeEvents(registry, nodes, replicas, leases, lifecycle, outbox)
         reports = Reports(registry, nodes, replicas, sandboxes, migrations, lifecycle, outbox)
@@ -228,6 +228,11 @@ class ControlState:
     def is_stopping(self, sandbox: str) -> bool:
         """Return whether a sandbox's owner is stopping its host as planned, and may still serve other sandboxes."""
         return self._registry.entries[sandbox].phase in ("quiescing", "rebooting")
+
+    def joins_after_restart(self, sandbox: str) -> bool:
+        """Return whether the creation of a sandbox waits until the members of its group have stopped."""
+        entry = self._registry.entries[sandbox]
+        return entry.fresh and entry.phase == "held" and self._groups.by_id[str(entry.group)].stopping
 
     def failed_starts(self, sandbox: str) -> int:
         """Return how many restarts of a sandbox have failed."""

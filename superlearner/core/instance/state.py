@@ -354,6 +354,8 @@ class InstanceState:
         outcome = yield from self.save()
         if outcome.stored and "trouble" in outcome.stored:  # it may not outlive this node
             raise CheckpointFailed(self.spec.id, outcome.stored["trouble"])
+        # After the stop, the next epoch begins, and the control plane would reject the report of this checkpoint.
+        yield FlushReports(REPORT_TIMEOUT)
         return outcome
 
     def fence(self, reason: str) -> Steps[None]:

@@ -27,6 +27,7 @@ def run_on(deployment, plan):
     ("deployment", "seed"),
     [
         *(("simulated", seed) for seed in range(1, 5)),
+        ("simulated", 758),  # a method calls a member that is created during its group's restart
         ("simulated", 3081),  # a handler is cut off while its call waits for the receiver, and is retried
         ("simulated", 4040),  # a call crosses the shutdown notice of a drained node
         pytest.param("manager", 2, marks=pytest.mark.slow),

@@ -93,6 +93,7 @@ def test_an_idle_actor_is_saved(cluster, operation, target):
         bank.charge(order).result(120)
     getattr(cluster, operation)(target)
     assert bank.charged == list(range(10))
+    assert cluster.events(kind="stale_checkpoint") == []
 
 
 def test_a_group_restart_retries_the_calls_of_a_member_that_needs_a_later_one(cluster):

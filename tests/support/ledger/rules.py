@@ -49,9 +49,7 @@ def judge(run, box):
             yield "code", f"{book} runs release {code}, not {release}"
 
     is_unsaved = box.name in run.reports.unsaved
-    # A new member starts only after its group's restart, so a method that calls it cannot finish before.
-    may_be_stuck = run.crashed or {"recreate", "restart_group"} <= run.plan.verbs
-    if is_unsaved and isinstance(run.deployment, Simulated) and not may_be_stuck:
+    if is_unsaved and isinstance(run.deployment, Simulated) and not run.crashed:
         yield "unsaved", box.name
 
     accounts = list(accounts_of(run, box))
@@ -174,21 +172,21 @@ class FromProcess(Account):
     def sender_forgot(self):
         return self.fell_back(self.stream.box) or self.run.rewinds[self.stream.box]
 
-    def was_cut_off(self, number):
-        """Return whether its async handler may have outlasted a deadline: the call fails, or the cast is counted."""
-        is_async = self.run.boxes[self.stream.box].kind == "async_server"
-        return (
-            is_async
-            and self.stream.hop == "awaited"
-            and not self.run.plan.calm
-            and super().sent()[number].outcome in ("unknown", "sent")
-        )
+    def cut_off(self, numbers):
+        """Return those whose async handlers may have outlasted a deadline: at most one for each long stop."""
+        if self.run.boxes[self.stream.box].kind != "async_server" or self.stream.hop != "awaited":
+            return []
+        first_leg = super().sent()
+        unsaved = [number for number in numbers if number not in self.messages]
+        # The client's call has failed, or its cast is counted.
+        told = [number for number in unsaved if first_leg[number].outcome in ("unknown", "sent")]
+        return [] if self.run.plan.calm else told[: self.run.long_stops]
 
     def check(self):
         yield "lost-call", self.lost_acknowledged()
         if not self.sender_forgot:
             yield "resent", self.repeated
-            yield "phantom", [n for n in self.applied if n not in self.messages and not self.was_cut_off(n)]
+            yield "phantom", sorted(set(self.applied) - {*self.messages, *self.cut_off(self.applied)})
             yield "order", self.out_of_order()
             yield "definite", self.applied_despite_refusal()
         if self.is_lossless:
@@ -201,4 +199,4 @@ class FromProcess(Account):
     def may_be_reported(self):
         if self.sender_forgot:
             return math.inf
-        return len([number for number in self.absent if number in self.messages])
+        return len([number for number in self.absent if number in self.messages] + self.cut_off(self.absent))

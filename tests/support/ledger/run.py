@@ -23,6 +23,8 @@ from tests.support.ledger.reports import Reports
 PATIENCE = 120
 #: Seconds within which a node reports dropped messages.
 REPORT_DELAY = 2.5
+#: Seconds before which no stop cuts off an async handler.
+HANDLER_DEADLINE = 2.5
 #: A busy machine must not look like a crash.
 TOLERANT = {"superlearner.lease": 30, "distributed.deploy.lost-worker-timeout": "120s"}
 
@@ -92,6 +94,8 @@ class Run:
         #: The sandboxes that a kill may have hit.
         self.crashed = set()
         self.group_failed = False
+        #: The number of operations that may have lasted until `HANDLER_DEADLINE`.
+        self.long_stops = 0
         self.rewinds = defaultdict(list)
         #: The releases of each sandbox's code; None if the outcome of a reload is unknown.
         self.releases = {name: [0] for name in self.boxes}
@@ -225,6 +229,8 @@ class Run:
             done, _ = await asyncio.gather(
                 self.attempt(what, self.operate(op)), self.attempt(op.crash, self.crash(op))
             )
+            # `retire_workers` returns before the worker has stopped.
+            self.long_stops += op.verb == "retire" or done.ended - done.began >= HANDLER_DEADLINE
             self.history.append(f"{done.began - start:.3f}-{done.ended - start:.3f} {what} {done.error}")
 
     async def crash(self, op):
@@ -277,8 +283,9 @@ class Run:
     async def restart_group(self, cluster):
         try:
             await cluster.restart_group("all")
-        except GroupFailed:
-            if self.crashed:  # a member could not start, so follow the error's advice
+        except GroupFailed as error:
+            # Like a supervisor, a group fails if a member is killed during its start. Follow the error's advice.
+            if any(f"{name!r} could not start: killed" in str(error) for name in self.crashed):
                 self.group_failed = True
                 await asyncio.sleep(10)
                 await cluster.restart_group("all")
