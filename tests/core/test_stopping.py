@@ -3,6 +3,8 @@
 import pytest
 
 from superlearner.core.durability.replies import Replication
+from superlearner.core.health.close_losses import losses_at_close
+from superlearner.core.history import Event
 from superlearner.core.instance import decisions, quiescing
 from superlearner.core.instance.admission import Admission
 from superlearner.core.instance.stopping import MIGRATION, RESTART, SHUTDOWN
@@ -88,6 +90,16 @@ def test_a_migration_rolls_back_at_the_deadline_of_a_method():
     assert node.now - began == MIGRATION.methods
     assert [one.stage for one in node.of(decisions.HaltHost)] == ["backlog", "handlers", "methods"]
     assert (node.state.status, node.of(decisions.SaveState), node.events()) == ("running", [], [])
+
+
+@pytest.mark.parametrize("operation", [restart, restart_group])
+def test_a_restart_proceeds_at_the_deadline_of_a_method(operation):
+    node = running()
+    began = node.now
+    reaches_only(node)
+    node.run(operation(node.state))
+    assert node.now - began == RESTART.methods
+    assert node.of(decisions.InterruptBacklog)[0].seconds < RESTART.methods
 
 
 def test_a_shutdown_leaves_time_for_saving():
@@ -180,3 +192,18 @@ def test_one_of_two_sandboxes_admits_the_other_ever_less_often():
     admission = Admission("bank", "needed", 0.0)
     turns = [ms for ms in range(200) if admission.allows("shop", ms / 1000, urgent=True, waits=True)]
     assert turns == pytest.approx([20, 60, 140], abs=2)
+
+
+def test_closing_words_every_kind_of_loss():
+    warnings = losses_at_close(
+        [
+            Event("state_lost", sandbox="shop", reason="a retry may repeat 1 message"),
+            Event("messages_dropped", sandbox="shop", detail={"dropped": 2}),
+            Event("checkpoint_failed", sandbox="bank", reason="the disk is full", detail={"final": True}),
+            Event("checkpoint_failed", sandbox="hall", reason="not the final one"),
+        ]
+    )
+    assert warnings.keys() == {"shop", "bank"}
+    assert "2 of its casts" in warnings["shop"]
+    assert "may repeat 1 message" in warnings["shop"]
+    assert "the disk is full" in warnings["bank"]

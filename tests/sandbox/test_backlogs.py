@@ -2,10 +2,12 @@
 
 import asyncio
 import time
+from dataclasses import replace
 
 import pytest
 
 import superlearner as sl
+from superlearner.core.instance import state as instance_state
 from superlearner.otp import GenServer, NoReply, cast, child, supervisor
 from tests.support.cluster.replica_kit import until
 from tests.support.sandbox.checkpoint_kit import HOLDER, saved_state, with_state_files
@@ -115,6 +117,25 @@ def test_a_restart_warns_if_it_gets_no_checkpoint(cluster, caplog, casts, warns)
     shop.restart()
     cluster.sleep(2)
     assert ("shop resumes from an earlier checkpoint" in caplog.text) == warns
+
+
+class Announces(Slow):
+    def handle_info(self, path, count):
+        path.touch()
+        return super().handle_info(400, count)
+
+
+@pytest.mark.slow
+def test_a_stop_interrupts_a_running_backlog_in_time_to_save(tmp_path, monkeypatch):
+    monkeypatch.setattr(instance_state, "RESTART", replace(instance_state.RESTART, blocking=0.2))
+    with sl.LocalSandboxManager() as manager:
+        manual = sl.Checkpoint(every=None)
+        shop = manager.create_sandbox("shop", child(Announces, name="slow"), checkpoint=manual)
+        shop.send("slow", tmp_path / "begun")
+        asyncio.run(until((tmp_path / "begun").exists))
+        shop.restart()
+        (report,) = manager.events(kind="messages_dropped")
+        assert shop.get_state("slow") + report.detail["dropped"] == 400
 
 
 def test_a_backlog_takes_no_more_checkpoints_than_its_policy_asks_for(cluster):

@@ -279,7 +279,7 @@ async def test_host_death_during_checkpoint_sends_no_reply(node):
 
 def test_replies_after_migration_checkpoint_are_withheld(monkeypatch):
     monkeypatch.setattr(
-        stopping, "MIGRATION", stopping.Deadlines(0.01, 0.01, 0.01, methods=60, handover=0.01)
+        stopping, "MIGRATION", stopping.Deadlines(0.01, 0.01, 0.01, methods=60, blocking=60, handover=0.01)
     )
     answers_late()
 

@@ -559,9 +559,11 @@ class Late(GenServer):
 @pytest.mark.parametrize("moves_away", [False, True])
 def test_no_reply_is_newer_than_final_checkpoint(moves_away, tmp_path, monkeypatch):
     monkeypatch.setattr(
-        stopping, "MIGRATION", stopping.Deadlines(0.01, 0.01, 0.01, methods=60, handover=0.01)
+        stopping, "MIGRATION", stopping.Deadlines(0.01, 0.01, 0.01, methods=60, blocking=60, handover=0.01)
     )
-    monkeypatch.setattr(stopping, "SHUTDOWN", stopping.Deadlines(0.01, 0.01, 0.01, methods=60, handover=0.01))
+    monkeypatch.setattr(
+        stopping, "SHUTDOWN", stopping.Deadlines(0.01, 0.01, 0.01, methods=60, blocking=60, handover=0.01)
+    )
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
 

@@ -81,7 +81,7 @@ class LocalNode(Node):
             keep = self.writer is not None
             self._last_events = []
             self.stop_together()
-            await self._stop_actors_with_hooks(keep=keep)
+            await self._stop_those_with_hooks(keep=keep)
             await self.end_instances(keep=keep)
             self.undelivered.update(await self.message_router.close())
             if keep:
@@ -92,15 +92,17 @@ class LocalNode(Node):
             await self.writer.close()
         await self.fork_server.close()
 
-    async def _stop_actors_with_hooks(self, *, keep: bool) -> None:
-        """Stop these actors while the other sandboxes still reply; the newest first, as it may use older ones."""
-        actors = [instance for instance in self.instances.values() if instance.has_stop_hook]
-        if actors and keep:
+    async def _stop_those_with_hooks(self, *, keep: bool) -> None:
+        """Run stop hooks, then ``terminate``, while others still reply; the newest first, as it may use older ones."""
+        if keep:
             await self.wind_down()
+        newest_first = list(reversed(self.instances.values()))
+        with_hooks = [instance for instance in newest_first if instance.has_stop_hook]
+        with_hooks += [one for one in newest_first if one.has_terminate and not one.has_stop_hook]
         deadline = self._loop.time() + _ONE_BY_ONE
         stops = []
-        for actor in reversed(actors):
-            stops.append(asyncio.create_task(actor.stop("the node is closing", keep)))
+        for instance in with_hooks:
+            stops.append(asyncio.create_task(instance.stop("the node is closing", keep)))
             await asyncio.wait(stops[-1:], timeout=max(0.0, deadline - self._loop.time()))
         await asyncio.gather(*stops, return_exceptions=True)
 

@@ -156,7 +156,11 @@ class NodeAgent(Node):
             raise
 
         locator = partial(
-            ClusterLocator, worker.address, worker.scheduler.address, servers.connection_args(worker)
+            ClusterLocator,
+            self.node,
+            worker.address,
+            worker.scheduler.address,
+            servers.connection_args(worker),
         )
         self.message_router = MessageRouter(
             self.find, lambda: self.lease.holds, locator, self.lease.defer, self.backlog, self.undelivered

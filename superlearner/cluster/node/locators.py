@@ -16,6 +16,8 @@ from superlearner.cluster.client.transport import ClusterTransport, InstanceAddr
 from superlearner.cluster.wire.channel import PEER_OP, Channel, ChannelClosed
 from superlearner.cluster.wire.pool import ChannelPool
 from superlearner.core.durability.stamps import Stamps
+from superlearner.core.info import SandboxInfo
+from superlearner.errors import SuperlearnerError
 
 #: Events that change where sandboxes run.
 KINDS = (
@@ -31,12 +33,18 @@ class ClusterLocator:
 
     While the scheduler is busy or restarting, messages wait; only a call's own timeout fails it.
 
-    `own` and `control` are the addresses of this node and of the scheduler. `on_push` receives other nodes' responses.
+    `own` and `control` are the addresses of this `node` and the scheduler. `on_push` receives other nodes' responses.
     """
 
     def __init__(
-        self, own: str, control: str, connection_args: dict[str, Any], on_push: Callable[[Any], None]
+        self,
+        node: str,
+        own: str,
+        control: str,
+        connection_args: dict[str, Any],
+        on_push: Callable[[Any], None],
     ) -> None:
+        self._node = node
         self._own = own
         pool = _PeerPool(own, connection_args, on_push)
         self._transport = _NodeTransport(control, connection_args, pool, kinds=KINDS, persistent=True)
@@ -62,6 +70,14 @@ class ClusterLocator:
                 await peer.request("hello")
             self._served.add(peer)
         return place, peer
+
+    async def has_left(self, sandbox: str, epoch: int) -> bool:
+        """Return whether a later instance of a sandbox is starting or running on another node."""
+        try:
+            info: SandboxInfo = await self._transport.ask("sandbox", sandbox=sandbox)
+        except (SuperlearnerError, OSError):  # it has no successor, or this node is closing
+            return False
+        return info.epoch > epoch and info.node not in (None, self._node)
 
     async def close(self) -> None:
         """Close every channel."""
@@ -108,6 +124,10 @@ class LocalLocator:
         """Return the address of a sandbox, without a channel."""
         _, address, epoch, *_ = await self._lookup(sandbox, stale, patience)
         return InstanceAddress(address, epoch), None
+
+    async def has_left(self, sandbox: str, epoch: int) -> bool:
+        """Return False: there is no other node."""
+        return False
 
     async def close(self) -> None:
         """Do nothing: no connection is open."""

@@ -9,7 +9,6 @@ import asyncio
 import itertools
 from collections import Counter
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -18,7 +17,6 @@ from superlearner.cluster.node.message_receiver import Defer, MessageReceiver
 from superlearner.cluster.node.message_sender import Message, MessageSender, PeerChannel
 from superlearner.cluster.wire.channel import Channel, ServedChannel, ServedChannels
 from superlearner.core.durability.stamps import Stamps
-from superlearner.errors import SuperlearnerError
 from superlearner.sandbox.instance.backlog import Backlog
 from superlearner.sandbox.instance.lifecycle import Instance
 from superlearner.sandbox.instance.services import ResponseCallback
@@ -43,6 +41,9 @@ class Locator(Protocol):
         self, sandbox: str, stale: InstanceAddress | None, patience: float | None
     ) -> tuple[InstanceAddress, Channel | None]:
         """Return a sandbox's address, other than `stale`, and the channel to its node (None: this node)."""
+
+    async def has_left(self, sandbox: str, epoch: int) -> bool:
+        """Return whether a later instance of a sandbox is starting or running on another node."""
 
     async def close(self) -> None:
         """Close every channel."""
@@ -80,7 +81,6 @@ class MessageRouter:
         self._receivers: list[MessageReceiver] = []
         #: The channels in use, each with a task that waits until it closes.
         self._close_watchers: dict[Channel, asyncio.Task[None]] = {}
-        self._successor_watchers: set[asyncio.Task[None]] = set()
 
     def outgoing(
         self, sandbox: str, answer: ResponseCallback, wait: Callable[[bool], None]
@@ -117,7 +117,7 @@ class MessageRouter:
 
         ending = [task for sender in self._senders.values() if (task := sender.stop()) is not None]
         self._senders.clear()
-        watchers = [*self._close_watchers.values(), *self._successor_watchers]
+        watchers = list(self._close_watchers.values())
         for watcher in watchers:
             watcher.cancel()
         await asyncio.gather(*ending, *watchers, return_exceptions=True)
@@ -155,22 +155,9 @@ class MessageRouter:
         """Keep the senders of a stopped host for its successor; each leaves `senders` when it ends."""
         if senders:
             self._handed_over[source] = senders
-        if any(sender.undelivered for sender in senders.values()):
-            watcher = self._loop.create_task(self._watch_successor(source, epoch, senders))
-            self._successor_watchers.add(watcher)
-            watcher.add_done_callback(self._successor_watchers.discard)
-
-    async def _watch_successor(self, source: str, epoch: int, senders: dict[str, MessageSender]) -> None:
-        """Drop and count the queued messages once `source` runs on another node, from where it could overtake them."""
-        place = None
-        with suppress(SuperlearnerError, OSError):  # it has no successor, or this node is closing
-            while senders:
-                place, channel = await self._locator.locate(source, place, None)
-                if channel is not None and place.epoch > epoch:
-                    for receiver, sender in list(senders.items()):
-                        if count := sender.withdraw():
-                            self._dropped[receiver] += count
-                    return
+        for sender in senders.values():
+            if sender.undelivered:
+                sender.may_be_overtaken = partial(self._locator.has_left, source, epoch)
 
     def inherit(
         self, source: str, answer: ResponseCallback, ended: Callable[[MessageSender], None]

@@ -144,8 +144,10 @@ class MessageSender:
         self._urgent = False
         #: The generation and sequence number up to which the receiver has confirmed an ``urge``.
         self._arrived = 0, 0
-        #: Called for each call that fails after its host has stopped.
+        #: Called for each message that fails after its host has stopped.
         self.on_dropped: Callable[[], None] = lambda: None
+        #: Set after a handover: returns whether the next host sends from another node.
+        self.may_be_overtaken: Callable[[], Awaitable[bool]] | None = None
         backlog.add(self)
 
     @property
@@ -292,6 +294,7 @@ class MessageSender:
     def reopen(self, answer: ResponseCallback, ended: Callable[[MessageSender], None]) -> None:
         """Continue for the next host of the source, whose messages follow those that were handed over."""
         self._closed = False
+        self.may_be_overtaken = None
         self._answer = answer
         self._on_end = ended
 
@@ -346,6 +349,10 @@ class MessageSender:
                 route = await self._locate(self.sandbox, self._stale, patience)
                 if route != self._series_route:
                     await self._begin_series(*route)
+                # Last, so that a successor that is placed after this check has yet to start when these are sent.
+                if self.may_be_overtaken is not None and await self.may_be_overtaken() and self._closed:
+                    self._drop_queued()
+                    break
                 self._place, self._channel = route
                 self._stale = None
                 self._generation += 1
@@ -368,6 +375,11 @@ class MessageSender:
                     self._done(message, REFUSED if message.number == _NO_CALLER else ERROR, body)
         self._locating = None
         self._end_if_done()
+
+    def _drop_queued(self) -> None:
+        for message in list(self._queue.values()):
+            self.cancel(message)
+            self.on_dropped()
 
     async def _begin_series(self, place: InstanceAddress, channel: PeerChannel) -> None:
         """Begin a new series, once no cast, send or call with a request id can still need to be sent again."""

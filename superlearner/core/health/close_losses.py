@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 
+from superlearner.core.health.state_loss import loss_of
 from superlearner.core.history import Event
 
 #: The kinds of event with which a stop reports its losses.
-LOSS_KINDS = ("checkpoint_failed", "checkpoint_incomplete", "messages_dropped")
+LOSS_KINDS = ("checkpoint_failed", "checkpoint_incomplete", "messages_dropped", "state_lost")
 
 
 def losses_at_close(events: Iterable[Event], unsaved: Iterable[str] = ()) -> dict[str, str]:
@@ -25,11 +26,14 @@ def losses_at_close(events: Iterable[Event], unsaved: Iterable[str] = ()) -> dic
     """
     dropped: Counter[str] = Counter()
     failures = dict.fromkeys(unsaved, "it took no final checkpoint")
+    others = []
     for event in events:
         if event.kind == "messages_dropped":
             dropped[str(event.sandbox)] += event.detail["dropped"]
         elif event.kind == "checkpoint_failed" and event.detail.get("final"):
             failures[str(event.sandbox)] = str(event.reason)
+        elif (loss := loss_of(event)) is not None:
+            others.append((str(event.sandbox), loss))
 
     warnings = {}
     for sandbox, count in dropped.items():
@@ -43,4 +47,6 @@ def losses_at_close(events: Iterable[Event], unsaved: Iterable[str] = ()) -> dic
             f"sandbox {sandbox!r} was not saved when it was closed: {reason}. It resumes from its last checkpoint, "
             "without any queued casts and sends. If it was busy, let it finish its work before closing."
         )
+    for sandbox, loss in others:
+        warnings[sandbox] = f"{warnings.get(sandbox, '')} {loss}".lstrip()
     return warnings

@@ -184,6 +184,13 @@ class HaltHost(Immediate):
 
 
 @immutable
+class InterruptBacklog(Immediate):
+    """After `seconds`, have the host begin no further message, even if a backlog keeps it from reading its orders."""
+
+    seconds: float
+
+
+@immutable
 class SealHost(Immediate):
     """Hold back all replies and messages of the host: another may start from a checkpoint without their effects."""
 

@@ -24,6 +24,7 @@ from superlearner.core.instance.decisions import (
     Goal,
     HaltHost,
     HoldMessages,
+    InterruptBacklog,
     ReadClock,
     RecordDropped,
     RecordEvent,
@@ -53,6 +54,8 @@ class Deadlines:
     handlers: float
     #: For an actor's methods and plain handlers, during which the state cannot be saved.
     methods: float
+    #: For a backlog of plain handlers that was blocking the host when the stop began.
+    blocking: float
     #: For outgoing messages, and for the sandboxes that stop together. None: the node stays, and sends the messages
     #: before those of the next host.
     handover: float | None = None
@@ -70,13 +73,15 @@ class Deadlines:
         return max(_MIN_PATIENCE, (self.handover or self.methods) - size / _SAVE_RATE)
 
 
-MIGRATION = Deadlines(backlog=5.0, calls=20.0, handlers=5.0, methods=30.0, handover=25.0)
+MIGRATION = Deadlines(backlog=5.0, calls=20.0, handlers=5.0, methods=30.0, blocking=20.0, handover=25.0)
 #: The backlog gets little time, as it may be stuck.
-RESTART = Deadlines(backlog=1.0, calls=1.0, handlers=5.0, methods=11.0)
+RESTART = Deadlines(backlog=1.0, calls=1.0, handlers=5.0, methods=11.0, blocking=10.0)
 #: A nanny kills a worker that takes more than 4 s to close; the rest of that time is for saving.
-SHUTDOWN = Deadlines(backlog=2.0, calls=2.0, handlers=0.5, methods=11.0, handover=2.5, precaution=0.5)
+SHUTDOWN = Deadlines(
+    backlog=2.0, calls=2.0, handlers=0.5, methods=11.0, blocking=2.0, handover=2.5, precaution=0.5
+)
 #: Of a worker that exits on its own.
-RETIREMENT = replace(SHUTDOWN, handover=6.0)
+RETIREMENT = replace(SHUTDOWN, blocking=6.0, handover=6.0)
 #: Seconds for the reply and the messages of a method that has outlasted the other deadlines.
 _LAST_WORDS = 0.1
 
@@ -118,14 +123,18 @@ class PlannedStop:
         #: Whether a final checkpoint was asked for; `wind_down` alone does not.
         self.saves = False
         self._wound_down = False
+        #: Seconds that winding down has taken.
+        self._spent = 0.0
         self._sealed = False
 
     def run(
         self, deadlines: Deadlines, save: Callable[[], Steps[Outcome]], *, together: bool = False
     ) -> Steps[Outcome]:
         """Stop the host's work, and take its final checkpoint with `save`; `together` is as in `Admission`."""
-        self.saves = True
         began = yield ReadClock()
+        if not self.saves and deadlines.handover is None:
+            began -= self._spent  # a group member's own time counts, but not its wait for the others
+        self.saves = True
         try:
             yield from self.wind_down(deadlines, together=together)
             yield from self._hand_over(deadlines, began)
@@ -150,9 +159,11 @@ class PlannedStop:
         Sandboxes that stop together on several nodes all do this before the first is sealed.
         """
         if self._wound_down:
+            yield InterruptBacklog(deadlines.blocking)
             return
         began = yield ReadClock()
         yield HoldMessages(admits="stopping" if together else "needed")
+        yield InterruptBacklog(deadlines.blocking)
         if deadlines.precaution is not None:
             yield Spawn(self._save_early(deadlines.precaution))
         drained = yield DrainRequests(deadlines.backlog)
@@ -166,6 +177,7 @@ class PlannedStop:
             handlers_end = min(backlog_ends + deadlines.handlers, began + deadlines.methods)
             yield from self._reach("replied" if stays else "delivered", handlers_end)
         self._wound_down = True
+        self._spent = (yield ReadClock()) - began
 
     def _hand_over(self, deadlines: Deadlines, began: float) -> Steps[None]:
         goal: Goal = "replied" if deadlines.handover is None else "delivered"

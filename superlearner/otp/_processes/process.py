@@ -98,6 +98,8 @@ class AsyncRun:
 
     #: The number of its messages to other sandboxes.
     sent = 0
+    #: `Kernel.handled` when it began.
+    handled = 0
 
 
 async_run: ContextVar[AsyncRun | None] = ContextVar("superlearner_async_run", default=None)
@@ -278,7 +280,9 @@ class Process:
         self.task = self.loop.create_task(self._guard(self._coro, then), context=self.context)
 
     async def _guard(self, coro: Coroutine[Any, Any, Any], then: Callable[[Any], None]) -> None:
-        async_run.set(AsyncRun())
+        run = AsyncRun()
+        run.handled = self.kernel.handled
+        async_run.set(run)
         # SystemExit and KeyboardInterrupt also stop only their own process, and must not reach the event loop.
         try:
             result = await coro

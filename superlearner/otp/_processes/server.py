@@ -289,10 +289,10 @@ class ServerProcess(Process):
                     return
                 # Pending continuations must run first: the hook may take a checkpoint, which does not store them.
                 if clock() > long_from:
-                    if gate is not None:  # the deadline of the stop arrives through the event loop
+                    self.kernel.on_long_turn(self)
+                    if self.kernel.gate is not None:  # the orders of the stop arrive through the event loop
                         self.loop.call_soon(self.drain, context=self.context)
                         return
-                    self.kernel.on_long_turn(self)
                     long_from = clock() + _LONG_TURN
                 kind, payload = mailbox.popleft()
                 if kind == TRACED:

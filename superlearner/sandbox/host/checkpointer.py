@@ -137,7 +137,6 @@ class Checkpointer:
         """Start following the policy; `data_before` is the private memory in bytes before the application started."""
         self._data_before = data_before
         self._kernel.in_place.on_skip = self._skip_message
-        self._kernel.on_long_turn = self._save_during_backlog
         self._watch_methods()
         if restored is not None:
             self._fork_stalled = restored.get("fork_stalled", False)
@@ -279,7 +278,7 @@ class Checkpointer:
         if self._kernel.handled >= self._save_due:
             self._save_if_dirty()
 
-    def _save_during_backlog(self, server: Process) -> None:
+    def save_during_backlog(self, server: Process) -> None:
         """Follow the policy while a server blocks the event loop.
 
         If the server yielded instead, the host would read on. That would end the backpressure on the node's queue, and

@@ -14,7 +14,16 @@ from contextlib import contextmanager
 from typing import Any, Literal
 
 from superlearner.errors import CallTimeout, NoProcess, NotSerializable, SandboxFailed, SuperlearnerError
-from superlearner.otp.lowlevel import AsyncRun, ClassHost, Kernel, OnDown, Pid, SandboxAddress, async_run
+from superlearner.otp.lowlevel import (
+    AsyncRun,
+    ClassHost,
+    Kernel,
+    OnDown,
+    Pid,
+    SandboxAddress,
+    async_run,
+    current,
+)
 from superlearner.otp.messages import one_line
 from superlearner.sandbox.host.actor_messages import Invoke
 from superlearner.sandbox.host.deduplication import OnceSender
@@ -47,6 +56,8 @@ class ClusterGateway:
         self._callers: dict[int, AsyncRun] = {}
         #: The number of calls that wait for their arguments.
         self.deferred = 0
+        #: Whether the host is starting as a migration's target.
+        self.is_tentative = False
 
     # -- Outgoing: the gateway
 
@@ -99,7 +110,9 @@ class ClusterGateway:
             and (run := process.context.get(async_run)) is not None
         }
         calls = [number for number, run in self._callers.items() if run in runs]
-        self._write(["unfinished", sum(run.sent for run in runs), calls])
+        # Messages inside the sandbox are not traced to their senders, as that would slow down every one of them.
+        siblings_ran = any(run.handled != kernel.handled for run in runs)
+        self._write(["unfinished", sum(run.sent for run in runs), calls, siblings_ran])
 
     def watch(self, to: SandboxAddress, on_down: OnDown) -> Callable[[], None]:
         """Monitor a process; return a function that removes the monitor."""
@@ -135,6 +148,8 @@ class ClusterGateway:
         return number
 
     def _out(self, verb: str, number: int, to: SandboxAddress, body: Payload, timeout: float | None) -> None:
+        if self.is_tentative and (process := current.get(None)) is not None and process.status == "starting":
+            self._write(["from_init"])
         try:
             self._write(
                 [

@@ -11,11 +11,13 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from superlearner.errors import NoProcess
+from superlearner.otp import GenServer
 from superlearner.otp.lowlevel import CALL, CAST, INFO, Kernel, Process, ServerProcess, without_stamp
 from superlearner.otp.messages import ExitSignal
 from superlearner.sandbox.host.actor import ActorServer
 from superlearner.sandbox.host.concurrent_calls import ConcurrentCalls
 from superlearner.sandbox.host.lifecycle_hooks import in_stop_hook
+from superlearner.sandbox.protocol import inspection_files
 
 if TYPE_CHECKING:
     from superlearner.core.instance.decisions import Stage
@@ -49,6 +51,20 @@ class Halting:
     def begin(self) -> None:
         """Continue to work, but let no backlog keep the next orders from being read."""
         self._kernel.gate = self
+        self.announce_terminate()
+
+    def announce_terminate(self) -> None:
+        """Tell the instance if a server's ``terminate`` will run at the stop, as it may need other sandboxes."""
+        if any(map(_has_terminate, self._servers())):
+            self._write(["has_terminate"])
+
+    def look_for_order(self, directory: str) -> None:
+        """Begin no further message if that order is waiting behind a backlog that blocks the event loop."""
+        match inspection_files.take(directory, inspection_files.HALT):
+            # Only if it is still unread, so that any rollback is too.
+            case [order] if order > self._order:
+                self._kernel.gate = self
+                self._stage = "handlers"
 
     def halt(self, order: int, stage: Stage) -> None:
         """Halt once the work of this stage is done."""
@@ -200,6 +216,13 @@ class Halting:
     def _cancel_check(self) -> None:
         if self._next_check is not None:
             self._next_check.cancel()
+
+
+def _has_terminate(process: ServerProcess) -> bool:
+    server = getattr(process, "server", None)
+    if server is None or isinstance(server, ActorServer):
+        return False
+    return process.trapping and type(server).terminate is not GenServer.terminate
 
 
 def _concurrent_calls(process: ServerProcess) -> ConcurrentCalls | None:

@@ -36,7 +36,7 @@ The host also sends, without a request:
 
 - ``["events", events, changes of the process tree]``;
 - ``["unhandled", number, count]``, before a requested checkpoint that lacks the effects of some casts or sends;
-- ``["unfinished", count, numbers of open calls]``, before a final one: the messages that retried calls would repeat;
+- ``["unfinished", count, numbers of open calls, siblings ran]``, before a final one: what retried calls would repeat;
 - ``["deferred", sandbox, "waiting" or "sent" or "failed"]``, about a call that waits for a Dask future;
 - ``["saved", 0, ...]``, by its checkpoint policy; the payload of a large one is ``[file, size, checksum]``;
 - ``["segment", id, payload]`` for each new segment, and ``["manifest", ids]``, which applies to the next checkpoints;
@@ -46,11 +46,13 @@ The host also sends, without a request:
 - ``["raised"]``: a method of its actor has raised, which an ``OK`` response carries to the caller;
 - ``["timer", id, running]``: a timer of its actor begins, or has finished;
 - ``["stop_hook", pending]``: whether its actor has an ``__actor_stop__`` that has yet to run;
+- ``["has_terminate"]``, at its start and when a planned stop begins, if a server's ``terminate`` will run;
 - ``["unsaved", seconds]``: a method begins although acknowledged calls are unsaved; their checkpoint is due by then;
 - ``["barrier"]``, which is held like a durable response, and then answered with ``["barrier_passed"]``;
 - ``["out", verb, number, sandbox, target, payload, timeout]``, a message to another sandbox. The verb is ``ask``,
   ``once``, ``cast``, ``send``, ``watch``, ``command``, or ``drop``, which cancels the request with that number;
-- ``["hook_out", ...]``, the same from a stop hook.
+- ``["hook_out", ...]``, the same from a stop hook;
+- ``["from_init"]``, on a migration's target: the next ``out`` comes from ``init`` or ``restore``.
 
 The host exits immediately when its instance is gone.
 """
@@ -79,7 +81,7 @@ from superlearner.core.spec import Resources
 from superlearner.core.supervision.restart import is_normal
 from superlearner.errors import NotSerializable, StartFailed, SuperlearnerError, in_words
 from superlearner.otp import Runtime, as_application
-from superlearner.otp.lowlevel import Kernel, blocking_at, public_reason
+from superlearner.otp.lowlevel import Kernel, Process, blocking_at, public_reason
 from superlearner.otp.messages import add_explainer, normalize_reason, one_line
 from superlearner.sandbox.host import prompts
 from superlearner.sandbox.host.actor import ActorServer
@@ -163,9 +165,9 @@ def main(sock: socket.socket) -> int:
 
 async def _serve(sock: socket.socket) -> int:
     host = Host(_configure)
+    # Read now: the sandbox's ``env`` or its application may change the variable.
+    host.directory = directory = os.environ.get("TMPDIR", os.devnull)
     if hasattr(signal, "SIGUSR2"):
-        # Read now: the sandbox's ``env`` or its application may change the variable.
-        directory = os.environ.get("TMPDIR", os.devnull)
         signal.signal(SHOW_BLOCKING, functools.partial(_show_blocking, host, directory))
     return await host.run(sock)
 
@@ -233,6 +235,8 @@ class Host:
         log: Callable[[str], None] = write_output,
         environ: MutableMapping[str, str] = os.environ,
     ) -> None:
+        #: Its temporary directory; None in a simulation.
+        self.directory: str | None = None
         self._environ = environ
         self._configure = configure
         self._exit = exit
@@ -465,6 +469,7 @@ class Host:
 
     async def _start(self, config: dict[str, Any]) -> None:
         self._event_sender.pause = _START_BATCH
+        self._gateway.is_tentative = config.get("tentative", False)
         data_before = data_size() if config["forks"] else 0
         encoder = ResponseEncoder(config["limit"])
         once_calls = OnceCalls(RequestMemory(*config["request_ids"]), encoder.encode)
@@ -506,6 +511,8 @@ class Host:
         assert self._trees is not None
         self._trees.schedule()
         self._event_sender.pause = None
+        self._gateway.is_tentative = False
+        self._halting.announce_terminate()
         values = None if restore is None else restore.get("values")
         self.write(
             ["ready", kernel.converted_on_restore, dropped, INCOMPLETE if values and dropped else values]
@@ -513,6 +520,13 @@ class Host:
         self._started = True
         self._spawn(self._wait())
         self._checkpointer.start(restore, data_before)
+        kernel.on_long_turn = self._on_long_turn
+
+    def _on_long_turn(self, server: Process) -> None:
+        if self.directory is not None:
+            self._halting.look_for_order(self.directory)
+        if self._kernel.gate is None:
+            self._checkpointer.save_during_backlog(server)
 
     def _attach(self, config: dict[str, Any], once_calls: OnceCalls, encoder: ResponseEncoder) -> None:
         kernel = self._kernel

@@ -147,6 +147,8 @@ class HostConnection:
         self._delay_timer: asyncio.TimerHandle | None = None
         self._delayed = False
         self.stop_hook_pending = False
+        #: Whether a server of its application has a ``terminate`` that runs when it stops.
+        self.has_terminate = False
         #: Counts from the last pong: handled messages, queued messages, and processes (None before the first).
         self.handled = 0
         self.mailbox = 0
@@ -306,7 +308,9 @@ class HostConnection:
         """Return the gate of the host's planned stop."""
         if self._gate is None:
             outgoing = self._open_outgoing()
-            self._gate = HostGate(self._spec.id, self._requests, outgoing, self.write, self._orders)
+            self._gate = HostGate(
+                self._spec.id, self._requests, outgoing, self.write, self._orders, self._process.directory
+            )
         return self._gate
 
     def resume(self) -> None:
@@ -367,6 +371,11 @@ class HostConnection:
         for saved in self._saves.values():
             if not saved.done():
                 saved.set_exception(CheckpointFailed(None, "the sandbox died while it was being saved"))
+        if self._tentative is not None and (count := self._tentative.repeatable):
+            self._warn_of_duplicates(
+                f"its migration failed after the target had begun to work, so it may repeat {count} of its messages "
+                "to other sandboxes"
+            )
         if self._gate is not None:
             self._hand_over(self._gate)
         elif self.outgoing is not None:
@@ -382,12 +391,12 @@ class HostConnection:
         gate.close()
         gate.count_unsent(self._deferred + self._lost_while_sealed)
         if self._has_final and (repeated := gate.recall_unfinished()):
-            self._owner.record(
-                "state_lost",
-                f"it stopped during a call, whose retry may repeat {repeated} of its messages to other sandboxes",
-                advice="Check the receivers for duplicates. Calls with a request_id take effect only once.",
-            )
+            self._warn_of_duplicates(f"it stopped during a call, whose retry may repeat {repeated}")
         self._open_outgoing().hand_over(self._epoch)
+
+    def _warn_of_duplicates(self, reason: str) -> None:
+        advice = "Check the receivers for duplicates. Calls with a request_id take effect only once."
+        self._owner.record("state_lost", reason, advice=advice)
 
     def _reason(self, status: ExitStatus) -> Any:
         if self._cause is not None:
@@ -463,8 +472,12 @@ class HostConnection:
                 self._delay_timer = self._loop.call_later(seconds, self._report_delay)
             case ["unhandled", number, count] if number in self._saves:
                 self._unhandled[number] = count
-            case ["unfinished", count, calls] if self._gate is not None and not self._has_final:
-                self._gate.unfinished = count, calls
+            case ["unfinished", count, calls, siblings_ran] if self._gate is not None and not self._has_final:
+                self._gate.unfinished = count, calls, siblings_ran
+            case ["from_init"] if self._tentative is not None:
+                self._tentative.next_is_from_init = True
+            case ["has_terminate"]:
+                self.has_terminate = True
             case ["deferred", receiver, status]:
                 self._note_deferred(receiver, status)
             case ["halted", order] if self._gate is not None:

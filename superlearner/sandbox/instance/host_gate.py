@@ -13,6 +13,7 @@ from superlearner.errors import CheckpointFailed
 from superlearner.sandbox.instance.backlog import REQUEST_BYTES
 from superlearner.sandbox.instance.request_queue import MAX_QUEUED_BYTES, RequestQueue
 from superlearner.sandbox.instance.services import OutgoingMessages, ResponseCallback
+from superlearner.sandbox.protocol import inspection_files
 from superlearner.sandbox.protocol.frames import Envelope, Request
 
 #: The first and the longest interval, in seconds, between checks of a goal.
@@ -26,7 +27,10 @@ _MESSAGES = (*_CALLS, "cast", "send")
 
 
 class HostGate:
-    """The node's side of one host's stop. `write` sends a frame to the host, and `orders` numbers those frames."""
+    """The node's side of one host's stop.
+
+    `write` sends a frame to the host, `orders` numbers those frames, and `directory` is the host's temporary directory.
+    """
 
     def __init__(
         self,
@@ -35,7 +39,9 @@ class HostGate:
         outgoing: OutgoingMessages,
         write: Callable[[list[Any]], None],
         orders: Iterator[int],
+        directory: str,
     ) -> None:
+        self._directory = directory
         self._requests = requests
         self._outgoing = outgoing
         self._write = write
@@ -55,8 +61,10 @@ class HostGate:
         self._held: list[list[Any]] = []
         self._held_bytes = 0
         self._overflow: Counter[str] = Counter()
-        #: Of the handlers that a retry will run again: how many messages they have sent, and their open calls.
-        self.unfinished: tuple[int, list[int]] = 0, []
+        #: Of the handlers that a retry will run again: how many messages they have sent, their open calls, and whether
+        #: other processes of the sandbox have handled messages since they began.
+        self.unfinished: tuple[int, list[int], bool] = 0, [], False
+        self._interruptions: list[asyncio.TimerHandle] = []
         self._next_press = self._loop.call_later(_PRESS_INTERVAL, self._press)
         outgoing.set_urgent(True)
         write(["stopping"])
@@ -124,11 +132,15 @@ class HostGate:
         self._held_bytes = 0
         return held
 
-    def recall_unfinished(self) -> int:
-        """Cancel the calls that a retry will make again; return how many messages it may repeat nevertheless."""
-        sent, calls = self.unfinished
+    def recall_unfinished(self) -> str:
+        """Cancel the calls that a retry will make again; describe what it may repeat nevertheless, if anything."""
+        sent, calls, siblings_ran = self.unfinished
         held = {number for verb, number, *_ in self._held if verb in _CALLS}
-        return sent - sum(self._outgoing.recall(number) or number in held for number in calls)
+        sent -= sum(self._outgoing.recall(number) or number in held for number in calls)
+        repeated = [f"{sent} of its messages to other sandboxes"] if sent else []
+        if siblings_ran:
+            repeated.append("any messages that the handler sent to or through its sibling processes")
+        return ", and ".join(repeated)
 
     def count_unsent(self, counts: Counter[str]) -> None:
         """Count messages that never left the host, by receiver."""
@@ -148,6 +160,16 @@ class HostGate:
         self._stage = max(stage, self._stage or stage, key=get_args(Stage).index)
         self._order = next(self._orders)
         self._write(["halt", self._order, self._stage])
+
+    def interrupt_after(self, seconds: float) -> None:
+        """Execute `InterruptBacklog`."""
+        self._interruptions.append(self._loop.call_later(seconds, self._interrupt))
+
+    def _interrupt(self) -> None:
+        if not (self._halted or self.sealed):
+            if self._stage in (None, "backlog"):
+                self.halt("handlers")
+            inspection_files.put(self._directory, inspection_files.HALT, [self._order])
 
     def on_halted(self, order: int) -> None:
         """Handle the host's report, unless a later order has outdated it."""
@@ -192,7 +214,8 @@ class HostGate:
 
     def close(self) -> None:
         """End all waits."""
-        self._next_press.cancel()
+        for timer in (self._next_press, *self._interruptions):
+            timer.cancel()
         self._over = True
         self.sealed = True
         self._notify()

@@ -115,6 +115,11 @@ class Instance:
         """Whether its actor has an ``__actor_stop__`` that has yet to run."""
         return self._host is not None and self._host.stop_hook_pending
 
+    @property
+    def has_terminate(self) -> bool:
+        """Whether one of its servers has a ``terminate`` that runs when it stops."""
+        return self._host is not None and self._host.has_terminate
+
     # -- Operations
 
     async def start(self) -> dict[str, Any]:
@@ -337,6 +342,8 @@ class Instance:
                 self.gate.restrict(admits)
             case decisions.HaltHost(stage) if gate is not None:
                 gate.halt(stage)
+            case decisions.InterruptBacklog(seconds) if gate is not None:
+                gate.interrupt_after(seconds)
             case decisions.SealHost():
                 self._requests.freeze()
                 if gate is not None:

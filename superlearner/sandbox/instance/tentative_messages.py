@@ -3,32 +3,59 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from typing import Any, NamedTuple
 
 from superlearner.sandbox.instance.backlog import REQUEST_BYTES
 from superlearner.sandbox.instance.request_queue import MAX_QUEUED_BYTES
 
 
+class _Held(NamedTuple):
+    message: list[Any]
+    size: int
+    #: Whether the source would send it too, with an effect.
+    may_repeat: bool
+
+
 class TentativeMessages:
-    """Holds the messages of one host until `release` passes them to `send`."""
+    """Holds the messages of one host until `release` passes them to `send`.
+
+    A request cannot wait while the host starts, since the start may depend on its response.
+    """
 
     def __init__(self, send: Callable[[list[Any]], None]) -> None:
         self._send = send
-        self._held: list[list[Any]] = []
+        #: By receiver.
+        self._held: dict[str, list[_Held]] = {}
         self._size = 0
+        #: Whether the next message comes from ``init`` or ``restore``, which the source does not run again.
+        self.next_is_from_init = False
+        #: The number of released messages that the source may repeat.
+        self.repeatable = 0
 
     def take(self, message: list[Any], *, is_starting: bool) -> None:
-        """Hold a message, unless there is no room, or ``init`` or ``restore`` may be awaiting its response."""
-        verb, _, _, _, body, _ = message
-        self._held.append(message)
-        self._size += REQUEST_BYTES + len(body)
-        if (is_starting and verb not in ("cast", "send")) or self._size > MAX_QUEUED_BYTES:
-            self.release()  # with the earlier ones, to keep the order
+        """Hold a message, unless there is no room, or the start may depend on it."""
+        verb, _, receiver, _, body, _ = message
+        may_repeat = verb in ("cast", "send", "ask") and not self.next_is_from_init
+        self.next_is_from_init = False
+        if is_starting and verb == "watch":  # changes nothing, so it may overtake the others
+            self._send(message)
+            return
+        held = _Held(message, REQUEST_BYTES + len(body), may_repeat)
+        self._held.setdefault(receiver, []).append(held)
+        self._size += held.size
+        if self._size > MAX_QUEUED_BYTES:
+            self.release()
+        elif is_starting and verb not in ("cast", "send"):
+            self._release_to(receiver)  # with the earlier ones, to keep the order
 
     def release(self) -> None:
         """Send the held messages."""
-        held = self._held
-        self._held = []
-        self._size = 0
-        for message in held:
-            self._send(message)
+        # Cancellations name no receiver, and must follow their requests.
+        for receiver in sorted(self._held, key=lambda receiver: not receiver):
+            self._release_to(receiver)
+
+    def _release_to(self, receiver: str) -> None:
+        for held in self._held.pop(receiver):
+            self._size -= held.size
+            self.repeatable += held.may_repeat
+            self._send(held.message)

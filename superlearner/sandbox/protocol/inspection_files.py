@@ -1,4 +1,4 @@
-"""The files through which a node inspects a host whose event loop is blocked, and so reads no frames.
+"""The files through which a node inspects or halts a host whose event loop is blocked, and so reads no frames.
 
 The node writes the request to the host's temporary directory and sends it `SHOW_BLOCKING`. Python runs the signal's
 handler in the middle of the blocking code, and the handler writes the response. Each file holds one frame.
@@ -14,6 +14,8 @@ import msgpack
 
 REQUEST = ".inspection-request"
 RESPONSE = ".inspection-response"
+#: The number of an order to begin no further message. It needs no signal: a server looks for it during a long backlog.
+HALT = ".halt"
 
 
 def put(directory: str, name: str, frame: list[Any]) -> bool:

@@ -60,6 +60,31 @@ def test_the_call_of_a_handler_that_is_retried_is_withdrawn_or_reported(cluster,
     assert reports == [True] * has_arrived
 
 
+class Front(Log):
+    async def handle_call(self, seconds, sender, state):
+        otp.cast("Relay", "entry")
+        await asyncio.sleep(seconds)
+        return otp.Reply(None, state)
+
+
+FRONT = otp.supervisor([otp.child(Relay, name="Relay"), otp.child(Front, name="Front")])
+
+
+@pytest.mark.parametrize("operation", ["restart_sandbox", "remove_node"])
+def test_a_message_that_a_retry_repeats_through_a_sibling_is_reported(cluster, operation):
+    async def program(client):
+        call = asyncio.ensure_future(client.sandbox("box").call("Front", 8, 100, request_id="one"))
+        await asyncio.sleep(0.1)
+        await (client.remove_node("beta") if operation == "remove_node" else client.sandbox("box").restart())
+        await call
+
+    log = cluster.create_sandbox("log", Log, node="alpha")
+    cluster.create_sandbox("box", FRONT, node="beta")
+    cluster.run(program(cluster.awaited()))
+    (report,) = cluster.events(kind="state_lost")
+    assert (log.get_state("Log"), "sibling" in report.reason) == (["entry"] * 2, True)
+
+
 class Clock(otp.GenServer):
     def init(self):
         otp.send_after(otp.self_(), "tick", 0.05)
@@ -94,6 +119,70 @@ def test_the_casts_of_a_migrations_target_wait_for_the_commit(cluster, commits):
     assert log.get_state("Log")[:30] == list(range(30))
 
 
+class Curious(SlowToLoad):
+    async def restore(self, saved, state):
+        verb, target = saved
+        await asyncio.sleep(0.3)
+        if verb == "monitor":
+            otp.monitor(target)
+        else:
+            await otp.call(target, "hello")
+        raise ValueError("it does not load")
+
+
+@pytest.mark.parametrize(
+    ("verb", "target", "repeats"),
+    [("monitor", "log/Log", False), ("call", "other/Log", False), ("call", "log/Log", True)],
+)
+def test_a_starting_target_sends_only_what_its_start_needs(cluster, verb, target, repeats):
+    log = cluster.create_sandbox("log", Log)
+    cluster.create_sandbox("other", Log)
+    box = cluster.create_sandbox(
+        "box", otp.supervisor([otp.child(Clock), otp.child(Curious, (verb, target))])
+    )
+    with pytest.raises(sl.MoveFailed):
+        box.migrate()
+    cluster.sleep(1)
+    entries = log.get_state("Log")
+    count = len(entries) - len(set(entries))
+    reports = [f"may repeat {count} of" in event.reason for event in cluster.events(kind="state_lost")]
+    assert (count > 0, reports) == (repeats, [True] * repeats)
+
+
+class Successor(Relay):
+    """Sends while it is being restored."""
+
+    def init(self, broken_node):
+        assert not (broken_node.exists() and broken_node.read_text() == otp.self_().node)
+        return []
+
+    async def restore(self, saved, state):
+        otp.cast("log/Log", "new")
+        await asyncio.sleep(4)
+        return saved
+
+
+@pytest.mark.parametrize("moves", [False, True])
+def test_a_successor_that_starts_with_the_receiver_does_not_overtake(cluster, tmp_path, moves):
+    relay = otp.supervisor([otp.child(Successor, tmp_path / "broken", name="Relay")])
+    cluster.create_sandbox("relay", relay, node="beta", checkpoint=sl.Checkpoint(durability="reply"))
+    if moves:
+        (tmp_path / "broken").write_text("beta")
+
+    async def program(client):
+        log = otp.supervisor([otp.child(Log, 4, name="Log")])
+        starting = asyncio.ensure_future(client.create_sandbox("log", log, node="alpha"))
+        await asyncio.sleep(1)
+        await client.sandbox("relay").cast("Relay", "old")
+        await asyncio.sleep(0.1)
+        await asyncio.gather(client.sandbox("relay").restart(), starting)
+        await asyncio.sleep(2)
+
+    cluster.run(program(cluster.awaited()))
+    outcome = cluster.sandbox("log").get_state("Log"), dropped(cluster)
+    assert outcome == ((["new"], 1) if moves else (["old", "new"], 0))
+
+
 class SlowToStop(Relay):
     trap_exit = True
 
@@ -101,31 +190,26 @@ class SlowToStop(Relay):
         await asyncio.sleep(4)
 
 
-@pytest.mark.parametrize("moves", [False, True])
-def test_a_restarted_member_does_not_overtake_its_messages(cluster, moves):
+@pytest.mark.parametrize("delay", [1, 8], ids=["while it winds down", "while it terminates"])
+def test_a_drain_during_a_group_restart_loses_nothing(cluster, delay):
     cluster.create_group("all")
     relay = otp.supervisor([otp.child(SlowToStop, name="Relay")])
     cluster.create_sandbox("relay", relay, group="all", node="beta")
-    cluster.create_sandbox("slow", otp.supervisor([otp.child(Log, 22)]), node="beta")  # prolongs the drain
 
     async def program(client):
-        log = otp.supervisor([otp.child(Log, 20, name="Log")])
+        log = otp.supervisor([otp.child(Log, 14, name="Log")])
         starting = asyncio.ensure_future(client.create_sandbox("log", log, node="alpha"))
         await asyncio.sleep(1)
         await client.sandbox("relay").cast("Relay", "old")
         await asyncio.sleep(0.1)
         restart = asyncio.ensure_future(client.restart_group("all"))
-        await asyncio.sleep(8)  # until it terminates
-        drain = [asyncio.ensure_future(client.drain("beta"))] if moves else []
-        await restart
-        await client.sandbox("relay").get_state("Relay")  # finds its address
+        await asyncio.sleep(delay)
+        await asyncio.gather(client.drain("beta"), restart, starting)
         await client.sandbox("relay").cast("Relay", "new")
-        await asyncio.gather(starting, *drain)
         await asyncio.sleep(2)
 
     cluster.run(program(cluster.awaited()))
-    outcome = cluster.sandbox("log").get_state("Log"), dropped(cluster)
-    assert outcome == ((["new"], 1) if moves else (["old", "new"], 0))
+    assert (cluster.sandbox("log").get_state("Log"), dropped(cluster)) == (["old", "new"], 0)
 
 
 class Book:
@@ -185,3 +269,39 @@ def test_a_stop_hook_gets_its_reply_when_a_local_manager_closes(tmp_path, keeps)
         with sl.LocalSandboxManager(state_dir) as manager:
             assert manager.actor("book").entries == manager.actor("first").entries == ["bye"]
             manager.destroy_sandbox("second")
+
+
+class Leaver(otp.GenServer):
+    trap_exit = True
+
+    def init(self, path):
+        return path
+
+    async def terminate(self, reason, path):
+        await otp.call("log/Log", "bye")
+        path.touch()
+
+
+@pytest.mark.parametrize(
+    "keeps", [pytest.param(True, marks=pytest.mark.slow), pytest.param(False, marks=pytest.mark.full)]
+)
+def test_terminate_gets_its_reply_when_a_local_manager_closes(tmp_path, keeps):
+    with sl.LocalSandboxManager(tmp_path / "state" if keeps else None) as manager:
+        manager.create_sandbox("leaver", otp.child(Leaver, tmp_path / "replied"))
+        manager.create_sandbox("log", Log)
+    assert (tmp_path / "replied").exists()
+
+
+@pytest.mark.full
+def test_a_closing_cluster_warns_of_what_a_retry_would_repeat(tmp_path, caplog):
+    async def program():
+        async with sl.Cluster(nodes=1, state_dir=tmp_path, asynchronous=True) as cluster:
+            log = await cluster.create_sandbox("log", Log)
+            box = await cluster.create_sandbox("box", FRONT)
+            call = asyncio.ensure_future(box.call("Front", 600, 600, request_id="one"))
+            while not await log.get_state("Log"):  # noqa: ASYNC110
+                await asyncio.sleep(0.05)
+        await asyncio.gather(call, return_exceptions=True)
+
+    asyncio.run(program())
+    assert caplog.text.count("whose retry may repeat") == 1

@@ -50,7 +50,7 @@ def test_node_waits_for_a_busy_scheduler_when_connecting():
     async def work():
         scheduler = Scheduler(busy=2)
         await scheduler.server.listen("tcp://127.0.0.1:0")
-        locator = ClusterLocator(NODE, scheduler.server.address, {}, lambda _: None)
+        locator = ClusterLocator("alpha", NODE, scheduler.server.address, {}, lambda _: None)
         async with scheduler.server:
             try:
                 assert await locator.locate("stock", None, None) == ((NODE, 1), None)
