@@ -82,7 +82,7 @@ class SandboxActor(Instance):
         await asyncio.wait((reloading,), timeout=timeout)
         if not answered.done():
             return [REFUSED, call_timeout("the sandbox did not respond", "reload", timeout, definite=False)]
-        await reloading
+        await asyncio.wait((reloading,))  # a stop cancels that task, but the caller still needs its response
         _, status, result = answered.result()
         return [status, result]
 
