@@ -403,7 +403,9 @@ class Effects:
     async def expect(self, address: str, sandbox: str) -> None:
         """Prepare a node for a sandbox that will migrate there; return once it is ready."""
         record = self.state.sandboxes[sandbox]
-        places = {str(record.address), *(peer for _, peer in self.state.standby_nodes(sandbox))}
+        if record.address is None:
+            return  # it is on no node, so its migration is refused
+        places = {record.address, *(peer for _, peer in self.state.standby_nodes(sandbox))}
         # Best effort: the migration proceeds regardless, and fails if the node is gone.
         with suppress(OSError, TimeoutError, SuperlearnerError):
             async with asyncio.timeout(PREPARE_TIMEOUT):

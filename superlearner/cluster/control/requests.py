@@ -76,6 +76,7 @@ from superlearner.errors import (
     NoSandbox,
     SandboxDown,
     SandboxFailed,
+    StaleEpoch,
     SuperlearnerError,
     UnknownNode,
     Unsupported,
@@ -84,7 +85,7 @@ from superlearner.errors import (
 from superlearner.otp.application import Packed
 from superlearner.sandbox.pickling import payload
 from superlearner.sandbox.pickling.parcel import Deferred
-from superlearner.sandbox.protocol.statuses import ERROR, OK, REFUSED
+from superlearner.sandbox.protocol.statuses import ERROR, OK, REFUSED, Refusal
 from superlearner.sandbox.spawn import limits
 
 if TYPE_CHECKING:
@@ -421,7 +422,9 @@ class Requests:
         answer: list[Any] = await self._on_instance(
             address, sandbox, epoch, "reload", body, application, timeout
         )
-        status, _ = answer
+        status, result = answer
+        if status == REFUSED and Refusal.of(result).code == StaleEpoch.code:
+            raise SandboxDown(sandbox, "restarting or migrating")
         if status == OK:
             await self._wait_record(sandbox, epoch, lambda record: record.spec.application == application)
             await self._plane.require_stored(sandbox, "reloaded")

@@ -123,6 +123,10 @@ class InstanceInstruction(Instruction):
         return self.sandbox, _TOPICS.get(type(self), type(self).__name__)
 
 
+#: The reason of a `StopInstance` after which the state is deleted.
+DESTROYED = "destroyed"
+
+
 @immutable
 class StopInstance(InstanceInstruction):
     """Stop an instance, even a starting one: gracefully, then by force. An absent one counts as stopped."""

@@ -10,6 +10,7 @@ from typing import Any, Literal
 
 from superlearner.core.control.events import ControlEvent, RegistryRestored
 from superlearner.core.control.instructions import (
+    DESTROYED,
     Addresses,
     DropCheckpoints,
     RestartInstance,
@@ -254,7 +255,7 @@ class Sandboxes:
         """Stop the owner; `finish_destroy` follows when all instances are gone."""
         entry.restarter.destroyed(entry, event)
         if entry.phase in OWNED:
-            self.stop_owner(entry, event, "destroyed")
+            self.stop_owner(entry, event, DESTROYED)
             self.leave_node(entry, "destroyed", "destroying")
         else:
             self._registry.set(entry, "destroying", reason="destroyed")

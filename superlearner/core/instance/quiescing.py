@@ -53,6 +53,12 @@ def _complete_checkpoint(sandbox: str, outcome: Outcome) -> dict[str, Any]:
 
 def wind_down(state: InstanceState, deadlines: Deadlines) -> Steps[None]:
     """Prepare for a stop together with sandboxes of other nodes, which this one serves until then."""
+    steps = _wind_down(state, deadlines)
+    # An interrupted restart would leave no host for the others to call. Only a closing node has no time to wait.
+    yield from state.after_restarts(steps) if deadlines.handover is None else steps
+
+
+def _wind_down(state: InstanceState, deadlines: Deadlines) -> Steps[None]:
     if state.can_save:
         yield from state.refuse_all("moving")
         with suppress(CheckpointFailed):  # the stop itself reports that

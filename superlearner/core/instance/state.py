@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Literal
 
-from superlearner.core.control.instructions import StartInstance
+from superlearner.core.control.instructions import DESTROYED, StartInstance
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.set_aside import own_part
 from superlearner.core.instance.checkpoints import InstanceCheckpoints
@@ -267,6 +267,10 @@ class InstanceState:
         started: dict[str, Any] = yield RunExclusively(_RESTARTS, self._restart(reason))
         return started
 
+    def after_restarts(self, steps: Steps[None]) -> Steps[None]:
+        """Take these steps once no `restart` or `restore` is in progress."""
+        yield RunExclusively(_RESTARTS, steps)
+
     def restore(
         self, epoch: int, seq: int, pinned: Sequence[CheckpointVersion] = ()
     ) -> Steps[dict[str, Any]]:
@@ -333,7 +337,7 @@ class InstanceState:
         is_graceful = self.status == "running" or deadlines is not None
         stop = self._planned
         is_wanted = deadlines is not None or (self.stopping and stop is not None and stop.saves)
-        if stop is not None and stop.outcome.stored is None and not is_wanted:
+        if stop is not None and stop.outcome.stored is None and (reason == DESTROYED or not is_wanted):
             self.abandon_stop()  # its state is no longer wanted
         yield from self.refuse_all("stopped")
         if deadlines is not None:

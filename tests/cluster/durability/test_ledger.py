@@ -31,6 +31,8 @@ def run_on(deployment, plan):
         ("simulated", 3081),  # a handler is cut off while its call waits for the receiver, and is retried
         ("simulated", 4040),  # a call crosses the shutdown notice of a drained node
         ("simulated", 9045),  # a reload is still waiting when its sandbox stops
+        pytest.param("simulated", 9234, marks=pytest.mark.slow),  # a member restarts just before its group
+        pytest.param("simulated", 9326, marks=pytest.mark.full),  # destroyed while its node leaves
         pytest.param("manager", 2, marks=pytest.mark.slow),
         *(pytest.param("simulated", seed, marks=pytest.mark.full) for seed in range(5, 200)),
         *(pytest.param(name, seed, marks=pytest.mark.full) for name in REAL for seed in range(5, 9)),

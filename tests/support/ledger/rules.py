@@ -12,7 +12,7 @@ order       One sender's messages are applied in order.
 definite    A call that raises a ``definite`` error has no effect.
 retry       A call with a request id is retried, and does not raise.
 lossless    Without a backlog, a migration, drain or restart drops no call, and no message between processes.
-unsaved     The final checkpoint succeeds, since all handlers are short. Only in a simulation, which is never slow.
+unsaved     The final checkpoint succeeds if all handlers are short. Only in a simulation, which is never slow.
 undead      ``restore`` and ``destroy_sandbox`` remove what they should.
 code        The last reload or rollback that returned decides the code.
 error       Every error is a `SuperlearnerError`.
@@ -28,7 +28,7 @@ from itertools import pairwise
 
 from tests.support.ledger.deployments import Simulated
 from tests.support.ledger.plans import ACTORS, LOSSLESS, SERVERS, box_of
-from tests.support.ledger.run import Sent
+from tests.support.ledger.run import HANDLER_DEADLINE, Sent
 
 
 def violations(run):
@@ -49,7 +49,7 @@ def judge(run, box):
             yield "code", f"{book} runs release {code}, not {release}"
 
     is_unsaved = box.name in run.reports.unsaved
-    if is_unsaved and isinstance(run.deployment, Simulated) and not run.crashed:
+    if is_unsaved and isinstance(run.deployment, Simulated) and not (run.crashed or is_held_up(run, box)):
         yield "unsaved", box.name
 
     accounts = list(accounts_of(run, box))
@@ -65,6 +65,19 @@ def judge(run, box):
         yield "lost-cast", f"{box.name}: {least} lost, {reported} reported"
     if reported > most:
         yield "false-loss", f"{box.name}: at most {most} lost, {reported} reported"
+
+
+def is_held_up(run, box):
+    """Return whether an actor's method awaits a backlog that is longer than the time of a node that is removed."""
+    streams = run.plan.streams
+    awaited = {box_of(one.peer) for one in streams if one.box == box.name and one.hop == "awaited"}
+    backlogs = (
+        run.boxes[name].work * sum(one.count for one in streams if name in (one.box, box_of(one.peer)))
+        for name in awaited
+    )
+    return (
+        box.kind in ACTORS and "remove_node" in run.plan.verbs and max(backlogs, default=0) > HANDLER_DEADLINE
+    )
 
 
 def accounts_of(run, box):
