@@ -3,7 +3,16 @@
 from seat_challenge import CHALLENGE
 
 from superlearner.otp import child, supervisor
-from superlearner.teaching import ChartQuestion, Exercise, Mismatch, Mistake, Prediction, Recall, finders
+from superlearner.teaching import (
+    ChartQuestion,
+    Exercise,
+    Mismatch,
+    Mistake,
+    Prediction,
+    Raised,
+    Recall,
+    finders,
+)
 from superlearner.teaching.content.shop import Session
 
 NOTICED = Recall(
@@ -74,47 +83,110 @@ EXPECTED = (
         for seat in SEATS
     }
 )
+#: The replies to Fay that reveal each known mistake. The last one named is the wrong one.
+SYMPTOMS = {
+    "not-watching": {"A3": "taken", "A2": "taken", "A1": "taken"},
+    "errors-only": {"A1": "yours", "A3": "taken"},
+    "everybody": {"A1": "yours", "A6": "yours"},
+    "sold-again": {"A1": "yours", "A6": "taken", "A4": "yours"},
+    "other-seat": {"A1": "yours", "A8": "taken"},
+    "second-seat": {"A1": "yours", "A7": "taken"},
+}
+CUSTOMERS = list(dict.fromkeys([*HOLDS.values(), "eve", "fay", "hal"]))
+#: The sandbox in which a failure is repeated with few customers, for its replay.
+CASE = "case"
 
 
 def evening(trial):
+    """Play the whole evening, which decides the verdict. Then repeat only what concerns one wrong reply."""
+    play(trial, CUSTOMERS, SEATS)
+    answers = trial.answers
+    if answers == EXPECTED or any(isinstance(reply, Raised) for reply in answers.values()):
+        return
+    known = [("fay", [*replies][-1]) for replies in SYMPTOMS.values() if has_symptom(answers, replies)]
+    asker, *_, seat = known[0] if known else wrong_labels(answers)[0].split()
+    involved = {HOLDS.get(seat, "eve"), asker}
+    if "gus" in involved:  # he stays, so it takes another customer's exit to lose his seat
+        involved.add("ann")
+    if asker == "hal":
+        involved.add("fay")
+    play(trial, [name for name in CUSTOMERS if name in involved], [seat], CASE)
+
+
+def play(trial, customers, seats, case=""):
     """Five customers hold seats, and four leave. Eve leaves before the hall sees her request.
 
-    Fay then asks for every seat and leaves too, and Hal asks for every seat again.
+    Fay then asks for the `seats` and leaves too, and Hal asks for them again. Only the given `customers` take part.
     """
-    names = dict.fromkeys([*HOLDS.values(), "eve", "fay", "hal"])
-    visits = [child(Session, id=name, name=name, restart="temporary") for name in names]
-    trial.start(supervisor([child(trial.given, id="hall", name="hall"), *visits]))
+    prefix = case and f"{case}/"
+
+    def call(name, request, label=None, **options):
+        if name in customers:
+            trial.call(prefix + name, request, None if case else label, **options)
+
+    def kill(name):
+        if name in customers:
+            trial.kill(prefix + name)
+
+    visits = [child(Session, id=name, name=name, restart="temporary") for name in customers]
+    box = trial.start(supervisor([child(trial.given, id="hall", name="hall"), *visits]), case, case=True)
     for seat, name in HOLDS.items():
-        trial.call(name, ("hold", seat), f"{name} holds {seat}")
-    trial.call("gus", ("hold", "A1"), "gus asks for A1")
-    trial.call("dan", ("pay", "A4"), "dan pays A4")
-    trial.kill("ann")
-    trial.call("bob", "crash", ends=True)
-    trial.call("cid", "goodbye", ends=True)
-    trial.call("dan", "goodbye", ends=True)
-    box = trial.sandbox()
-    box.suspend("hall")
-    trial.cast("eve", ("hold", "A5"))
-    trial.until(lambda: box.process("hall").mailbox)
-    trial.kill("eve")
-    box.resume("hall")
-    for seat in SEATS:
-        trial.call("fay", ("hold", seat), f"fay asks for {seat}")
-    trial.kill("fay")
-    for seat in SEATS:
-        trial.call("hal", ("hold", seat), f"hal asks for {seat}")
+        call(name, ("hold", seat), f"{name} holds {seat}")
+    if "A1" in seats:
+        call("gus", ("hold", "A1"), "gus asks for A1")
+    call("dan", ("pay", "A4"), "dan pays A4")
+    kill("ann")
+    call("bob", "crash", ends=True)
+    call("cid", "goodbye", ends=True)
+    call("dan", "goodbye", ends=True)
+    if "eve" in customers:
+        box.suspend("hall")
+        trial.cast(f"{prefix}eve", ("hold", "A5"))
+        trial.until(lambda: box.process("hall").mailbox)
+        kill("eve")
+        box.resume("hall")
+    for seat in seats:
+        call("fay", ("hold", seat), f"fay asks for {seat}")
+    if "hal" in customers:
+        kill("fay")
+        for seat in seats:
+            call("hal", ("hold", seat), f"hal asks for {seat}")
 
 
-def heard(**wanted):
-    """Find a run in which the hall survived and gave Fay these replies. The last one named is the wrong one."""
+def has_symptom(answers, replies):
+    return all(answers.get(f"fay asks for {seat}") == reply for seat, reply in replies.items())
+
+
+def wrong_labels(answers):
+    return [label for label, reply in EXPECTED.items() if answers.get(label) != reply]
+
+
+def story_of(seen, asker, seat):
+    """Return what led to a customer's replies about a seat: in the small case, if they are the same there."""
+
+    def calls(subject):
+        return [call for call in seen.calls if call.subject == subject and call.argument[1:] == (seat,)]
+
+    def replies(subject):
+        return [call.value for call in calls(subject)]
+
+    prefix = f"{CASE}/" if replies(f"{CASE}/{asker}") == replies(asker) else ""
+    asked = calls(prefix + asker)
+    if asker != "fay":
+        return asked
+    holder = HOLDS.get(seat, "eve")
+    exits = [one for one in seen.of("process_exited", holder) if (one.sandbox == CASE) == bool(prefix)]
+    return [*calls(prefix + holder), *(one for one in exits if one.at <= asked[0].completed), *asked]
+
+
+def heard(mistake):
+    """Find a run in which the hall survived, and gave Fay the replies that reveal a mistake."""
 
     def found(seen):
-        asked = {call.argument[1]: call for call in seen.calls if call.subject == "fay"}
-        if finders.died(seen, "hall") or any(asked[seat].value != reply for seat, reply in wanted.items()):
+        if finders.died(seen, "hall") or not has_symptom(seen.answers, SYMPTOMS[mistake]):
             return None
-        *_, seat = wanted
-        own = [call for call in seen.calls if call.subject == HOLDS[seat] and call.argument[1] == seat]
-        return [*own, *seen.of("process_exited", HOLDS[seat]), asked[seat]]
+        *_, seat = SYMPTOMS[mistake]
+        return story_of(seen, "fay", seat)
 
     return found
 
@@ -128,10 +200,9 @@ def mismatches(seen):
     if exits := seen.of("process_exited", "hall"):
         rule = "The hall keeps running, however a customer leaves."
         yield Mismatch(rule, "no exit of the hall", f"the hall exited with {exits[0].reason!r}", exits[:1])
-    wrong = [label for label, reply in EXPECTED.items() if seen.answers.get(label) != reply]
+    wrong = wrong_labels(seen.answers)
     name, *_, seat = wrong[0].split()
     wrong = [label for label in wrong if label.startswith(name)]
-    calls = [call for call in seen.calls if call.subject == name and call.argument[1:] == (seat,)]
 
     def listed(replies):
         return f"{name} gets " + ", ".join(
@@ -139,7 +210,7 @@ def mismatches(seen):
         )
 
     rule = "A seat is taken only if it was paid for, or if its holder is still there."
-    yield Mismatch(rule, listed(EXPECTED), listed(seen.answers), calls)
+    yield Mismatch(rule, listed(EXPECTED), listed(seen.answers), story_of(seen, name, seat))
 
 
 HALL = Exercise(
@@ -153,14 +224,14 @@ HALL = Exercise(
     mistakes=(
         Mistake(
             "linked",
-            lambda seen: finders.died(seen, "hall", reason="killed") or None,
+            lambda seen: finders.died(seen, "hall", reason="killed")[-1:] or None,
             "The hall died with its customer.",
             "Other customers still need the hall. It should be notified of an exit, not share it.",
             {"monitor(sender.pid)": "link(sender.pid)"},
         ),
         Mistake(
             "not-watching",
-            heard(A3="taken", A2="taken", A1="taken"),
+            heard("not-watching"),
             "Customers have left, but their seats are still on hold.",
             "Three things must happen: the hall monitors the session, handle_info gets its Down message, and it "
             "returns a state without the seats of the pid that exited. What do you compare that pid with, and is "
@@ -169,7 +240,7 @@ HALL = Exercise(
         ),
         Mistake(
             "errors-only",
-            heard(A1="yours", A3="taken"),
+            heard("errors-only"),
             "Cid left normally, and his seat is still on hold. The killed session's seat was released.",
             "Does every Down message release its session's seats, whatever the exit reason and wherever they are in "
             "the dictionary?",
@@ -177,7 +248,7 @@ HALL = Exercise(
         ),
         Mistake(
             "everybody",
-            heard(A1="yours", A6="yours"),
+            heard("everybody"),
             "Gus is still holding A6 while he looks for his card. It was given away.",
             "Follow A6 through the dictionaries that the hall returns after a hold, a payment and an exit. Is the "
             "seat stored as a key, and does each of them keep it?",
@@ -185,7 +256,7 @@ HALL = Exercise(
         ),
         Mistake(
             "sold-again",
-            heard(A1="yours", A6="taken", A4="yours"),
+            heard("sold-again"),
             "Dan paid for A4 and went home, and now his seat is for sale again.",
             "What does the hall keep under this seat after the payment? Does that entry stay when Dan's session "
             "exits?",
@@ -193,7 +264,7 @@ HALL = Exercise(
         ),
         Mistake(
             "other-seat",
-            heard(A1="yours", A8="taken"),
+            heard("other-seat"),
             "Dan paid for A4 only and left, but his other seat, A8, is still on hold.",
             "One customer can hold several seats. A payment affects only one of them, and an exit all that are "
             "unpaid.",
@@ -201,7 +272,7 @@ HALL = Exercise(
         ),
         Mistake(
             "second-seat",
-            heard(A1="yours", A7="taken"),
+            heard("second-seat"),
             "Ann held two seats when she was killed, and only one of them was released.",
             "One Down message may have to release several seats.",
             {"if holder != gone": 'if holder != gone or seat == "A7"'},

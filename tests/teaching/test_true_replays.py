@@ -9,12 +9,12 @@ from superlearner.otp import GenServer, Reply, call, child, supervisor
 from superlearner.teaching.authoring.selftest import cases
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.grading.failure_explanation import explained
-from superlearner.teaching.ui.replay import replay_of
+from superlearner.teaching.ui.replay import Replay, replay_of
 from superlearner.testing import VirtualCluster
 from superlearner.views import Recording
 from superlearner.views.replay.storyboard import Storyboard, opened_state, transcript
 from tests.support.teaching.judge_solution import LESSONS
-from tests.support.views.replay_invariant import assert_only_the_running_act
+from tests.support.views.replay_invariant import assert_only_the_running_act, assert_true_in_every_detail
 
 TRACED = {"superlearner-traced": "yes"}
 
@@ -69,6 +69,23 @@ def failure(lesson, mistake):
     return verdict, view
 
 
+@pytest.mark.slow
+@pytest.mark.full
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("number", [f"{number:02}" for number in range(1, 13)])
+def test_the_replay_of_every_known_mistake_is_true_in_every_detail(number):
+    replays = []
+    for case in cases(find_lesson(number, LESSONS)):
+        if case.mistake:
+            with VirtualCluster() as cluster:
+                seen = case.observe(cluster)
+            replays.append(replay_of(seen, explained(case.exercise, seen)))
+    assert replays
+    for replay in replays:
+        if isinstance(replay, Replay):
+            assert_true_in_every_detail(replay)
+
+
 def last_stage(view):
     return opened_state(view | {"opened": len(view["steps"])})
 
@@ -78,6 +95,14 @@ def test_a_failed_check_shows_one_case_without_probes(lesson, mistake):
     _, view = failure(lesson, mistake)
     assert list(last_stage(view)["sandboxes"]) == ["sandbox"]
     assert "hello" not in transcript(view)
+
+
+@pytest.mark.parametrize(
+    ("mistake", "customers"), [("sold-again", {"dan", "fay"}), ("linked", {"ann", "gus", "fay"})]
+)
+def test_a_failed_hall_is_replayed_with_only_the_customers_concerned(mistake, customers):
+    _, view = failure("02", mistake)
+    assert set(view["lanes"]) - {"the check", "sandbox", "hall"} == customers
 
 
 def test_a_stored_reply_does_not_come_from_a_dead_process():

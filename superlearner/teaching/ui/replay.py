@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from math import inf, nextafter
 from typing import Any
 
 from superlearner._util.immutable import immutable
 from superlearner.core.checking.operations import Operation
 from superlearner.core.history import Event
 from superlearner.errors import Unsupported
-from superlearner.teaching.definition.check import Evidence, Observation, RecordedRun, Verdict
+from superlearner.teaching.definition.check import Evidence, Observation, RecordedRun, Verdict, known_at
 from superlearner.teaching.grading.kernel_history import Replayable
 from superlearner.teaching.grading.recorder import MAIN
 from superlearner.teaching.grading.verdicts import CRASHED
@@ -141,9 +142,17 @@ def _failed_case(run: RecordedRun, evidence: Evidence, layers: Sequence[str] | N
     if (case := _sandbox_of(evidence[-1], run)) in run.cases:
         evidence = [one for one in evidence if _sandbox_of(one, run) == case]
         run = replace(run, id=f"{run.id}-{case}")
+    elif (began := _start_of_cases(run)) > known_at(evidence):
+        run = replace(run, until=min(run.until, nextafter(began, -inf)))
     cited = {one.number for one in evidence if isinstance(one, Operation)}
     probes = {id for id, number in run.probes.items() if number not in cited}
     return storyboard(run, "the check", layers).view(evidence[-1], causes=evidence, omit=probes)
+
+
+def _start_of_cases(run: RecordedRun) -> float:
+    ids = {f"{run.id}-{case}" for case in run.cases}
+    events = (one for one in run.recording.events if isinstance(one, Event) and one.sandbox in ids)
+    return min((one.at for one in events), default=inf)
 
 
 def _sandbox_of(step: Event | Operation, run: RecordedRun) -> str:
