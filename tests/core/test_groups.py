@@ -798,3 +798,32 @@ def test_a_new_member_joins_after_its_groups_restart():
     assert list(filter(sim.state.joins_after_restart, sim.state.sandboxes)) == ["late"]
     sim.rest()
     assert not sim.state.joins_after_restart("late")
+
+
+def test_a_new_member_can_be_destroyed_before_it_joins():
+    sim = group()
+    sim.restart_group("shop")
+    sim.create("late", group="shop")
+    sim.destroy("late")
+    sim.rest()
+    assert (info(sim).status, tuple(sim.state.sandboxes)) == ("running", IDS)
+
+
+def test_a_restart_waits_for_a_member_that_is_starting():
+    sim = group("one_for_one")
+    sim.create("late", group="shop")
+    sim.restart_group("shop")
+    assert list(map(type, sim.orders)) == [StartInstance]
+    sim.rest()
+    assert {record.epoch for record in sim.state.sandboxes.values()} == {2}
+
+
+def test_a_member_whose_host_restarts_while_it_quiesces_still_migrates():
+    sim = group(nodes=("alpha",))
+    sim.join("beta")
+    sim.move("db", "beta")
+    sim.reboot(("db", 1))
+    sim.deliver(-1)
+    assert sim.state.sandboxes["db"].status == "migrating"
+    sim.rest()
+    assert sim.state.sandboxes["db"].node == "beta"

@@ -8,7 +8,8 @@ from superlearner.core.durability.replies import Replication
 from superlearner.core.instance import decisions as to_do
 from superlearner.core.instance import quiescing
 from superlearner.core.instance.decisions import HostCheckpoint
-from superlearner.errors import CheckpointFailed
+from superlearner.core.spec import Checkpoint
+from superlearner.errors import CheckpointFailed, InvalidSpec
 from tests.support.core.instance_kit import DURABLE, PEERS, SAVED, Node, running, version
 
 MISSING = HostCheckpoint(b"state", skipped=(("till", "it holds a socket"),), mark=4)
@@ -435,3 +436,8 @@ def test_stopped_instance_holds_no_state():
     save(node, HostCheckpoint(InFile()))
     node.state.checkpoints.release()
     assert node.state.checkpoints._newest is None
+
+
+def test_a_durability_in_place_of_the_interval_is_explained():
+    with pytest.raises(InvalidSpec, match="not a duration, but a durability"):
+        Checkpoint("reply")

@@ -251,6 +251,7 @@ class ClusterTransport:
         if self._reconnecting is not None:
             self._reconnecting.cancel()
             await asyncio.gather(self._reconnecting, return_exceptions=True)
+        self._reconnected.set()  # no reconnect follows, so the requests that wait for one must fail
         await self._offer_handlers.close()
         if self._output is not None:
             await self._output.close()
@@ -360,7 +361,7 @@ class ClusterTransport:
 
     async def _ask(self, verb: str, kwargs: dict[str, Any]) -> Any:
         while True:
-            if not self.connected:
+            if not self.connected and not self._ended:
                 await self._reconnected.wait()
             if self._ended or self._control is None:
                 raise self._closed_error()

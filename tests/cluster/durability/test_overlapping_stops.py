@@ -124,3 +124,18 @@ def test_a_stuck_neighbour_leaves_a_large_sandbox_time_for_saving(cluster, monke
     assert isinstance(call.exception(), sl.SuperlearnerError)
     assert large.entries == ["kept"]
     assert [event.sandbox for event in cluster.events(kind="checkpoint_failed")] == ["stuck"]
+
+
+def test_a_call_that_waits_for_a_migration_fails_when_its_client_disconnects(cluster):
+    async def program(client):
+        book = await client.actor(Book, 3, name="book")
+        migration = asyncio.ensure_future(client.sandbox("book").migrate())
+        await asyncio.sleep(0.5)
+        call = book.add("late")
+        await asyncio.sleep(0.5)
+        await client._session.transport.close()
+        async with asyncio.timeout(10):
+            return await asyncio.gather(call, migration, return_exceptions=True)
+
+    error, _ = cluster.run(program(cluster.awaited()))
+    assert isinstance(error, sl.errors.ClusterClosed)

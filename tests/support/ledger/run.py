@@ -3,6 +3,7 @@
 import asyncio
 import math
 import os
+import re
 import tempfile
 import warnings
 from collections import defaultdict
@@ -284,8 +285,8 @@ class Run:
         try:
             await cluster.restart_group("all")
         except GroupFailed as error:
-            # Like a supervisor, a group fails if a member is killed during its start. Follow the error's advice.
-            if any(f"{name!r} could not start: killed" in str(error) for name in self.crashed):
+            # A group fails if a member is killed during its start, or has no quorum. Follow the error's advice.
+            if self.crashed and re.search("could not start: (killed|.*no quorum)", str(error)):
                 self.group_failed = True
                 await asyncio.sleep(10)
                 await cluster.restart_group("all")
@@ -339,7 +340,7 @@ class Run:
             await self.create(cluster, box)
         except SuperlearnerError:  # for example while its node leaves; the final read needs the sandbox
             removed_until = -math.inf
-            await asyncio.sleep(5)
+            await asyncio.sleep(15 if self.crashed else 5)  # a failed group is restarted first
             with suppress(SuperlearnerError):
                 await self.create(cluster, box)
             raise
