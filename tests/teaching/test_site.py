@@ -372,6 +372,64 @@ def test_the_dashboard_creates_calls_and_inspects_in_pyodide(small_site, own):
         page.locator(".sl-plot[data-ready]").first.wait_for()
 
 
+BANK = """
+import superlearner as sl
+
+cluster = sl.connect()
+
+
+class Bank:
+    total = 0
+
+    def deposit(self, amount):
+        self.total += amount
+
+    def balance(self):
+        return self.total
+"""
+RECORDED = """with cluster.record():
+    bank = cluster.actor(Bank, name="bank", durable=True, if_exists="replace")
+    bank.deposit(5).result()
+    cluster.chaos.kill_sandbox("bank")
+    print("Balance:", bank.balance().result())"""
+FINISHED_REPLAY = ".sl-replay:not([data-mode=live], [data-mode=follow])"
+
+
+@in_a_browser
+@pytest.mark.full
+def test_a_recorded_cell_is_shown_live_and_as_a_replay_in_pyodide(small_site, own):
+    endless = (
+        "with cluster.record():\n    bank.deposit(7).result()\n    while True:\n        cluster.sleep(1)"
+    )
+    # The cluster follows the wall clock, so on a slow machine a periodic checkpoint could save the deposit.
+    forgetful = RECORDED.replace("durable=True", "checkpoint=sl.Checkpoint(every=None)")
+    sources = [BANK, RECORDED, forgetful, endless]
+    mine = site.published_notebook(own)
+    mine["cells"] = [code_cell(f"cell-{number}", source) for number, source in enumerate(sources)]
+    (small_site / "files" / f"{own.name}.ipynb").write_text(json.dumps(mine), "utf-8")
+    with static_server(small_site) as server, browser_page(1366, 650) as page:
+        open_lesson(page, f"http://127.0.0.1:{server.server_port}/", own)
+        page.set_default_timeout(scaled(180_000))
+
+        def run(number: int) -> Any:
+            cell = page.locator(".jp-CodeCell").nth(number)
+            cell.locator(".cm-line").last.click()
+            page.keyboard.press("Shift+Enter")
+            return cell
+
+        run(0).get_by_text("[1]:").wait_for()
+        for count, (number, balance) in enumerate([(1, 5), (1, 5), (2, 0)], 2):
+            cell = run(number)
+            cell.get_by_text(f"[{count}]:").wait_for()
+            cell.get_by_text(f"Balance: {balance}").wait_for()
+            cell.locator(FINISHED_REPLAY, has_text="deposit(5)").wait_for()
+        cell = run(3)
+        cell.locator(".sl-replay[data-mode=live]", has_text="deposit(7)").wait_for()
+        page.get_by_role("button", name="Interrupt the kernel").click()
+        cell.get_by_text("KeyboardInterrupt").first.wait_for()
+        cell.locator(FINISHED_REPLAY, has_text="deposit(7)").wait_for()
+
+
 LOAD_RAFT = """
 from superlearner.teaching import Progress
 
