@@ -173,6 +173,9 @@ class Run:
 
     async def read_books(self):
         """Read until nothing has changed for as long as nodes take to report."""
+        if "retire" in self.plan.verbs:  # it returns early, so a read may join a backlog that is then dropped
+            reads = (self.read(box, book) for box in self.plan.boxes for book in box.books)
+            await asyncio.gather(*reads, return_exceptions=True)
         while True:
             before = self.books
             self.books = {book: await self.read(box, book) for box in self.plan.boxes for book in box.books}
