@@ -292,7 +292,7 @@ def test_terminate_gets_its_reply_when_a_local_manager_closes(tmp_path, keeps):
     assert (tmp_path / "replied").exists()
 
 
-@pytest.mark.full
+@pytest.mark.slow
 def test_a_closing_cluster_warns_of_what_a_retry_would_repeat(tmp_path, caplog):
     async def program():
         async with sl.Cluster(nodes=1, state_dir=tmp_path, asynchronous=True) as cluster:
