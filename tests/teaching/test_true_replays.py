@@ -75,12 +75,7 @@ def failure(lesson, mistake):
 @pytest.mark.timeout(600)
 @pytest.mark.filterwarnings("ignore::ResourceWarning")  # the mistakes of lesson 9 leave files open
 @pytest.mark.parametrize("number", [f"{number:02}" for number in range(1, 13)])
-def test_the_replay_of_every_known_mistake_is_true_in_every_detail(number, request):
-    if number == "07":
-        reason = (
-            "Within a folded step, the stage lacks a running hall while its sandbox repeats a stored reply."
-        )
-        request.applymarker(pytest.mark.xfail(reason=reason, raises=AssertionError, strict=False))
+def test_the_replay_of_every_known_mistake_is_true_in_every_detail(number):
     replays = []
     for case in cases(find_lesson(number, LESSONS)):
         if case.mistake:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import islice
 from math import inf
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from superlearner.core.message_reports import MessageReport
 from superlearner.views.replay.steps import CLIENT, OUTSIDE, DiagramMark, Position, ReplayStep
@@ -51,8 +51,8 @@ class Call:
     to_old_pid: bool = False
     #: Whether an exit or a fault came between its reply and that reply's arrival.
     overtaken: bool = False
-    #: Whether its callee had exited, and was not yet replaced, at its outcome.
-    callee_down: bool = False
+    #: Why its callee could not act at its outcome.
+    callee_status: Literal["down", "suspended"] | None = None
 
 
 def sandbox_of(address: str) -> str:
@@ -299,8 +299,11 @@ def _outcome(call: Call, outcome: Observation, name: Callable[[str], str]) -> Re
         if stored:
             text = f"The request id is known, so {source} gets the stored reply {label}{after}."
         mark = DiagramMark("reply", call.target, label, call.source, repeated=stored, call=call.request.id)
-        if stored and call.callee_down:
-            text = f"{target} is down, but its sandbox knows the request id and repeats the stored reply {label}."
+        if stored and call.callee_status:
+            text = (
+                f"{target} is {call.callee_status}, but its sandbox knows the request id and repeats the stored "
+                f"reply {label}."
+            )
             mark = replace(mark, lane=f"{sandbox_of(call.target)}/", note="by the sandbox")
     return ReplayStep(outcome.order, outcome.order, text, (replace(mark, note=mark.note or after.strip()),))
 

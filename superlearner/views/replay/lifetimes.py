@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from superlearner.core.history import Event
 from superlearner.views.replay.calls import LONG_WAIT, Call, sandbox_of
@@ -17,7 +17,10 @@ _STARTS = {"process_restarted", "sandbox_started", "sandbox_restarted", "sandbox
 class Lifetimes:
     """When the processes and sandboxes of a replay started, saved and exited."""
 
-    def __init__(self, events: Iterable[tuple[Position, Event]]) -> None:
+    def __init__(
+        self, events: Iterable[tuple[Position, Event]], is_suspended: Callable[[str, Position], bool]
+    ) -> None:
+        self._is_suspended = is_suspended
         self._starts: defaultdict[str, list[Position]] = defaultdict(list)
         self._exits: defaultdict[str, list[Position]] = defaultdict(list)
         self._checkpoints: defaultdict[str, list[Position]] = defaultdict(list)
@@ -49,7 +52,10 @@ class Lifetimes:
                     for lane in (call.target, sandbox)
                 )
         self._put_reply_before_exit(call, sandbox)
-        call.callee_down = call.outcome is not None and self._is_down(call.target, call.outcome.order)
+        if call.outcome is not None and self._is_down(call.target, call.outcome.order):
+            call.callee_status = "down"
+        elif call.outcome is not None and self._is_suspended(call.target, call.outcome.order):
+            call.callee_status = "suspended"
         if (reply := call.attempts[-1].reply) and call.outcome:
             stops = self._exits[call.target], self._halts[sandbox], self._halts[CLUSTER]
             call.overtaken = any(_first_between(one, reply.order, call.outcome.order) for one in stops)

@@ -6,6 +6,7 @@ events that preceded it. So each event's changes are computed in the order of th
 
 from __future__ import annotations
 
+from bisect import bisect, insort
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
@@ -56,6 +57,8 @@ class States:
         self._traced: set[str] = set()
         #: Each sandbox's checkpoint marks over time. They are kept apart from its row, as they have their own times.
         self._saved: dict[str, list[tuple[float, list[dict[str, Any]]]]] = {}
+        #: By lane: whether the process is suspended, from each position on.
+        self._suspended: dict[str, list[tuple[Position, bool]]] = {}
         #: The active faults, from each time on.
         self._faults = [(-inf, first.faults)]
         self._state = self._stage()
@@ -114,6 +117,16 @@ class States:
         self._take_saved(order.at)
         if rows := difference(before, self._state):
             self._updates.append(_Update(order, rows, trailing))
+        for key, row in rows.get("processes", {}).items():
+            if row is not None:
+                lane = f"{key.partition('/')[0]}/{row['name']}"
+                insort(self._suspended.setdefault(lane, []), (order, row["status"] == "suspended"))
+
+    def is_suspended(self, lane: str, order: Position) -> bool:
+        """Return whether a process was last reported as suspended; no event records that."""
+        history = self._suspended.get(lane, [])
+        earlier = bisect(history, (order, True))
+        return earlier > 0 and history[earlier - 1][1]
 
     def _take_saved(self, at: float) -> None:
         for id, row in self._state["sandboxes"].items():

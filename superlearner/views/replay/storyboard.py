@@ -199,7 +199,7 @@ class Storyboard:
         shown = [event for event in events if self._shown(lane_of(event), event.at)]
         ordered = [(orders[id(event)], event) for event in shown]
         chosen = list(notable(shown, list(early_starts(ordered, calls))))
-        lifetimes = Lifetimes((orders[id(event)], event) for event, _ in chosen)
+        lifetimes = Lifetimes([(orders[id(event)], event) for event, _ in chosen], self._states.is_suspended)
         for call in calls:
             lifetimes.align(call)
         name = self._namer(
