@@ -33,13 +33,15 @@ def run_attack(challenge: Challenge, given: Any, cluster: Any, id: str) -> Obser
         return Observation(blank=blank) if blank else seen
     # A simulation saves waiting for every timeout and lease again. But if the attack does not work there, for example
     # because it relies on threads, any system would survive it, so the repaired one must run on the real cluster.
-    needs_real = cluster is not None and cluster.real and not _works_in_simulation(challenge, given, id)
+    needs_real = False
+    if cluster is not None and cluster.real:
+        simulated = _observe(challenge, given, None, id, repaired=False)
+        # A move through the notebook's own cluster shows only there, since it no longer finds the system.
+        if simulated.answers.get(ATTACK, Attack()).foul == _OTHER_HANDLE:
+            return _with_attack(seen, foul=_OTHER_HANDLE)
+        needs_real = counterexample(challenge, simulated) is None
     on_repaired = _observe(challenge, given, cluster if needs_real else None, id, repaired=True)
     return _with_attack(seen, on_repaired=on_repaired)
-
-
-def _works_in_simulation(challenge: Challenge, given: Any, id: str) -> bool:
-    return counterexample(challenge, _observe(challenge, given, None, id, repaired=False)) is not None
 
 
 def _observe(challenge: Challenge, given: Any, cluster: Any, id: str, *, repaired: bool) -> Observation:
