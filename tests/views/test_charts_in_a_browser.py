@@ -75,7 +75,7 @@ def test_charts_stream_while_a_cell_runs_and_respond_to_the_reader(tmp_path):
         calls.evaluate(
             "plot => plot.bokeh.canvas_view.ui_event_bus.ui_gestures.constructor.press_threshold = 1e6"
         )
-        calls.drag_to(calls, source_position={"x": 90, "y": 40}, target_position={"x": 150, "y": 120})
+        calls.drag_to(calls, source_position={"x": 90, "y": 40}, target_position={"x": 150, "y": 70})
         page.wait_for_function(f"{span} < 20")
         calls.get_by_title("Reset").click()
         page.wait_for_function(f"{span} === 60")
