@@ -83,10 +83,11 @@ def test_page_shows_how_to_restart_stopped_server(page, tmp_path):
     record = Playback(replace(picture, cluster=replace(picture.cluster, control_plane="ended")))
     traits = recorded(record.as_dict(), real=True)
     traits["view"] |= {"live": True}
-    news = json.dumps({**traits, "record": record.as_dict(), "now": 100.0})
+    unsent = [json.dumps({**traits, "record": record.as_dict(), "now": 100.0})]
 
     def end(socket) -> None:
-        socket.send(news)
+        if unsent:  # a server that has stopped answers no reconnect
+            socket.send(unsent.pop())
         socket.close()
 
     (tmp_path / "dashboard.html").write_text(live_page()[0], "utf-8")
