@@ -147,7 +147,7 @@ def fail_and_delay_calls(cluster, prometheus, worker, folder):
         cluster.destroy_sandbox("brief")
     assert cluster.events(kind="slow_call", sandbox="brief")[-1].detail["ran"] >= 5.5
 
-    with prometheus.expecting("queue_length"):
+    with prometheus.expecting("queue_length", "findings"):
         calls = [worker.block(folder / "unblock"), worker.divide(1)]
     assert ("worker", 1, "block") in [
         (one.name, one.queue, one.method) for one in cluster.bottlenecks().found
