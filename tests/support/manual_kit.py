@@ -40,7 +40,7 @@ def prose(page: Path) -> str:
 
 def needs_cluster(page: Path) -> bool:
     """Return whether the examples of a page use a running cluster."""
-    return any(re.search(r"\bcluster\.", block) for block in blocks(page, "pycon"))
+    return any(re.search(r"\bcluster[.,]", block) for block in blocks(page, "pycon"))
 
 
 def run_examples(page: Path, **given: Any) -> tuple[int, int]:

@@ -13,7 +13,8 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.mark.parametrize("page", [page for page in PAGES if needs_cluster(page)], ids=name_of)
-def test_examples_produce_documented_output(page: Path, cluster):
+def test_examples_produce_documented_output(page: Path, cluster, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)  # an example may write files
     failed, tried = run_examples(page, cluster=cluster)
     destroy_all(cluster)
     assert (failed, tried > 0) == (0, True)
