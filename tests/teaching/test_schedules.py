@@ -160,13 +160,10 @@ def test_a_story_shows_both_buyers_of_a_seat_and_the_fault_between_them(cluster)
 def test_failure_snapshot_matches_its_headline(q):
     told = q.check("shop", shop(('"pay", timeout=20, request_id=order', '"pay", timeout=20'))).text
     assert "more payments than orders" in told
-    steps, shown = (
-        q._context.memory.verdicts["shop"].evidence,
-        text(opened_state(q._context.memory.replays["shop"].view())),
-    )
-    paid = int(steps[-1].value.removeprefix("receipt "))
-    assert f"Payments: {paid}," in shown
-    assert f"Hall: {paid - 1}," in shown
+    assert "Seats sold: 3. Payments: 4." in told
+    shown = text(opened_state(q._context.memory.replays["shop"].view()))
+    assert "Hall: 3," in shown
+    assert "Payments: 4," in shown
 
 
 def test_node_fault_names_all_affected_sandboxes():
