@@ -36,6 +36,7 @@ from superlearner.cluster.storage.nanny_folder import hand_over, replica_folder
 from superlearner.cluster.wire.addresses import plain_address
 from superlearner.cluster.wire.channel import NODE_PLUGIN
 from superlearner.cluster.wire.relay import CLUSTER_ID_OP
+from superlearner.cluster.wire.tls import make_unused_defaults
 from superlearner.core.scheduling.node_loads import RESOURCE_LABEL
 from superlearner.core.supervision.restart import Backoff
 from superlearner.errors import Unsupported
@@ -87,6 +88,10 @@ class NodePlugin(NodeAgent, WorkerPlugin):
         self.memory_limit = min(MEMORY_LIMIT, servers.memory_limit(worker) or MEMORY_LIMIT)
         self.is_limited = bool(servers.memory_limit(worker)) or psutil.virtual_memory().total > MEMORY_LIMIT
         self.dask_client = _client_opener(worker)
+        if servers.connection_args(worker).get("ssl_context"):
+            # Before the node joins. Otherwise its first incoming connection blocks the event loop while the lease
+            # is running and the renewer is still starting.
+            make_unused_defaults()
         await super().setup(worker)
         servers.add_handlers(worker, rpc={CLUSTER_ID_OP: self._identify}, stream={})
         self._started = True

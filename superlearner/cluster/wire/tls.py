@@ -82,7 +82,8 @@ def keep_errors_apart_in(server: Any) -> None:
 def make_unused_defaults() -> None:
     """Create Tornado's default TLS context in advance, for example before a fork.
 
-    Tornado creates it once per process even though it is unused here, and loading the system certificates takes 30 ms.
+    Tornado creates it once per process even though it is unused here. Loading the system certificates takes 30 ms on
+    Linux, but seconds under Wine on a busy machine.
     """
     from tornado import netutil  # lazy, to keep script startup fast
 

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import os
 import pickle
 import select
 import socket
 import ssl
 from contextlib import ExitStack, suppress
 
+import dask
 import pytest
 from distributed.security import Security
 
+import superlearner as sl
 from superlearner.cluster.storage.connection_file import security_from
 from superlearner.cluster.wire.keys import new_keys
 from superlearner.cluster.wire.tls import keep_errors_apart
@@ -61,6 +64,32 @@ def test_a_healthy_connection_does_not_take_over_the_error_of_a_broken_one():
             assert broken.recv(1) == b""
         with pytest.raises(ssl.SSLWantReadError):
             healthy.recv(1)
+
+
+NOTE_LOADS = """
+import ssl, time
+
+load = ssl.SSLContext.load_default_certs
+ssl.loaded_at = []
+
+def noting(*arguments):
+    load(*arguments)
+    ssl.loaded_at.append(time.time())
+
+ssl.SSLContext.load_default_certs = noting
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.full
+def test_a_spawned_node_loads_the_system_certificates_before_its_lease_begins(tmp_path, monkeypatch):
+    (tmp_path / "sitecustomize.py").write_text(NOTE_LOADS)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=os.pathsep)
+    with dask.config.set({"superlearner.start-method": "spawn"}), sl.Cluster(nodes=1) as cluster:
+        with cluster.get_client() as client:
+            (loaded_at,) = client.run(lambda: ssl.loaded_at).values()
+        joined = next(event for event in cluster.events() if event.kind == "node_joined")
+    assert max(loaded_at) < joined.at
 
 
 def test_tls_contexts_are_made_once_per_process():
