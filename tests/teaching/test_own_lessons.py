@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import stat
 import sys
 import zipfile
@@ -157,6 +158,17 @@ def test_running_names_the_line_of_a_mistake(lesson, file, old, new, said):
     place = change(lesson / file, old, new)
     [problem] = dry_run.simulated_complaints([Lesson(lesson)])
     assert problem.startswith(f"{place}{said}")
+
+
+@pytest.mark.slow
+@pytest.mark.full
+@pytest.mark.parametrize("name", ["passed", "found"])
+def test_a_judge_that_returns_a_bool_is_told_what_to_return(lesson, name):
+    checks = lesson / "check.py"
+    source = checks.read_text("utf-8")
+    checks.write_text(re.sub(rf"({name}=lambda seen:) .+ if (.+) else None", r"\1 \2", source), "utf-8")
+    [problem] = dry_run.simulated_complaints([Lesson(lesson)])
+    assert "nothing was judged. Return the evidence" in problem
 
 
 @pytest.mark.slow

@@ -445,6 +445,18 @@ def read(finder: Callable[[Observation], T], seen: Observation) -> T | None:
         return None
 
 
+def read_evidence(finder: Finder, seen: Observation) -> Evidence | None:
+    """Like `read`, but refuse a finder that was written as a predicate: only None means no, so False would mean yes."""
+    evidence = read(finder, seen)
+    if isinstance(evidence, bool):
+        raise TypeError(
+            f"A `passed` or `found` function in the lesson's check.py returned {evidence}, so nothing was judged. "
+            "Return the evidence (a list of events and calls, which may be empty) instead of True, and None "
+            "instead of False."
+        )
+    return evidence
+
+
 def known_at(evidence: Evidence) -> float:
     """Return the Unix time at which a result became known, from its newest evidence."""
     if not evidence:

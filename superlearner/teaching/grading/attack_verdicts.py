@@ -8,7 +8,13 @@ from superlearner._util.immutable import immutable
 from superlearner.core.checking.operations import Operation
 from superlearner.core.history import Event
 from superlearner.teaching.definition.challenge import Challenge
-from superlearner.teaching.definition.check import Evidence, Observation, Verdict, known_at, read
+from superlearner.teaching.definition.check import (
+    Evidence,
+    Observation,
+    Verdict,
+    known_at,
+    read_evidence,
+)
 from superlearner.teaching.grading.finders import died
 
 #: The label of the `Attack` among an observation's answers.
@@ -40,7 +46,7 @@ def counterexample(challenge: Challenge, seen: Observation) -> Evidence | None:
     """Return what contradicts the claim in a complete run that kept to the rules; None if nothing does."""
     if seen.crash or seen.aborted or seen.answers[ATTACK].foul:
         return None
-    return read(challenge.passed, seen)
+    return read_evidence(challenge.passed, seen)
 
 
 def failure_of_check(seen: Observation) -> str:
@@ -101,7 +107,7 @@ def _not_broken(challenge: Challenge, seen: Observation, attack: Attack) -> Verd
         return Verdict(challenge.id, "crashed", missing)
     verdict = Verdict(challenge.id, "wrong", missing, label="not broken yet")
     for mistake in challenge.mistakes:
-        if read(mistake.found, seen) is not None:
+        if read_evidence(mistake.found, seen) is not None:
             return replace(
                 verdict, message=f"{missing} {mistake.message}", hint=mistake.hint, mistake=mistake.id
             )

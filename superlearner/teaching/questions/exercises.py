@@ -10,7 +10,7 @@ from typing import Any
 
 from superlearner.cluster.client import sandbox_output
 from superlearner.teaching.definition.challenge import Challenge
-from superlearner.teaching.definition.check import Exercise, Observation, Verdict, read
+from superlearner.teaching.definition.check import Exercise, Observation, Verdict, read, read_evidence
 from superlearner.teaching.definition.exercise_script import plain, worked_solution
 from superlearner.teaching.grading.budget import budget_trace
 from superlearner.teaching.grading.failure_explanation import explained
@@ -50,7 +50,7 @@ def check(
             seen = _run(context, exercise, given, cluster)
         else:
             seen = with_recorded_events(
-                cluster, sandbox, seen, lambda seen: read(exercise.passed, seen) is not None
+                cluster, sandbox, seen, lambda seen: read_evidence(exercise.passed, seen) is not None
             )
         if seen.forgotten_faults:
             return results.offer_to_heal(cluster or context.cluster, exercise, seen.forgotten_faults)
