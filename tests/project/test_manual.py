@@ -90,6 +90,17 @@ def test_the_replay_in_the_readme_was_recorded_from_its_example():
     assert example.removeprefix("cluster = sl.connect()\n") in (DOCS / "screenshots.py").read_text("utf-8")
 
 
+def test_the_experiment_for_authors_quotes_the_template():
+    experiment, _ = blocks(DOCS / "authoring.md", "python")
+    assert experiment in (ROOT / "superlearner/teaching/authoring/template/lesson.md.txt").read_text("utf-8")
+
+
+def test_the_cell_for_nbgrader_extends_the_lessons_check():
+    (cell,) = blocks(DOCS / "marking.md", "python")
+    lesson = (ROOT / "lessons/02_someone_is_watching/lesson.md").read_text("utf-8")
+    assert cell.removesuffix(".assert_passed()\n") in lesson.splitlines()
+
+
 def test_the_guide_to_protocol_lessons_quotes_the_template():
     template = (ROOT / "superlearner/teaching/authoring/protocol_template/check.py.txt").read_text("utf-8")
     page = DOCS / "writing-lessons.md"

@@ -21,6 +21,7 @@ from superlearner.teaching.grading.verdicts import judge
 from superlearner.testing import VirtualCluster
 from superlearner.views.replay.storyboard import opened_state
 from superlearner.views.stage.layout import text
+from tests.support.manual_kit import ROOT, blocks
 
 pytestmark = [pytest.mark.slow, pytest.mark.full]
 
@@ -133,6 +134,22 @@ def test_a_solution_with_real_randomness_is_still_explored(cluster):
     exercise = searching(replace(SHOP.explore[0], runs=3, faults=("kill_process:kiosk/kiosk",)))
     seen = run_solution(exercise, given, cluster)
     assert (judge(exercise, seen).outcome, seen.explored) == ("passed", 2)
+
+
+def test_the_script_in_the_guide_for_authors_is_explored(cluster):
+    _, example = blocks(ROOT / "docs/authoring.md", "python")
+    names = {"Explore": Explore}
+    exec(example, names)
+    exercise = replace(
+        searching(*names["searches"]),
+        script=names["script"],
+        schedules={},
+        passed=lambda seen: () if "sold" in seen.answers else None,
+        mistakes=(),
+    )
+    seen = run_solution(exercise, shop(), cluster)
+    assert judge(exercise, seen).outcome == "passed"
+    assert seen.explored > 1
 
 
 def test_search_that_explores_nothing_is_a_lesson_error(cluster):

@@ -1,6 +1,7 @@
 """Real Dask clusters that keep their state in a real S3 server."""
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -21,6 +22,7 @@ from superlearner.errors import CheckpointFailed, NotDurable, StartFailed, Super
 from tests.support.cluster.cluster_kit import DASK, start_worker, wait_for_nodes
 from tests.support.cluster.power_cut import wait_until
 from tests.support.cluster.s3_kit import BUCKET, KEY, SECRET, Proxy, options
+from tests.support.manual_kit import ROOT, blocks
 from tests.support.pace import scaled
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300), pytest.mark.usefixtures("no_unix_socket")]
@@ -100,6 +102,41 @@ def dask(tmp_path):
 @pytest.fixture
 def url():
     return f"s3://{BUCKET}/{uuid.uuid4().hex}"
+
+
+@pytest.mark.full
+def test_the_examples_of_the_manual_find_the_counter_on_each_new_cluster(dask, url, s3_endpoint, monkeypatch):
+    class Counter:
+        count = 0
+
+        def increment(self):
+            self.count += 1
+            return self.count
+
+    def count_after(example):
+        """Run an example on a new Dask cluster, increment the counter, and lose that cluster."""
+        source = example.replace("s3://my-bucket/superlearner", url)
+        source = re.sub(r'https?://[^"]+', s3_endpoint, source)
+        running = dask()
+        with Client(running.address, set_as_default=False) as client:
+            names = {"sl": sl, "Counter": Counter, "key": KEY, "secret": SECRET}
+            names |= {"client": client, "new_client": client}
+            exec(source, names)
+            with names["cluster"] as cluster:
+                count = cluster.actor("counter").increment().result(scaled(60))
+        running.kill()
+        return count
+
+    opening, with_options = blocks(ROOT / "docs/object-storage.md", "python")
+    first, later = opening.split("\n\n")
+    monkeypatch.setenv("AWS_ENDPOINT_URL", s3_endpoint)
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", KEY)
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", SECRET)
+    assert count_after(first) == 2
+    assert count_after(later) == 3
+
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "wrong")  # so that only the options can succeed
+    assert count_after(with_options) == 4
 
 
 @pytest.mark.full_after(1)
