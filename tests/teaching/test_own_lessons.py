@@ -162,12 +162,13 @@ def test_running_names_the_line_of_a_mistake(lesson, file, old, new, said):
 
 @pytest.mark.slow
 @pytest.mark.full
-@pytest.mark.parametrize("name", ["passed", "found"])
-def test_a_judge_that_returns_a_bool_is_told_what_to_return(lesson, name):
+@pytest.mark.parametrize(("name", "id"), [("passed", "hall"), ("found", "endless")])
+def test_a_judge_that_returns_a_bool_is_told_what_to_return(lesson, name, id):
     checks = lesson / "check.py"
     source = checks.read_text("utf-8")
     checks.write_text(re.sub(rf"({name}=lambda seen:) .+ if (.+) else None", r"\1 \2", source), "utf-8")
     [problem] = dry_run.simulated_complaints([Lesson(lesson)])
+    assert f"`{name}` of {id!r} returned" in problem
     assert "nothing was judged. Return the evidence" in problem
 
 

@@ -445,12 +445,13 @@ def read(finder: Callable[[Observation], T], seen: Observation) -> T | None:
         return None
 
 
-def read_evidence(finder: Finder, seen: Observation) -> Evidence | None:
-    """Like `read`, but refuse a finder that was written as a predicate: only None means no, so False would mean yes."""
+def read_evidence(subject: Exercise | Mistake, seen: Observation) -> Evidence | None:
+    """Return the evidence that an exercise was passed or a mistake was made; None if there is none."""
+    name, finder = ("found", subject.found) if isinstance(subject, Mistake) else ("passed", subject.passed)
     evidence = read(finder, seen)
-    if isinstance(evidence, bool):
+    if isinstance(evidence, bool):  # only None means no, so False would mean yes
         raise TypeError(
-            f"A `passed` or `found` function in the lesson's check.py returned {evidence}, so nothing was judged. "
+            f"In the lesson's checks, `{name}` of {subject.id!r} returned {evidence}, so nothing was judged. "
             "Return the evidence (a list of events and calls, which may be empty) instead of True, and None "
             "instead of False."
         )

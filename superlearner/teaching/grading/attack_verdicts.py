@@ -46,7 +46,7 @@ def counterexample(challenge: Challenge, seen: Observation) -> Evidence | None:
     """Return what contradicts the claim in a complete run that kept to the rules; None if nothing does."""
     if seen.crash or seen.aborted or seen.answers[ATTACK].foul:
         return None
-    return read_evidence(challenge.passed, seen)
+    return read_evidence(challenge, seen)
 
 
 def failure_of_check(seen: Observation) -> str:
@@ -107,7 +107,7 @@ def _not_broken(challenge: Challenge, seen: Observation, attack: Attack) -> Verd
         return Verdict(challenge.id, "crashed", missing)
     verdict = Verdict(challenge.id, "wrong", missing, label="not broken yet")
     for mistake in challenge.mistakes:
-        if read_evidence(mistake.found, seen) is not None:
+        if read_evidence(mistake, seen) is not None:
             return replace(
                 verdict, message=f"{missing} {mistake.message}", hint=mistake.hint, mistake=mistake.id
             )

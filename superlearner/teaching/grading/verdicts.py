@@ -109,7 +109,7 @@ def _first_verdict(exercise: Exercise, seen: Observation) -> Verdict:
     errors = [event for event in seen.of("process_exited") if is_code_error(str(event.reason))]
     slips = errors or _slips(seen)
     for mistake in _possible_mistakes(exercise, seen):
-        evidence = read_evidence(mistake.found, seen)
+        evidence = read_evidence(mistake, seen)
         # After a programming error, only a mistake about that error counts.
         if evidence is not None and (not slips or (evidence and all(e in slips for e in evidence))):
             outcome: Outcome = "crashed" if seen.crash is not None or errors else "wrong"
@@ -125,7 +125,7 @@ def _first_verdict(exercise: Exercise, seen: Observation) -> Verdict:
     bad_return = next((event for event in errors if "BadReturn: " in str(event.reason)), None)
     if bad_return is not None:
         return _bad_return(exercise, bad_return, "" if seen.died else seen.line)
-    proof = read_evidence(exercise.passed, seen) if seen.crash is None and not errors else None
+    proof = read_evidence(exercise, seen) if seen.crash is None and not errors else None
     if proof is not None:
         return Verdict(exercise.id, "passed", exercise.praise, tuple(proof))
     raised = [(f"{label}: ", answer) for label, answer in seen.answers.items() if isinstance(answer, Raised)]
@@ -159,7 +159,7 @@ def _possible_mistakes(exercise: Exercise, seen: Observation) -> list[Mistake]:
     """Return the known mistakes. After a failed start, that is only those about it: the record has no test in it."""
     if seen.crash is None or seen.crash.type != "StartFailed":
         return list(exercise.mistakes)
-    return [one for one in exercise.mistakes if read_evidence(one.found, replace(seen, crash=None)) is None]
+    return [one for one in exercise.mistakes if read_evidence(one, replace(seen, crash=None)) is None]
 
 
 def _slips(seen: Observation) -> list[Event]:

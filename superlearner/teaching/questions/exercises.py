@@ -50,7 +50,7 @@ def check(
             seen = _run(context, exercise, given, cluster)
         else:
             seen = with_recorded_events(
-                cluster, sandbox, seen, lambda seen: read_evidence(exercise.passed, seen) is not None
+                cluster, sandbox, seen, lambda seen: read_evidence(exercise, seen) is not None
             )
         if seen.forgotten_faults:
             return results.offer_to_heal(cluster or context.cluster, exercise, seen.forgotten_faults)
