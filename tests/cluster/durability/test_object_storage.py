@@ -129,13 +129,17 @@ def test_the_examples_of_the_manual_find_the_counter_on_each_new_cluster(dask, u
 
     opening, with_options = blocks(ROOT / "docs/object-storage.md", "python")
     first, later = opening.split("\n\n")
+    for inherited in [name for name in os.environ if name.startswith("AWS_")]:
+        monkeypatch.delenv(inherited)
     monkeypatch.setenv("AWS_ENDPOINT_URL", s3_endpoint)
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", KEY)
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", SECRET)
     assert count_after(first) == 2
     assert count_after(later) == 3
 
-    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "wrong")  # so that only the options can succeed
+    # From here on, only the options can succeed.
+    monkeypatch.setenv("AWS_ENDPOINT_URL", f"{s3_endpoint}/wrong")
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "wrong")
     assert count_after(with_options) == 4
 
 
