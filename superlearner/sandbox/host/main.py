@@ -312,6 +312,11 @@ class Host:
         """Send a frame to the instance."""
         self._answers.write_unbatched(frame)
 
+    def _write_after_events(self, frame: list[Any]) -> None:
+        # A recording takes the response to a command as proof that the earlier reports have reached the node.
+        self._event_sender.flush_first()
+        self.write(frame)
+
     def _send_events(self, events: list[dict[str, Any]]) -> None:
         tree = None if self._trees is None else self._trees.changes()
         if events or tree is not None:
@@ -562,7 +567,12 @@ class Host:
 
         self.inspector = Inspector(kernel)
         self._commands = CommandRunner(
-            self._rt, once_calls.memory, encoder, self.write, write_durable, self._checkpointer.save_reloaded
+            self._rt,
+            once_calls.memory,
+            encoder,
+            self._write_after_events,
+            write_durable,
+            self._checkpointer.save_reloaded,
         )
         self._calls = CallDispatcher(
             kernel,
