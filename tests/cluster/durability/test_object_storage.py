@@ -104,7 +104,6 @@ def url():
     return f"s3://{BUCKET}/{uuid.uuid4().hex}"
 
 
-@pytest.mark.full
 def test_the_examples_of_the_manual_find_the_counter_on_each_new_cluster(dask, url, s3_endpoint, monkeypatch):
     class Counter:
         count = 0
