@@ -217,6 +217,7 @@ class TestChildren:
         assert gone.row.status == "exited"
         assert ops.count_children(sandbox.id, "jobs").specs == 1
 
+    @pytest.mark.slow
     def test_the_children_of_a_partition_supervisor_have_numbers(self, world, cluster, ops):
         from superlearner.otp import child
         from tests.support.arsenal.trees import Clerk

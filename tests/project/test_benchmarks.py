@@ -103,6 +103,7 @@ print(json.dumps([steps, growth.page(measured), growth.plot(measured)]))
 """
 
 
+@pytest.mark.slow
 def test_costs_by_size_are_shown_as_tables_and_curves(tmp_path):
     command = [sys.executable, "-c", SHOW_GROWTH, tmp_path / "growth.json"]
     steps, page, plot = json.loads(subprocess.check_output(command, cwd=RUN.parent))

@@ -92,6 +92,7 @@ def start(folder: Path, command: list[str], script: str) -> list[str]:
     return output.splitlines()
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     "command", [LAUNCHER, ["jupyter", "notebook", "--ip", "127.0.0.1"], ["jupyterhub-singleuser"]]
 )

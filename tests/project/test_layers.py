@@ -286,6 +286,7 @@ HEAVY = {
 }
 
 
+@pytest.mark.slow_after(2)
 @pytest.mark.parametrize(
     "statement",
     [
@@ -305,6 +306,7 @@ def test_importing_otp_needs_neither_dask_nor_jupyter():
     assert not loaded_by("import superlearner.otp") & HEAVY
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     "module",
     [

@@ -413,6 +413,7 @@ def test_a_migration_waits_for_a_handler_as_long_as_stated(late: bool):
     asyncio.run(program())
 
 
+@pytest.mark.slow
 def test_a_migration_waits_for_a_method_until_the_move_timeout(manual: str):
     (stated,) = map(int, re.findall(r"`move-timeout` \| `(\d+)`", manual))
     with VirtualCluster() as cluster:

@@ -147,6 +147,7 @@ def test_a_backlog_takes_no_more_checkpoints_than_its_policy_asks_for(cluster):
     assert shop.checkpoint()["seq"] <= 6
 
 
+@pytest.mark.slow
 @with_state_files
 async def test_a_state_that_grows_large_during_a_backlog_is_saved_soon_after_it(node):
     def grow(state):

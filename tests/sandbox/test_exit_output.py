@@ -15,6 +15,7 @@ from tests.support.segfaults import SEGFAULT_MESSAGE
 FATAL = b"Fatal Python error: Segmentation fault\n\n"
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_long_paths_in_the_stack_dump_do_not_displace_the_last_output(node):
     def crash():

@@ -66,6 +66,7 @@ def test_full_disk_affects_only_the_writer(small_disk):
     assert not list(small_disk.iterdir())
 
 
+@pytest.mark.slow
 def test_fork_server_restart_failure_is_reported(monkeypatch):
     def refuse(*_, **__):
         raise OSError(errno.ENOSPC, "No space left on device")

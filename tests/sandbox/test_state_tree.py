@@ -176,6 +176,7 @@ def test_opening_a_row_shows_the_first_items(make):
     assert sum(row.key != "…" for row in rows) <= MAX_ROWS
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("library", ["pandas", "polars"])
 def test_table_is_shown_by_row(library):
     sales = pytest.importorskip(library).DataFrame({"item": ["tea", "jam"], "sold": [3, 4]})

@@ -64,6 +64,7 @@ def test_a_wrong_value_is_shown_below_its_line_once_for_each_path(cluster):
     assert sys.gettrace() is tracer
 
 
+@pytest.mark.slow
 def test_a_branch_that_was_never_taken_is_named(cluster):
     text = listing(failed(cluster, "01", "counter", '"increment":', '"incremnt":'))
     assert 'case "incremnt":\n→ returned None' in text

@@ -234,6 +234,7 @@ def test_projects_share_a_column_even_if_each_is_run_on_the_whole_download():
     assert column(5)[2:] == ["2.5", "2", "EX"]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("second", [4, 6])
 def test_a_second_lesson_replaces_no_points_and_fails_until_the_teacher_decides(second):
     shutil.copytree(find_lesson("01").folder, "31_project")

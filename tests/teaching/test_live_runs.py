@@ -139,6 +139,7 @@ def test_reporting_has_no_effect_on_a_member(start):
     assert run.live.call("alpha", "effects") == (0, 0, None, True)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("picture", "remark"),
     [
@@ -192,6 +193,7 @@ def test_faults_are_undone_before_judging_and_the_replay_opens_at_the_first(star
     assert opened(run.film)["statuses"] == {"alpha": ("frozen, 2 s old", True)}
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(("faults", "outcome"), [(None, "wrong"), (["partition"], "not tried")])
 def test_a_lost_write_is_wrong_if_the_network_allows_restarts(start, faults, outcome):
     class Forgetful(Keeper):

@@ -43,6 +43,7 @@ def run(code=RIGHT, headings="en", *words, exit_code=0, form=FORMS[0], **cells) 
     )
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("language", "status", "notes"),
     [
@@ -103,6 +104,7 @@ def test_a_locked_grade_that_is_right_needs_no_upload():
     assert "has no new mark" in run(grade="10.00", open="No")["said"]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("seen_uploaded", [True, False])
 def test_a_new_attempt_is_marked_once_it_is_submitted(seen_uploaded):
     run(WRONG)
@@ -119,6 +121,7 @@ def test_a_new_attempt_is_marked_once_it_is_submitted(seen_uploaded):
     assert column(3) == ["10"]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("language", "at", "cell"),
     [
@@ -163,6 +166,7 @@ def test_a_mark_that_moodle_skipped_is_entered_again():
     assert column(3) == ["10"]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(("language", "needs_option"), [("en", False), ("de", True), ("unknown", True)])
 def test_a_regrade_needs_the_option_unless_its_dates_are_english(language, needs_option):
     assert "only English dates" not in run(WRONG, language)["said"]

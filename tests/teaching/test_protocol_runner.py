@@ -82,6 +82,7 @@ def test_a_pass_warns_of_a_dead_background_task():
     assert "KeyError: 'missing'" in verdict.message
 
 
+@pytest.mark.slow
 def test_a_task_that_exits_with_its_member_has_not_died():
     verdict = verdict_on(KeepsATask, faults=["restart"])
     assert verdict.message == "Everybody was greeted. That held in all 50 simulated runs."

@@ -52,6 +52,7 @@ def test_real_process_experiment_is_not_judged_in_simulation():
     assert "needs real processes" in judged(real=False).message
 
 
+@pytest.mark.slow_after(4)
 @each_experiment
 def test_an_experiment_that_recorded_nothing_is_not_judged(lesson, about):
     prediction = lesson.questions()[about]
@@ -63,6 +64,7 @@ def test_an_experiment_that_recorded_nothing_is_not_judged(lesson, about):
 WITHOUT_ANSWERS = {"linked", "beside", "patience", "alarm", "empty", "copies", "rule"}
 
 
+@pytest.mark.slow_after(4)
 @each_experiment
 def test_unreachable_cluster_gives_no_outcome(lesson, about):
     seen = RECORDED[lesson][about]

@@ -26,7 +26,7 @@ TEXTS = {lesson.name: lesson.text() for lesson in find_lessons(LESSONS)} | {
 }
 
 
-@pytest.mark.slow_after(8)
+@pytest.mark.slow_after(2)
 @pytest.mark.parametrize("text", TEXTS.values(), ids=TEXTS)
 def test_cells_match_jupytext(text):
     jupytext = pytest.importorskip("jupytext")

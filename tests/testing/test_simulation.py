@@ -312,6 +312,7 @@ def test_a_blocked_worker_or_scheduler_restarts_nothing(fault):
     assert not {"node_suspected", "node_lost", "sandbox_restarted"} & set(report.events)
 
 
+@pytest.mark.slow
 def test_the_quorum_outlasts_the_replacement_of_every_machine():
     create = Step(0.6, "create", ("ann", "shop", "alpha", "permanent", 2))
     replacements = [Step(2.0 + 5 * n, "replace", (NODES[n % 3], 1.0)) for n in range(6)]

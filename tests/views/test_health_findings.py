@@ -92,7 +92,6 @@ def run_workload(cluster):
     return snapshot
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("kind", [VirtualCluster, pytest.param(sl.Cluster, marks=pytest.mark.full)])
 def test_only_sick_sandboxes_are_listed_and_everywhere_alike(kind, monkeypatch):

@@ -119,6 +119,7 @@ def test_options_that_double_over_a_wide_range_get_a_logarithmic_axis(options, s
         assert panel.chart.plots[0].x_scale == scale
 
 
+@pytest.mark.slow
 def test_series_of_all_options_are_overlaid_under_short_names():
     def run(defence, stall=1):
         return {"failed": stall, "goodput (payments/s)": [stall, len(defence)]}

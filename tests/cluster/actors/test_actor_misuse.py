@@ -68,6 +68,7 @@ def test_a_cell_explains_only_errors_about_a_future(account, caplog):
         assert ("actor.method(...).result()" in caplog.text) == (action in mistakes)
 
 
+@pytest.mark.slow
 def test_a_script_explains_the_error_that_ends_it():
     script = "from superlearner.testing import VirtualCluster\nwith VirtualCluster(1) as c: c.actor(list).count(1) + 1"
     done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=False)

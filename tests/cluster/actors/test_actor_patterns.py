@@ -559,6 +559,7 @@ def test_plain_and_async_methods_share_their_context(cluster):
 # -- The stop hook
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("stop", ["destroy_sandbox", "migrate_sandbox", "restart_sandbox", "crash", "kill"])
 def test_the_stop_hook_runs_before_a_planned_stop(cluster, stop):
     class Reporter(Counter):

@@ -465,6 +465,7 @@ def test_conflicting_actor_options_are_rejected(cluster, fresh, tmp_path):
     assert value.result(timeout=float("inf")) == 2
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("method", ["kills", "cancels_every_task"])
 def test_a_call_that_always_kills_a_durable_actor_fails_alone(cluster, fresh, method):
     counter = cluster.actor(Counter, name=fresh, durable=True)

@@ -57,6 +57,7 @@ def cluster():
         yield cluster
 
 
+@pytest.mark.slow_after(2)
 @pytest.mark.parametrize("options", [{"durable": True}, {}, {"max_concurrency": 2}])
 @pytest.mark.parametrize("backlog", [[1] * 12, [25]])
 def test_the_old_code_finishes_a_backlog_or_a_long_method(cluster, backlog, options):

@@ -90,6 +90,7 @@ FINITE = {
 }
 
 
+@pytest.mark.slow_after(2)
 @pytest.mark.parametrize("way", ENDLESS)
 def test_crossed_transfers_are_named_once_and_keep_waiting(cluster, way, caplog):
     ann, bob = accounts(cluster, durable=True)
@@ -124,6 +125,7 @@ def test_the_alert_clears_and_a_second_deadlock_warns_again(cluster, caplog):
         assert caplog.text.count(CROSSED) == times
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("end", ["restart", "destroy", "kill_node"])
 def test_the_alert_clears_with_a_member(cluster, end):
     ann, bob = accounts(cluster, durable=True)
@@ -152,6 +154,7 @@ def test_timers_and_reads_take_part(cluster, method, cycle):
     assert cycle in firing(cluster)[0]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.filterwarnings("ignore:With max_concurrency")
 @pytest.mark.parametrize("slots", [1, 10])
 def test_a_call_back_is_named_also_to_the_actors_behind_it(cluster, slots):

@@ -102,7 +102,7 @@ print("done")
 """
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["real", "simulated"])
 def test_a_script_finds_exceptions_and_output_in_the_documented_logs(kind):
     done = subprocess.run([sys.executable, "-c", SCRIPT, kind], capture_output=True, text=True, check=False)

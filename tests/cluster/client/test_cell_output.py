@@ -106,6 +106,7 @@ def notebook(kernel, request):
     kernel.run("cluster.close()")
 
 
+@pytest.mark.slow_after(1)
 def test_a_cell_shows_what_an_actor_prints_and_logs(notebook):
     assert notebook.shown("talker.say('Grüße', 2)") == "[talker] Grüße\n" * 2
     assert notebook.shown("talker.run(lambda: logging.getLogger('app').warning('low'))") == "[talker] low\n"
@@ -293,6 +294,7 @@ with theirs, sl.connect(theirs.address, security=theirs.security) as ours:
     assert kernel.run(code) == "[shared] got ours\n[shared] got after\n"
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(ipykernel.version_info < (7,), reason="subshells need ipykernel 7")
 def test_a_subshell_does_not_take_the_output_of_a_running_cell(kernel):
     client = kernel.client

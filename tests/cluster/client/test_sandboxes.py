@@ -341,6 +341,7 @@ def test_unreadable_order_is_a_failed_start(cluster, fresh):
     assert reason.startswith("UnpicklingError")
 
 
+@pytest.mark.slow
 def test_unchanged_rows_are_parsed_once_and_lists_are_not_shared(cluster, fresh):
     cluster.create_sandbox(fresh, shop())
 

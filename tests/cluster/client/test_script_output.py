@@ -56,6 +56,7 @@ def test_prints_warnings_and_errors_are_named_and_escape_codes_are_text(cluster,
         assert re.search(rf"^\[first\] .*{text}", err, re.MULTILINE)
 
 
+@pytest.mark.slow
 def test_only_a_program_that_declares_an_actor_shows_its_output(cluster, capfd):
     with own_program(), connect(cluster) as command:
         command.actor(Talker, name="shared").say("command").result()

@@ -332,6 +332,7 @@ def test_a_spec_whose_sync_failed_is_reported_and_written_again(disk):
     assert StateDirectory(disk.cut()).load_sandboxes() == [kept]
 
 
+@pytest.mark.slow
 def test_replies_share_a_sync_that_does_not_block_the_event_loop(disk):
     async def work():
         async with sl.LocalSandboxManager(disk.state, asynchronous=True) as manager:

@@ -199,6 +199,7 @@ def test_a_lost_refusal_spares_the_namesake_of_another_client(manager, remote, f
     assert fresh in remote.sandboxes
 
 
+@pytest.mark.slow
 def test_the_next_run_keeps_the_copy_that_may_have_served_requests(remote, tmp_path):
     with sl.DualSandboxManager(state_dir=tmp_path) as manager:
         for id in ("resumed", "arrived", "older", "stayed", "taken"):

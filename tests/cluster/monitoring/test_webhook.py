@@ -60,6 +60,7 @@ def test_alert_is_posted_on_fire_acknowledge_and_resolve(posted):
     assert {one["alert"]["acknowledged"]["by"] for one in told} == {"ann"}
 
 
+@pytest.mark.slow
 def test_failed_post_is_reported_and_harmless(unused_port):
     url = f"http://127.0.0.1:{unused_port}/"
     with dask.config.set({"superlearner.alerts.webhook": url}), sl.LocalSandboxManager() as manager:

@@ -212,6 +212,7 @@ def test_jitter_preserves_order(pair):
     scenario(pair, work)
 
 
+@pytest.mark.slow_after(1)
 def test_slow_link_limits_bandwidth(pair):
     async def work(here, there):
         pair.rules({FORTH: LinkRule(rate=1_000_000)})
@@ -292,6 +293,7 @@ def test_cancelled_read_loses_nothing(pair):
     scenario(pair, work)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("who", ["client listens to", "client talks to"])
 def test_server_enforces_both_directions_of_client_link(monkeypatch, who):
     names = ("alpha", "client") if who == "client listens to" else ("client", "alpha")

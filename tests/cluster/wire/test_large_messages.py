@@ -106,6 +106,7 @@ def client(request, cluster):
         yield connected
 
 
+@pytest.mark.slow_after(1)
 def test_arguments_are_copies_and_results_are_writable(client):
     store, array = client.actor(Store), np.arange(5 * 2**17, dtype=float)
     expected = 2 * array
@@ -310,6 +311,7 @@ def test_an_array_keeps_no_other_array_of_its_message_in_memory(count):
     assert ("superlearner-message" in mapping.path) == (count == 1)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("client", ["unix socket", "tls"], indirect=True)
 def test_an_error_while_a_reply_is_received_reaches_the_caller(client, monkeypatch):
     store = client.actor(Store, durable=True)
