@@ -241,6 +241,7 @@ def outcome(name, duration):
     return result if isinstance(result, float | str) else type(result), elapsed
 
 
+@pytest.mark.full_after(20)
 @pytest.mark.slow
 @pytest.mark.parametrize("name", OPTIONS)
 def test_an_option_takes_every_form(name):

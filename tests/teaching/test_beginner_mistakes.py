@@ -175,6 +175,7 @@ def test_misspelt_constructor_is_blamed_only_for_its_own_attributes(cluster):
     assert "two underscores" not in str(cart.get("owner").exception())
 
 
+@pytest.mark.full_after(1)
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("lesson", "id", "right", "wrong", "hint"),

@@ -111,7 +111,7 @@ def test_a_page_links_to_the_notebook_instead_of_running_a_starter():
     assert "kernel," not in page
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_the_pause_of_a_migration_is_a_labelled_real_measurement():
     page = recorded_page("09")
     pauses = curve(page, r"by state size \(MB\)")

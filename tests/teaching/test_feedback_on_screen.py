@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.learner.progress import Progress
 from superlearner.teaching.questions import Questions
@@ -54,6 +56,7 @@ def forgetful_hall():
     return standalone(find_lesson("02", lab.ROOT), "hall").replace('held | {seat: "sold"}', "held")
 
 
+@pytest.mark.full
 def test_the_explanation_is_in_the_window(tmp_path):
     sources = [forgetful_hall() + SET_UP, EXPERIMENT, 'q.check("hall", WatchfulHall)', OWN_CELL, "\n" * 40]
     lab.write_notebook(tmp_path / "lesson.ipynb", *sources)
@@ -89,6 +92,7 @@ def test_the_explanation_is_in_the_window(tmp_path):
         own.locator(".jp-OutputArea", has_text="KeyError: 'mine'").wait_for()
 
 
+@pytest.mark.full
 def test_feedback_is_readable_in_the_dark_theme_of_vs_code(tmp_path):
     cell = tmp_path / "cell.py"
     cell.write_text(forgetful_hall(), "utf-8")

@@ -82,6 +82,7 @@ def given():
     return run_source(standalone(STORE, "store"), "<given>")["Raft"]
 
 
+@pytest.mark.full
 def test_a_raft_that_indexes_its_log_carries_the_store(q, given, save, capsys):
     save(**DIRECT)
     raft = q.load(FILE, given)

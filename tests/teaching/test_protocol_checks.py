@@ -100,7 +100,7 @@ def test_a_progress_line_counts_the_runs_and_is_removed_when_one_fails(monkeypat
     assert last.isspace()
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_timers_that_spin_are_stopped():
     shown = check("15", "detector", {"INTERVAL = 0.2": "INTERVAL = 1e-6", 'cast(peer, state["me"])': "pass"})
     assert shown.verdict.mistake == "flood"

@@ -224,6 +224,7 @@ def test_datetime_is_judged_by_what_it_does(solution):
     assert ("read the real time" in failed.message) == (solution is ReadsTheRealClock)
 
 
+@pytest.mark.full_after(1)
 @pytest.mark.slow
 @pytest.mark.parametrize("heartbeat", ["0.1", "0.03"], ids=["1,000 steps", "2,500 steps"])
 def test_a_crash_on_a_stale_message_shrinks_to_a_few_steps(heartbeat):

@@ -238,7 +238,7 @@ def test_landing_page_autoplays_and_pages_have_figures(tmp_path):
         assert spoiler.evaluate("image => image.naturalWidth") > 0
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.browser
 @pytest.mark.timeout(600)
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")

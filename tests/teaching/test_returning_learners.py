@@ -115,6 +115,7 @@ def test_an_import_keeps_both_copies_and_can_be_repeated(site):
     assert files == others
 
 
+@pytest.mark.full_after(1)
 @pytest.mark.parametrize("work", RELEASED_WORK, ids=lambda path: path.parent.name)
 def test_work_from_an_earlier_release_is_imported_whole(site, work):
     with visiting(site) as open_tab:

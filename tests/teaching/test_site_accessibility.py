@@ -91,11 +91,13 @@ def page_violations(page, url):
     return violations_in_both_themes(page) + errors
 
 
+@pytest.mark.full_after(1)
 @pytest.mark.parametrize("path", ["index.html", LESSON])
 def test_a_sample_page_has_no_violation(sample, page, path):
     assert page_violations(page, sample + path) == []
 
 
+@pytest.mark.full
 def test_a_link_lands_on_its_section(sample, page):
     page.emulate_media(reduced_motion="no-preference")
     visit(page, f"{sample}{LESSON}#stage-three-restarts")
@@ -110,6 +112,7 @@ def test_a_link_lands_on_its_section(sample, page):
     assert page.locator(".walkthrough").evaluate_all(heights) == pytest.approx(drawn, abs=100)
 
 
+@pytest.mark.full
 def test_the_focus_stays_on_screen_at_400_percent(sample, page):
     page.set_viewport_size(ZOOMED)
     visit(page, sample + LESSON)
@@ -124,6 +127,7 @@ def test_the_focus_stays_on_screen_at_400_percent(sample, page):
         expect(page.locator(drawer)).to_be_hidden()
 
 
+@pytest.mark.full
 def test_a_figure_can_be_enlarged_on_a_phone(sample, page):
     page.set_viewport_size(PHONE)
     visit(page, sample + LESSON)

@@ -14,6 +14,7 @@ from superlearner.core.checking.operations import Operation
 from superlearner.teaching.definition.lesson import find_lessons
 from superlearner.teaching.grading.failure_explanation import explained
 from superlearner.teaching.grading.verdicts import judge
+from tests.support.rotation import current_turn
 from tests.support.teaching.failure_standard import assert_explains_itself
 from tests.support.teaching.judge_solution import (
     FAILED,
@@ -49,15 +50,21 @@ SUBTLE = (
 )
 #: One wrong solution of each exercise, by the exercise's folder.
 ONE_WRONG_OF_EACH = {path.parent: path for path in FILES if path.name.startswith("wrong_")}
+#: The standard CI run takes this many turns to judge all of these.
+TURNS = 3
 
 
 def name_of(path):
     return "-".join(path.with_suffix("").parts[-3:])
 
 
-def is_standard(path):
-    """Return whether the standard CI run judges a file."""
-    return path in ONE_WRONG_OF_EACH.values() or name_of(path) in SUBTLE
+def standard(turn):
+    """Return the files that the standard CI run judges in a turn of the rotation."""
+    sample = [path for path in FILES if path in ONE_WRONG_OF_EACH.values() or name_of(path) in SUBTLE]
+    return sample[turn % TURNS :: TURNS]
+
+
+STANDARD = standard(current_turn())
 
 
 def under_other_seeds(prefix, lessons, seeds):
@@ -117,14 +124,14 @@ def test_each_mistake_is_also_planted_in_another_correct_solution(lesson):
 
 
 def test_every_exercise_has_a_wrong_solution_in_the_standard_run():
-    judged = {path.parts[-3:-1] for path in FILES if is_standard(path)}
+    judged = {path.parts[-3:-1] for turn in range(TURNS) for path in standard(turn)}
     assert judged == {(name, id) for name, lesson in COURSE.items() for id in exercises(lesson)}
 
 
 @pytest.mark.parametrize(
     "path",
     [
-        pytest.param(path, id=name_of(path), marks=() if is_standard(path) else pytest.mark.full)
+        pytest.param(path, id=name_of(path), marks=() if path in STANDARD else pytest.mark.full)
         for path in FILES
     ],
 )

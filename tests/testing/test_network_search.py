@@ -239,7 +239,7 @@ def test_five_seeds_find_all_mistakes_of_raft_and_shrink_them():
     assert statistics.median(all_lengths) <= 25
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_messages_that_multiply_are_a_flood():
     class Chatter(GenServer):
         def init(self, me, peers):
@@ -274,7 +274,7 @@ def test_many_unfinished_writes_neither_hide_a_violation_nor_cause_one():
     assert violations.linearizable(undecided, Register()) is False
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_requests_are_made_while_a_delayed_message_is_the_only_one():
     class Sender(GenServer):
         def init(self, me, peers):

@@ -143,7 +143,7 @@ def test_every_kind_of_step_is_written_as_its_action():
     assert "run.take(" not in source
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @settings(max_examples=150, deadline=None)
 @given(
     networks(st.sampled_from([1000, 6])),

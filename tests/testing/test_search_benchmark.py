@@ -12,7 +12,7 @@ RUNS = 500
 SEEDS = range(5)
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_a_deposed_primarys_stale_read_is_found():
     report = explore(primary_backup.network("local_read"), runs=150)
     assert report.counterexample.run.violation.property == "linearizable"

@@ -63,7 +63,7 @@ class Streamer(GenServer):
         return state
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_a_backlog_exceeds_a_batch(seed):
     def fits_a_batch(run):
         return all(state["behind"] <= 32 for state in run.states.values())

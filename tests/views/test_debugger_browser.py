@@ -50,6 +50,7 @@ import pathlib, superlearner.teaching as teaching
 teaching.lesson("break_it", progress=teaching.Progress(pathlib.Path("progress.json"))).puzzle("retry")"""
 
 
+@pytest.mark.full
 def test_the_learner_plays_the_network_and_the_run_outlives_its_kernel(tmp_path):
     import nbformat
     from playwright.sync_api import expect

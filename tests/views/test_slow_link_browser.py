@@ -80,6 +80,7 @@ def wait_for_squares(page, count):
     page.wait_for_function(f"{LINES}.filter(({{data}}) => data.y.join() === '{squares}').length === 2")
 
 
+@pytest.mark.full
 def test_both_views_of_a_chart_survive_an_outage_a_lost_message_and_a_reload(tmp_path):
     count = tmp_path / "count"
     count.write_text("25")

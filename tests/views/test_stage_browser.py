@@ -118,6 +118,7 @@ def renderings(state, stage):
     return stage.inner_text(), text(state), image
 
 
+@pytest.mark.full_after(2)
 @pytest.mark.parametrize("name", SCENES)
 def test_picture_text_and_still_image_agree_at_any_width(page, show, name):
     state = scene(name)

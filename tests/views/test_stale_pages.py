@@ -61,6 +61,7 @@ def says(page, headline, *, live):
             page.screenshot(path=Path(folder, re.sub(r"\W+", "-", headline) + ".png"))
 
 
+@pytest.mark.full
 def test_a_page_shows_an_earlier_loss_and_a_silent_scheduler(tmp_path):
     with dask_by_hand(tmp_path, ["w1"]) as address, sl.connect(address) as cluster:
         wait_for_nodes(cluster, 1)

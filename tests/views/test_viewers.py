@@ -146,6 +146,7 @@ def test_the_checks_find_a_covered_tab_stop(page, pages):
     assert not focus_is_visible(page)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("name", "id"), EXERCISES)
 def test_a_failed_check_is_accessible(page, name, id, request):
     widget = first_mistake_checked(name, id).widget
@@ -207,7 +208,7 @@ def test_a_printed_walkthrough_has_all_its_captions_on_white(page, pages, theme)
     expect(debugger).to_have_css("background-color", "rgb(255, 255, 255)")
 
 
-@pytest.mark.full_after(1)
+@pytest.mark.full
 @pytest.mark.parametrize("name", ["21", "15", "16", "19", "20", "22", "23", "24", "classics"])
 def test_a_phone_shows_the_cells_that_a_caption_names(page, name):
     page.set_viewport_size({"width": 360, "height": 640})

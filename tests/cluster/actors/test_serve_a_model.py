@@ -40,7 +40,7 @@ class Model:
         return [len(text) for text in texts]
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_replicas_load_concurrently_and_no_task_fails_when_a_node_is_killed(tmp_path):
     (tmp_path / "minilm").mkdir()
     (tmp_path / "model.py").write_text(MODEL_WITH_BARRIER, "utf-8")

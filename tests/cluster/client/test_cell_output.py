@@ -229,7 +229,7 @@ def test_prompts_say_what_to_do_instead(notebook):
     assert shown == f"[talker] breakpoint() in <lambda>, line 1, was skipped. {BREAKPOINT_ADVICE}\n"
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_checks_and_experiments_do_not_repeat_the_output(notebook):
     notebook.run("q = sl.lesson('01_a_process_that_dies', cluster)")
     assert "got" not in notebook.shown("q.check('counter', Counter)")

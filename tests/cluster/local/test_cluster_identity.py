@@ -169,7 +169,7 @@ def test_a_cluster_stops_with_its_killed_lab_or_server_and_keeps_its_state(
         kill(server)
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_a_kernel_waits_for_the_cluster_of_a_killed_lab_and_starts_the_next(own_folders):
     with running(LAB), sl.connect() as cluster:
         old = find_connection()

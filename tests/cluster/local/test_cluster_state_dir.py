@@ -203,7 +203,7 @@ with sl.Cluster(nodes=1, state_dir="state") as cluster:
 """
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_edited_constants_and_helpers_are_named_until_a_reload(tmp_path):
     def run(script, *args):
         (tmp_path / "script.py").write_text(script, "utf-8")
@@ -280,6 +280,7 @@ def test_closing_counts_the_casts_that_it_drops(start, tmp_path, caplog):
     assert re.findall(r"'(\w+)' was closed before it had handled (\d+)", caplog.text) == [("busy", "3")]
 
 
+@pytest.mark.full_after(2)
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "start", [sl.LocalSandboxManager, partial(sl.Cluster, nodes=2)], ids=["local", "cluster"]

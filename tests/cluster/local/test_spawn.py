@@ -184,7 +184,7 @@ def test_script_gets_a_spawned_actor(tmp_path, monkeypatch, program):
     assert output == "superlearner.sandbox.spawn.spawned_host_main\n"
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_a_file_named_like_a_standard_module_breaks_no_restart(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     with sl.Cluster(nodes=1) as cluster:
