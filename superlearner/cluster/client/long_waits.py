@@ -64,7 +64,7 @@ class LongWaits:
         try:
             info = await self._ask("sandbox", sandbox=sandbox)
         except NoSandbox:
-            return "it has not been placed" if nodes else "no worker is connected; scale the cluster up"
+            return str(await self._ask("why_unplaced"))
         if info.status == "running" and (address := nodes.get(info.node, "")) in self._failures:
             return (
                 f"its worker at {address} is unreachable ({self._failures[address]}). Check that the worker is not "

@@ -959,6 +959,9 @@ class Manager(HasMode[Mode]):
         self._session.output.follow_new(id, is_traced=TRACED in spec.labels)
         try:
             await self._session.transport.ask("create", spec=spec)
+        except SandboxExists:
+            await self._session.state_warnings.recall_loss(id, self._session.transport.ask)
+            raise
         finally:
             await self._session.output.catch_up(id)
         return Sandbox(self._session, id)

@@ -81,11 +81,22 @@ class StateWarnings:
             self.watch(sandbox)
             for alert in await ask("alerts"):
                 if (alert.sandbox, alert.state) == (sandbox, "firing") and alert.rule.endswith("_state"):
-                    self._log(alert.summary)
+                    self._log_alert(alert)
                 elif (alert.rule, alert.state) == ("deadlock", "firing"):
                     cycle = deadlocks.cycle_in(alert.summary)
                     if f" {sandbox}." in f" {cycle}":
                         self._warn_of_deadlock(sandbox, alert.sandbox, cycle)
+
+    async def recall_loss(self, sandbox: str, ask: Callable[[str], Awaitable[Any]]) -> None:
+        """Log a recent loss of a sandbox that this session tried to create, and so watches without `catch_up`."""
+        for alert in await ask("alerts") if self._real else ():
+            is_new = _LOST not in self._watched.get(sandbox, ())
+            if is_new and (alert.sandbox, alert.rule, alert.state) == (sandbox, _LOST, "firing"):
+                self._log_alert(alert)
+
+    def _log_alert(self, alert: Any) -> None:
+        self._watched.get(alert.sandbox, set()).add(alert.rule)
+        self._log(alert.summary)
 
     def deadlock_of(self, sandbox: str) -> str | None:
         """Return the cycle that an actor is known to be stuck in or behind, in words."""

@@ -303,11 +303,12 @@ class AlertMonitor:
         running = record.status == "running"
         limit = record.spec.resources.memory_bytes
         used = metrics.get("memory")
+        reason = self._plane.state.why_waiting if record.status == "lost" else record.reason
         return SandboxFacts(
             record.id,
             "suspended" if self._plane.snapshots.is_suspended(record) else record.status,
             node=record.node,
-            reason=None if record.reason is None else in_words(record.reason),
+            reason=None if reason is None else in_words(reason),
             responsive=metrics.get("responsive") if running else None,
             memory=used / limit if running and limit and used is not None else None,
             unsaved=self._plane.snapshots.unsaved.of(record.id),

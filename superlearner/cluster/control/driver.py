@@ -75,6 +75,7 @@ from superlearner.core.scheduling.placement import Domain
 from superlearner.core.snapshot.rows import MEASURED, EventWithRows, Rows
 from superlearner.core.snapshot.saved_values import Saved
 from superlearner.core.snapshot.trees import TreeRows
+from superlearner.core.spec import SandboxSpec
 from superlearner.core.supervision.restart import LEFT
 from superlearner.errors import StartFailed, UnknownNode, Unsupported, no_such_node
 
@@ -195,8 +196,12 @@ class ControlDriver(Effects):
         """Stop the worker of a drained node."""
         raise NotImplementedError
 
-    async def wait_first_node(self) -> None:
-        """Wait for a node if there is none and nodes are started externally."""
+    async def wait_for_place(self, spec: SandboxSpec) -> None:
+        """Wait while a new sandbox has no place, but can expect one on a node that is started externally."""
+
+    def expected_jobs(self) -> str:
+        """Describe the batch jobs that have yet to provide a node; "" if there are none."""
+        return ""
 
     # -- Reports of the nodes --------------------------------------------------------------------
 

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import pickle
-import time
 import uuid
 from collections import deque
-from collections.abc import Iterable
-from collections.abc import Set as AbstractSet
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from functools import partial
+from itertools import compress
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -24,12 +23,14 @@ from superlearner._util.protocol_version import PROTOCOL_VERSION
 from superlearner.cluster.control import prometheus
 from superlearner.cluster.control.driver import ControlDriver
 from superlearner.cluster.control.faults import FaultControl
+from superlearner.cluster.control.job_stops import JobStops
 from superlearner.cluster.control.protocols import NodeLauncher
 from superlearner.cluster.control.scaling import Scaling
 from superlearner.cluster.control.scheduler_log import SchedulerLog
 from superlearner.cluster.control.worker_restarts import WorkerRestarts, wind_down
 from superlearner.cluster.dask_compat import features, servers
 from superlearner.cluster.dask_compat import tasks as dask_tasks
+from superlearner.cluster.dask_compat.jobs import Jobs
 from superlearner.cluster.dask_compat.plugin_loader import UNUSABLE_OP, Guarded
 from superlearner.cluster.dask_compat.spans import own_span
 from superlearner.cluster.node.agent import LEASE_OP, RENEWER_OP, REPORT_OP, START_OP, node_name
@@ -53,6 +54,7 @@ from superlearner.core.history import Event
 from superlearner.core.link_faults import SCHEDULER
 from superlearner.core.scheduling.lease import safe_expiry
 from superlearner.core.scheduling.placement import Domain
+from superlearner.core.spec import SandboxSpec
 from superlearner.core.supervision.restart import RETIRED
 from superlearner.errors import InvalidSpec, Unsupported
 from superlearner.sandbox.host.actor import UNNAMED_ACTOR
@@ -134,8 +136,6 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         self._without_actor: dict[tuple[str, int], str] = {}
         self._actor_timer: asyncio.TimerHandle | None = None
         self._process_watcher = ProcessWatcher()
-        #: The placeholder task that requests a worker.
-        self._placeholder: Any = None
         #: Addresses of retired workers that are saving their sandboxes.
         self._leaving: set[str] = set()
         self._recent_losses: deque[dict[str, Any]] = deque(maxlen=_RECENT_LOSSES)
@@ -145,11 +145,9 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
             uuid.uuid4().hex if self._directory is None else self._directory.cluster_id()
         )
         self._scheduler_log = SchedulerLog()
-        self._scaling = Scaling(
-            scheduler,
-            hosts=self._hosts,
-            waiting=lambda: self._placeholder is not None,
-        )
+        jobs = Jobs(scheduler)
+        self._job_stops = JobStops(self, jobs, self._files)
+        self._scaling = Scaling(scheduler, self.state, jobs, self._job_stops.cancelled)
         connection_args = servers.connection_args(scheduler)
         servers.add_handlers(
             scheduler,
@@ -227,46 +225,26 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         await self.wait_for_agents(_JOIN_TIMEOUT)  # else all would start on the first node
         self.restore()
 
-    async def wait_first_node(self) -> None:
-        """Wait for a node, if there is none yet, as Dask's tasks wait for a worker."""
-        while self._lacks_nodes():
-            if self.failed and self._worker_names() <= self.failed.keys():
-                name, reason = next(iter(self.failed.items()))
-                raise Unsupported(
-                    f"No worker can run sandboxes, so nothing was started. Worker {name}: {reason}"
-                )
-            self._ask_for_worker()
-            await self.wait_change()
+    async def wait_for_place(self, spec: SandboxSpec) -> None:
+        """Wait while a new sandbox has no place but can expect one, as Dask's tasks wait for a worker."""
+        with self._scaling.creating(spec):
+            while self.launcher is None and self._scaling.must_wait(spec):
+                if self.failed and self._worker_names() <= self.failed.keys():
+                    name, reason = next(iter(self.failed.items()))
+                    raise Unsupported(
+                        f"No worker can run sandboxes, so nothing was started. Worker {name}: {reason}"
+                    )
+                await self.wait_change()
+
+    def expected_jobs(self) -> str:
+        """Describe the batch jobs that have yet to provide a node."""
+        return self._scaling.expected()
 
     def _hosts(self) -> Iterable[str | None]:
         return (record.address for record in self.state.sandboxes.values())
 
     def _worker_names(self) -> set[str]:
         return {node_name(worker.name) for worker in self.scheduler.workers.values()}
-
-    def _lacks_nodes(self) -> bool:
-        """Return whether there is no node and Dask has to start one."""
-        return self.launcher is None and not self.state.nodes and not self.state.members
-
-    def _notify_waiters(self, sandboxes: AbstractSet[str] = frozenset()) -> None:
-        super()._notify_waiters(sandboxes)
-        if self._lacks_nodes():
-            if any(record.status not in {"failed", "stopped"} for record in self.state.sandboxes.values()):
-                self._ask_for_worker()
-        elif self.state.nodes:
-            self._placeholder = None  # Dask does not retire the only worker that holds a result
-
-    def _ask_for_worker(self) -> None:
-        """Submit a placeholder task, so that an adaptive cluster starts a worker."""
-        if not self._stopping and (self._placeholder is None or self._placeholder.done()):
-            # The task does nothing. It is a builtin, so that even a worker without superlearner can run it.
-            self._placeholder = self.client.submit(int, key=f"superlearner-wants-a-worker-{time.time()}")
-            self._placeholder.add_done_callback(self._on_placeholder_done)
-
-    def _on_placeholder_done(self, placeholder: Any) -> None:
-        """Resubmit if `Client.restart` cancelled the task; Dask calls this in another thread."""
-        if placeholder.cancelled() and not self._stopping:
-            self._loop.call_soon_threadsafe(self._notify_waiters)
 
     async def wait_for_agents(self, timeout: float) -> None:
         """Wait until all present workers have joined as nodes, or failed to; at most `timeout` seconds."""
@@ -292,6 +270,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
                     self._directory.forget(saved.spec.id, None)
                 else:
                     kept.append(saved)
+            self._job_stops.restore(kept)
             self.restore_sandboxes(kept, self._directory.load_groups())
             self.report_unreadable(self._directory)
             records = self.state.sandboxes.values()
@@ -309,6 +288,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         self.record(Event("cluster_stopped", at=self.now(), detail={"address": self.scheduler.address}))
         self._unpublish()
         self._scaling.close()
+        self._job_stops.close()
         self._restarts.close()
         self._process_watcher.close()
         if self._actor_timer is not None:
@@ -356,6 +336,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         The kernel reports the exit of a local worker; for a remote one, lease expiry decides, if there is a lease.
         """
         self._scaling.remove_worker(worker)
+        self._job_stops.cancelled.discard(worker)
         if self.failed and self.launcher is None:
             self.failed = {name: self.failed[name] for name in self.failed.keys() & self._worker_names()}
         node = self._node_at(worker)
@@ -374,8 +355,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
 
     async def _fail_over_retired(self, node: str, address: str) -> None:
         """Have a retired worker save and stop its sandboxes, and start them elsewhere."""
-        if (losses := await self._ask_to_leave(address)) is not None:
-            self._on_events(losses, None, None, None)
+        if await self._ask_to_leave(node, address):
             self._node_ended(node, address, RETIRED)
 
     def _on_events(
@@ -388,8 +368,8 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         self._recent_losses.extend(event for event in new if event["kind"] in LOSS_KINDS)
         super()._on_events(new, sandbox, tree, epoch)
 
-    async def _ask_to_leave(self, address: str) -> list[dict[str, Any]] | None:
-        """Ask a worker to save and stop its sandboxes; return the events about their losses, or None if it did not.
+    async def _ask_to_leave(self, node: str, address: str) -> bool:
+        """Ask a worker to save and stop its sandboxes, and record their losses; return whether it did.
 
         On failure, it does so when it is closed or its lease expires.
         """
@@ -398,19 +378,28 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
             async with asyncio.timeout(_LEAVE_TIMEOUT):
                 left, losses = await self.nodes.ask(address, "leave")
         except (OSError, TimeoutError):
-            return None
+            return False
         finally:
             self._leaving.discard(address)
         for version in left:
             self.hold_checkpoint(CheckpointVersion(**version))
-        return list(losses)
+        self._on_events(list(losses), None, None, None)
+        self._job_stops.left(node)
+        return True
 
     async def save_all(self) -> None:
         """Save and stop all sandboxes before cluster shutdown, since nannies allow too little time for it."""
-        addresses = [facts["address"] for facts in self.node_facts.values() if facts["up"]]
+        await self.stop_nodes(list(self.state.nodes))
+
+    async def stop_nodes(self, nodes: Collection[str]) -> None:
+        """Save and stop the sandboxes of these nodes together; unless the cluster is stopping, they start elsewhere."""
+        records = sorted((self.state.nodes[name] for name in nodes), key=lambda node: node.load.sandboxes)
         # On all nodes first, since a sandbox may need one on another node to finish its work.
-        await wind_down(self.nodes, addresses)
-        await asyncio.gather(*map(self._ask_to_leave, addresses))
+        await wind_down(self.nodes, [node.address for node in records])
+        left = await asyncio.gather(*(self._ask_to_leave(node.name, node.address) for node in records))
+        # Only now, and the idle nodes first: sandboxes would fail over to those that are about to follow.
+        for node in compress(records, left):
+            self._node_ended(node.name, node.address, RETIRED)
 
     def restart(self, scheduler: Scheduler) -> None:
         """Mark all nodes' exits as planned before ``client.restart()`` closes them."""
@@ -451,6 +440,21 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         super()._publish(event)
         if event.kind.startswith("node_"):
             self._scheduler_log.note(event, self.state.no_quorum)
+
+    def record(self, *events: Event) -> None:
+        """Also keep track of what scaling and the ends of jobs depend on."""
+        super().record(*events)
+        for event in events:
+            self._scaling.note(event)
+            self._job_stops.note(event)
+
+    def on_report(self, kind: str, fields: dict[str, Any], worker: str) -> None:
+        """Also keep the workers of cancelled jobs from joining, and note which nodes have saved their sandboxes."""
+        if kind == "node_ready" and worker in self._job_stops.cancelled:
+            return
+        if kind == "node_left" and (node := self._node_at(fields["address"])) is not None:
+            self._job_stops.left(node)
+        super().on_report(kind, fields, worker)
 
     def _on_serialized_report(self, kind: str, fields: bytes, worker: str) -> None:
         self.on_report(kind, pickle.loads(fields), worker)

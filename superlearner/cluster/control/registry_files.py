@@ -17,6 +17,16 @@ class RegistryFiles:
         self._wanted: dict[tuple[type[Saved], str], Saved] = {}
         #: The errors of failed writes.
         self._unwritten: dict[tuple[type[Saved], str], OSError] = {}
+        #: See `set_reason`.
+        self._reasons: dict[str, str] = {}
+
+    def set_reason(self, sandbox: str, reason: str | None) -> None:
+        """Set the `SavedSandbox.reason` that a sandbox is saved with while it is not down."""
+        before = self._reasons.pop(sandbox, None)
+        if reason is not None:
+            self._reasons[sandbox] = reason
+        if reason != before and (saved := self._wanted.get((SavedSandbox, sandbox))) is not None:
+            self.save(saved)
 
     def save(self, saved: Saved) -> str | None:
         """Write a sandbox or group; on failure return the reason, and `save_unwritten` retries."""
@@ -24,7 +34,8 @@ class RegistryFiles:
         self._wanted[key] = saved
         try:
             if isinstance(saved, SavedSandbox):
-                self._directory.save_sandbox(saved)
+                reason = self._reasons.get(saved.spec.id) if saved.down is None else saved.reason
+                self._directory.save_sandbox(saved._replace(reason=reason))
             else:
                 self._directory.save_group(saved)
         except OSError as error:

@@ -158,8 +158,11 @@ class ServedPlane(CollectorHost, FaultTarget, Protocol):
     async def wait_record_change(self, record: SandboxRecord) -> None:
         """Wait until a sandbox's record differs from `record`."""
 
-    async def wait_first_node(self) -> None:
-        """Wait until there is a node."""
+    async def wait_for_place(self, spec: SandboxSpec) -> None:
+        """Wait while a new sandbox has no place, but can expect one."""
+
+    def expected_jobs(self) -> str:
+        """Describe the batch jobs that have yet to provide a node."""
 
     async def wait_for_nodes(self, names: Iterable[str]) -> None:
         """Wait until the named nodes have joined."""
@@ -330,7 +333,7 @@ class Requests:
 
     async def create(self, spec: SandboxSpec, checkpoint: CheckpointVersion | None = None) -> SandboxInfo:
         """Create a sandbox, optionally from a checkpoint; return once it runs."""
-        await self._plane.wait_first_node()
+        await self._plane.wait_for_place(spec)
         return self._info(await self._ask("create", CreateRequested, spec, checkpoint))
 
     async def trace(self, sandbox: str) -> None:
@@ -481,7 +484,16 @@ class Requests:
         """Return the info of one sandbox, with its options."""
         info = self._plane.snapshots.now().sandbox(sandbox)
         record = self._plane.state.sandboxes.get(sandbox)
+        if info.status == "lost" and (jobs := self._plane.expected_jobs()):
+            info = changed(info, reason=f"{str(info.reason).rstrip('.')}; {jobs}")
         return info if record is None else changed(info, options=record.spec.options())
+
+    async def why_unplaced(self) -> str:
+        """Return what the creation of a sandbox waits for."""
+        why = self._plane.state.why_waiting.rstrip(".")
+        return (
+            f"{why}; {self._plane.expected_jobs() or 'scale the cluster up, unless a worker is on its way'}"
+        )
 
     async def keep(self, sandboxes: list[str], client: object = None) -> None:
         """Keep a client's unnamed actors for as long as it is connected."""

@@ -306,6 +306,8 @@ class SnapshotPublisher:
             move=state.migration_of(record.id),
             unsaved=self.unsaved.of(record.id),
         )
+        if record.status == "lost":
+            info = replace(info, reason=state.why_waiting)
         if record.id in self._downloads and record.status in {"starting", "restarting"}:
             info = replace(info, reason=self._downloads[record.id])
         if self.is_suspended(record):

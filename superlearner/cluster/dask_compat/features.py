@@ -157,8 +157,12 @@ RETIREMENT = Feature(
 )
 JOBS = Feature(
     "finding the batch jobs of workers",
-    ("distributed:SpecCluster._instances", *_of("distributed:SpecCluster#", "worker_spec new_spec group")),
-    "adaptive scaling may cancel a job that hosts sandboxes",
+    (
+        *_of("distributed:SpecCluster.", "_instances plan"),
+        *_of("distributed:SpecCluster#", "worker_spec new_spec group shutdown_scheduler _lock _adaptive"),
+        *_of("distributed:Adaptive#", "_adapting log state minimum maximum"),
+    ),
+    "a job that hosts sandboxes may be cancelled, and without saving them",
 )
 WORKER_TTL = Feature(
     "reporting workers that Dask has timed out",

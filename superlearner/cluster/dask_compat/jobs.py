@@ -1,55 +1,188 @@
-"""The batch jobs of a ``SpecCluster`` that starts several workers per job, as dask-jobqueue does by default.
+"""The batch jobs of a ``SpecCluster``, such as those of dask-jobqueue.
 
 The scheduler knows only workers, but such a cluster runs the scheduler in its own process, where it can be found.
 """
 
 from __future__ import annotations
 
+import math
+import re
 import weakref
+from collections.abc import Mapping
+from contextlib import ExitStack
+from functools import cached_property
 from typing import Any, NamedTuple
 
-from distributed import Scheduler, SpecCluster
+from distributed import Nanny, Scheduler, SpecCluster, Worker
 
 from superlearner.cluster.dask_compat.features import JOBS
 
+#: In the name of a job array, which the job's shell expands.
+_VARIABLE = re.compile(r"\$\{\w+\}|\$\w+")
+
 
 class Job(NamedTuple):
-    """A job that is planned, queued or running; or one that has exited, which the cluster does not notice."""
+    """A job that is planned, queued or running; or one that has exited, which the cluster may not notice."""
 
     name: Any
-    #: The names of its workers.
-    workers: frozenset[str]
+    #: The number of workers that it is expected to start.
+    size: int
+    #: The addresses of those that are connected.
+    workers: tuple[str, ...]
     #: Distinguishes jobs that reuse a name; None until it is submitted.
     handle: object
 
 
 class Jobs:
-    """The jobs of the cluster that owns `scheduler`; there are none unless a job has several workers."""
+    """The cluster object that owns `scheduler`, if any. It has no jobs if it runs workers or nannies itself."""
 
     def __init__(self, scheduler: Scheduler) -> None:
         clusters = list(SpecCluster._instances) if JOBS.available else []  # noqa: SLF001
         found = next((one for one in clusters if getattr(one, "scheduler", None) is scheduler), None)
+        self._scheduler = scheduler
         self._cluster: Any = (lambda: None) if found is None else weakref.ref(found)
+        self._adjustments = ExitStack()
 
     @property
+    def is_queue(self) -> bool:
+        """Whether scaling up submits jobs."""
+        cluster = self._cluster()
+        return cluster is not None and _is_job((cluster.new_spec or {}).get("cls"))
+
+    @cached_property
     def size(self) -> int:
         """The number of workers of a new job."""
         cluster = self._cluster()
-        return 1 if cluster is None else len((cluster.new_spec or {}).get("group", ())) or 1
+        if cluster is not None and "group" in (cluster.new_spec or {}):
+            return len(cluster.new_spec["group"])
+        # dask-jobqueue declares a group only for the argument ``processes``, not for its default or its setting.
+        return int(getattr(getattr(cluster, "_dummy_job", None), "worker_processes", 1))
 
     def all(self) -> list[Job]:
-        """Return the jobs."""
-        cluster = self._cluster()
+        """Return the jobs, including those that are being cancelled."""
+        if (cluster := self._cluster()) is None:
+            return []
+        specs = dict(cluster.worker_spec)  # ``scale`` changes it in the caller's thread
+        classes = {name: spec["cls"] for name, spec in specs.items()}
+        classes |= {name: type(handle) for name, handle in cluster.workers.items()}
+        groups = {name: specs.get(name, cluster.new_spec or {}).get("group", ()) for name in classes}
+        groups = {name: group for name, group in groups.items() if _is_job(classes[name])}
+
+        owners = {f"{name}{suffix}": name for name, group in groups.items() for suffix in ("", *group)}
+        workers: dict[Any, list[str]] = {name: [] for name in groups}
+        for address, worker in self._scheduler.workers.items():
+            if (name := _owner(str(worker.name), owners)) is not None:
+                workers[name].append(address)
         return [
-            Job(name, frozenset(f"{name}{suffix}" for suffix in spec["group"]), cluster.workers.get(name))
-            for name, spec in ([] if cluster is None else list(cluster.worker_spec.items()))
-            if "group" in spec
+            Job(name, len(group) or self.size, tuple(workers[name]), cluster.workers.get(name))
+            for name, group in groups.items()
         ]
 
-    def of(self, worker: object) -> Job | None:
-        """Return the job of the worker with this name."""
-        return next((job for job in self.all() if str(worker) in job.workers), None)
+    def of(self, address: str) -> Job | None:
+        """Return the job of a worker."""
+        return next((job for job in self.all() if address in job.workers), None)
 
-    async def cancel(self, job: Job) -> None:
-        """Cancel a job, and remove it from the cluster's plan."""
-        await self._cluster().scale_down([job.name])
+    def is_typical(self, address: str) -> bool:
+        """Return whether scaling up may start a worker like this one: the cluster has no other spec for it."""
+        if (cluster := self._cluster()) is None:
+            return True
+        name = (self.of(address) or self._scheduler.workers[address]).name
+        return bool(cluster.worker_spec.get(name, cluster.new_spec) == cluster.new_spec)
+
+    # -- Cancelling --
+
+    @property
+    def is_closing(self) -> bool:
+        """Whether the cluster is closing, and its scheduler with it."""
+        cluster = self._cluster()
+        return cluster is not None and cluster.status.name == "closing" and cluster.shutdown_scheduler
+
+    def cancelled_after(self, retirement: Mapping[str, Any]) -> list[Job]:
+        """Return the jobs that the cluster cancels once a ``retire_workers`` request with these arguments returns.
+
+        A client may send the same request, after which nothing is cancelled.
+        """
+        if (cluster := self._cluster()) is None:
+            return []
+        if retirement.get("workers") and cluster._lock.locked():  # noqa: SLF001
+            # ``scale`` and ``close`` pass the names of jobs as addresses, so Dask itself retires nothing.
+            return [job for job in self.all() if job.name in retirement["workers"]]
+        adaptive = self._adaptive
+        if adaptive is None or not adaptive._adapting or not adaptive.log:  # noqa: SLF001
+            return []
+        _, recommendation = adaptive.log[-1]
+        names = set(retirement.get("names") or ()) & set(recommendation.get("workers", ())) & cluster.plan
+        workers = self._scheduler.workers
+        return [job for job in self.all() if any(workers[address].name in names for address in job.workers)]
+
+    async def cancel(self, jobs: list[Job]) -> None:
+        """Cancel jobs, and remove them from the cluster's plan."""
+        await self._cluster().scale_down([job.name for job in jobs])
+
+    # -- Adaptive scaling --
+
+    @property
+    def _adaptive(self) -> Any:
+        adaptive = getattr(self._cluster(), "_adaptive", None)
+        return None if adaptive is None or adaptive.state == "stopped" else adaptive
+
+    @property
+    def maximum(self) -> float:
+        """The most workers that adaptive scaling starts; 0 unless it is known to be on."""
+        adaptive = self._adaptive
+        return 0 if adaptive is None else float(adaptive.maximum)
+
+    def adapt_by_whole_jobs(self) -> None:
+        """Make adaptive scaling count the workers of each job, and round its limits up to whole jobs, until `restore`.
+
+        Without a group, Dask takes every job for one worker that has not arrived, and cancels any of them. With a limit
+        that divides a job, it submits and cancels that job in turn.
+        """
+        self.restore()
+        cluster = self._cluster()
+        if cluster is None or self.size == 1:
+            return
+        if "group" not in cluster.new_spec:  # all jobs share this dictionary
+            cluster.new_spec["group"] = [f"-{number}" for number in range(self.size)]
+            self._adjustments.callback(cluster.new_spec.pop, "group")
+        if self._adaptive is not None:
+            self._round_up(self._adaptive, "minimum")
+            self._round_up(self._adaptive, "maximum")
+
+    def _round_up(self, adaptive: object, limit: str) -> None:
+        given = getattr(adaptive, limit)
+        if math.isinf(given):
+            return
+        rounded = math.ceil(given / self.size) * self.size
+        setattr(adaptive, limit, rounded)
+
+        @self._adjustments.callback
+        def undo() -> None:
+            if getattr(adaptive, limit) == rounded:  # otherwise its owner has changed it since
+                setattr(adaptive, limit, given)
+
+    def restore(self) -> None:
+        """Undo `adapt_by_whole_jobs`."""
+        self._adjustments.close()
+
+
+def _is_job(cls: object) -> bool:
+    return isinstance(cls, type) and not issubclass(cls, Worker | Nanny)
+
+
+def _owner(worker: str, owners: Mapping[str, Any]) -> Any:
+    """Look up a worker's name, to which ``dask worker`` appends a number if it starts several; None if it is unknown.
+
+    >>> owners = {"slurm-1": "plain", "array-${JOB_ID}-1": "array"}
+    >>> [_owner(name, owners) for name in ("slurm-1", "slurm-1-0", "slurm-10", "array-47_2-1-0", "array-47_2-0-1")]
+    ['plain', 'plain', None, 'array', None]
+    """
+    names = (worker, re.sub(r"-\d+$", "", worker))
+    for name in names:
+        if name in owners:
+            return owners[name]
+    for template in filter(_VARIABLE.search, owners):
+        pattern = "[^-]*".join(map(re.escape, _VARIABLE.split(template)))
+        if any(re.fullmatch(pattern, name) for name in names):
+            return owners[template]
+    return None

@@ -122,10 +122,10 @@ def release_actors(scheduler: Scheduler, address: str, prefix: str, client: str)
     worker.actors -= own  # Dask keeps those that the worker was too busy to take
 
 
-def replace_workers_to_close(scheduler: Scheduler, method: Callable[..., Any]) -> Callable[..., Any]:
-    """Replace ``workers_to_close`` for callers in the scheduler and for RPC requests; return the previous method."""
-    previous: Callable[..., Any] = scheduler.workers_to_close
-    vars(scheduler)["workers_to_close"] = scheduler.handlers["workers_to_close"] = method
+def replace_method(scheduler: Scheduler, name: str, method: Callable[..., Any]) -> Callable[..., Any]:
+    """Replace a method for callers in the scheduler and for RPC requests; return the previous one."""
+    previous: Callable[..., Any] = getattr(scheduler, name)
+    vars(scheduler)[name] = scheduler.handlers[name] = method
     return previous
 
 

@@ -84,7 +84,7 @@ class ControlState:
         self._nodes = nodes = Nodes(policy)
         self._registry = registry = Registry(policy, nodes)
         self._replicas = replicas = Replicas(registry, nodes, outbox)
-        sandboxes = Sandboxes(registry, nodes, replicas, outbox)
+        self._sandboxes = sandboxes = Sandboxes(registry, nodes, replicas, outbox)
         self._migrations = migrations = Migrations(registry, nodes, replicas, sandboxes, outbox)
         self._lifecycle = lifecycle = Lifecycle(registry, nodes, replicas, sandboxes, migrations, outbox)
         standalone = StandaloneRestarter(policy, sandboxes, migrations, outbox)
@@ -133,6 +133,7 @@ class ControlState:
         handler = self._handlers.get(type(event))
         if handler is None:
             raise InvalidTransition(f"There is no handler for {event!r}.\n{self.story()}\n")
+        waited_for = self.why_waiting if self._registry.lost else None
         try:
             handler(event)
             self._groups.run(event)
@@ -141,6 +142,8 @@ class ControlState:
                 self._lifecycle.start_lost(event, RETRIES)
                 self._groups.run(event)
             self._drains.run(event)
+            if waited_for is not None and waited_for != self.why_waiting:
+                self._registry.changed.update(self._registry.lost)
         except InvalidTransition as error:
             raise InvalidTransition(f"{error.what()}\n{self.story()}\n{event!r}\n") from error
         finally:
@@ -195,6 +198,11 @@ class ControlState:
     def no_quorum(self) -> NoQuorum | None:
         """The error for requests while there is no quorum; None while there is one."""
         return self._nodes.no_quorum
+
+    @property
+    def why_waiting(self) -> str:
+        """Why a sandbox without a place has none now; the record of a lost one has the original reason."""
+        return self._sandboxes.why_waiting
 
     def has_exited(self, node: str, began: float | None) -> bool:
         """Return whether the worker process of a node that started at `began` has exited."""

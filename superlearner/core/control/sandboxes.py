@@ -180,14 +180,17 @@ class Sandboxes:
 
     # -- Down --
 
+    @property
+    def why_waiting(self) -> str:
+        """Why a sandbox without a place has none."""
+        if not self._nodes.records:
+            return "no worker is connected"
+        refusal = self._nodes.no_quorum
+        return "no node can take it" if refusal is None else refusal.what()
+
     def lose(self, entry: SandboxEntry, event: ControlEvent, placement: Placement) -> str:
         """Leave a sandbox lost until a node can take it; return why none can."""
-        if not self._nodes.records:
-            why = "no worker is connected"
-        elif (refusal := self._nodes.no_quorum) is not None:
-            why = refusal.what()
-        else:
-            why = "no node can take it"
+        why = self.why_waiting
         self._registry.set(entry, "lost", reason=why)
         self._outbox.record("sandbox_lost", event, entry, reason=why, detail=explain(placement))
         return why

@@ -109,6 +109,8 @@ def what_was_lost(event: Event) -> str:
     match event.detail:
         case {"restored": None}:
             what = "lost its state and started from scratch"
+        case {"certain": False}:  # it may not have changed since
+            what = "resumed from an earlier checkpoint"
         case {"restored": _}:
             what = "lost state and resumed from an older checkpoint"
         case _:

@@ -33,6 +33,7 @@ class Plugin(ScriptedPlane):
         super().__init__(directory)
         self._ready = asyncio.Event()
         self._leaving = set()
+        self._job_stops = mock.Mock()
 
 
 @pytest.fixture

@@ -1,0 +1,122 @@
+"""Saves the sandboxes of a batch job before its cluster cancels it, and reports those of a job that ends otherwise.
+
+Cancelling kills all processes of a job within milliseconds. But ``close``, ``scale`` and ``adapt`` first wait for a
+``retire_workers`` request, so this wraps its handler.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import threading
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+from typing import Any, Protocol
+
+from distributed import Scheduler
+
+from superlearner.cluster.control.alert_monitor import AlertMonitor
+from superlearner.cluster.control.protocols import ClusterView, EventSink
+from superlearner.cluster.control.registry_files import RegistryFiles
+from superlearner.cluster.dask_compat import servers
+from superlearner.cluster.dask_compat.jobs import Job, Jobs
+from superlearner.core.control.saved_registry import SavedSandbox
+from superlearner.core.health.close_losses import losses_at_close
+from superlearner.core.health.final_checkpoints import UNSAVED, FinalCheckpoints
+from superlearner.core.history import Event
+
+logger = logging.getLogger(__name__)
+#: Seconds after which jobs are cancelled, even if their sandboxes are not saved.
+SAVE_TIMEOUT = 15.0
+#: The same while the program exits: Dask then gives up closing a cluster after 10 s, and would leave its jobs behind.
+SAVE_TIMEOUT_AT_EXIT = 7.0
+
+
+class StoppableCluster(ClusterView, EventSink, Protocol):
+    """What `JobStops` needs of the control plane."""
+
+    scheduler: Scheduler
+    alert_monitor: AlertMonitor
+
+    def stop(self) -> None:
+        """Mark the cluster as stopping."""
+
+    async def stop_nodes(self, nodes: Collection[str]) -> None:
+        """Save and stop the sandboxes of these nodes together."""
+
+
+class JobStops:
+    """Stops the nodes of jobs that are about to be cancelled, and tracks which sandboxes lack a final checkpoint."""
+
+    def __init__(self, plane: StoppableCluster, jobs: Jobs, files: RegistryFiles | None) -> None:
+        self._plane = plane
+        self._jobs = jobs
+        self._files = files
+        self._unsaved = FinalCheckpoints()
+        #: The addresses of the connected workers whose jobs are being cancelled.
+        self.cancelled: set[str] = set()
+        self._dask_retire = servers.replace_handler(plane.scheduler, "retire_workers", self._retire_workers)
+
+    def close(self) -> None:
+        """Restore Dask's own handler."""
+        servers.replace_handler(self._plane.scheduler, "retire_workers", self._dask_retire)
+
+    async def _retire_workers(self, **options: Any) -> Any:
+        try:
+            if jobs := self._jobs.cancelled_after(options):
+                await self._stop(jobs)
+        except Exception:  # a job that is not cancelled would keep using its allocation
+            logger.exception("superlearner: jobs are cancelled although their sandboxes could not be saved")
+        return await self._dask_retire(**options)
+
+    async def _stop(self, jobs: list[Job]) -> None:
+        plane = self._plane
+        closing = self._jobs.is_closing
+        names = {str(job.name) for job in jobs}
+        # Idle nodes too, or sandboxes would fail over to them.
+        nodes = [node.name for node in plane.state.nodes.values() if closing or node.domain.job in names]
+        self.cancelled.update(address for job in jobs for address in job.workers)
+        for node in nodes:
+            plane.alert_monitor.planned.expect(node)
+        if not plane.state.sandboxes:
+            return
+
+        if closing:
+            plane.stop()
+        before = plane.log.last_seq
+        timeout = SAVE_TIMEOUT if threading.main_thread().is_alive() else SAVE_TIMEOUT_AT_EXIT
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout):
+                await plane.stop_nodes(nodes)
+        if closing and self._files is not None:  # the clients have left, but this is their program
+            unsaved = [id for id in plane.state.sandboxes if id in self._unsaved]
+            for warning in losses_at_close(plane.log.since(before), unsaved).values():
+                logger.warning("superlearner: %s", warning)
+
+    # -- Final checkpoints --
+
+    def restore(self, sandboxes: Iterable[SavedSandbox]) -> None:
+        """Record which sandboxes an earlier run has left unsaved."""
+        unsaved = [saved.spec.id for saved in sandboxes if saved.reason == UNSAVED]
+        self._unsaved.restore(unsaved)
+        self._store(unsaved)
+
+    def left(self, node: str) -> None:
+        """Record that a node has stopped its sandboxes; the events about their losses must come first."""
+        self._store(self._unsaved.left(node))
+
+    def note(self, event: Event) -> None:
+        """Process an event, and record the loss that follows from it."""
+        record = self._plane.state.sandboxes.get(event.sandbox or "")
+        node = self._plane.state.nodes.get(event.node or "")
+        in_job = node is not None and bool(node.domain.job)
+        exposed = in_job and record is not None and record.spec.checkpoint.durability != "reply"
+        if (loss := self._unsaved.note(event, exposed=exposed)) is not None:
+            self._plane.record(loss)
+        if event.sandbox is not None:
+            self._store([event.sandbox])
+
+    def _store(self, sandboxes: Iterable[str]) -> None:
+        if self._files is not None:
+            for id in sandboxes:
+                self._files.set_reason(id, UNSAVED if id in self._unsaved else None)
