@@ -22,6 +22,7 @@ from functools import partial
 from typing import Any, NoReturn
 from weakref import WeakKeyDictionary
 
+from superlearner._util.completion import is_called_by_completer
 from superlearner._util.cpython_compat.event_loops import running_loop
 from superlearner.cluster.client.actor_future import ActorCalls, ActorFuture, blocking_calls
 from superlearner.cluster.client.dask_arguments import (
@@ -258,6 +259,8 @@ class Actor:
             return self._method(name)
         if name == "key" and name not in described.attributes and not described.may_have_key:
             return self._sandbox
+        if is_called_by_completer(inspect.currentframe()):
+            raise AttributeError(f"Reading {name!r} would wait for the actor, so completion does not.")
         calls = self._route()
         if (server := self._own_server(calls)) is not None and server.would_deadlock(""):
             raise _deadlock(self._sandbox, f"self.{name}")
