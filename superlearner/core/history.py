@@ -6,7 +6,7 @@ from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import field, fields, replace
 from functools import partial
-from itertools import chain, islice
+from itertools import chain, groupby, islice
 from operator import attrgetter
 from typing import Any
 
@@ -151,7 +151,7 @@ _DETAILS = {
 
 
 class Story(list[Event]):
-    """The events of one sandbox, oldest first; it prints as a table.
+    """The events of one sandbox, oldest first; it prints as a table, with one line for each run of checkpoints.
 
     >>> print(Story([Event("sandbox_started", seq=1, at=10.0, sandbox="shop", node="alpha", epoch=1)]))
        +0.000 s  sandbox_started          alpha:1
@@ -160,7 +160,15 @@ class Story(list[Event]):
     """
 
     def __str__(self) -> str:
-        return "\n".join(self._line(event) for event in self) or "No events have been recorded for it."
+        return "\n".join(self._lines()) or "No events have been recorded for it."
+
+    def _lines(self) -> Iterator[str]:
+        for (kind, *_), events in groupby(self, attrgetter("kind", "node", "epoch", "reason")):
+            *earlier, last = events
+            if kind == "checkpoint_stored" and earlier:
+                yield f"{self._line(last)}  the last of {len(earlier) + 1:,} in a row"
+            else:
+                yield from map(self._line, [*earlier, last])
 
     def _line(self, event: Event) -> str:
         where = f"{event.node or '-'}:{event.epoch if event.epoch is not None else '-'}"

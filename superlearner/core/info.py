@@ -9,6 +9,7 @@ from typing import Any, Literal, NamedTuple
 from superlearner._util.fast_dataclass import quick_to_send
 from superlearner._util.immutable import immutable
 from superlearner.core.childspec import Strategy
+from superlearner.core.health.findings import Finding
 
 SandboxStatus = Literal[
     "starting", "running", "suspended", "migrating", "restarting", "stopped", "failed", "lost"
@@ -321,6 +322,12 @@ class ClusterStatus:
     partition: Partition = "quorum"
     #: Seconds without a heartbeat after which a node is replaced; None: only an observed exit counts.
     lease: float | None = None
+    #: The sandboxes that are stalled, fall behind, or fail many calls. They do not affect `cluster_health`.
+    findings: tuple[Finding, ...] = ()
+
+    def __str__(self) -> str:
+        # Findings come first, since the nodes are usually healthy while a sandbox is not.
+        return "\n".join([*(f"{one.summary} {one.advice}" for one in self.findings), repr(self)])
 
 
 class Location(NamedTuple):

@@ -326,4 +326,5 @@ def _status(local: ClusterStatus, remote: ClusterStatus | None = None) -> Cluste
         healthy_nodes=remote.healthy_nodes + local.healthy_nodes,
         reachable_nodes=remote.reachable_nodes + local.reachable_nodes,
         sandboxes=remote.sandboxes + local.sandboxes,
+        findings=remote.findings + local.findings,
     )

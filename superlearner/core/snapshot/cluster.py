@@ -195,6 +195,7 @@ class ClusterSnapshot:
             reachable_nodes=0 if self.ended else row.reachable,
             partition=row.partition,
             lease=row.lease,
+            findings=tuple(self.findings()),
         )
 
     def nodes(self, now: float | None = None) -> list[NodeInfo]:

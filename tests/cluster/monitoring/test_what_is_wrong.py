@@ -1,0 +1,43 @@
+"""What `status()` and `story()` print."""
+
+from superlearner.testing import VirtualCluster
+
+
+class Shop:
+    sold = 0
+
+    def sell(self):
+        self.sold += 1
+
+    def fail(self):
+        raise RuntimeError("the database is down")
+
+
+def test_the_status_leads_with_failing_calls_and_keeps_its_health():
+    with VirtualCluster(nodes=1) as cluster:
+        shop = cluster.actor(Shop, name="checkout")
+        assert str(cluster.status()) == repr(cluster.status())
+        for _ in range(25):
+            shop.fail().exception()
+            cluster.sleep(1)
+        status = cluster.status()
+    assert [(one.rule, one.sandbox) for one in status.findings] == [("calls_failing", "checkout")]
+    assert str(status).startswith("Calls to checkout are failing.")
+    assert status.cluster_health == "healthy"
+
+
+def test_a_printed_story_folds_only_the_checkpoints():
+    with VirtualCluster(nodes=1) as cluster:
+        shop = cluster.actor(Shop, name="shop", durable=True)
+        for second in range(10):
+            shop.sell().result()
+            if second == 5:
+                cluster.chaos.kill_sandbox("shop")
+            cluster.sleep(1)
+        story = cluster.story("shop")
+    others = [event.kind for event in story if event.kind != "checkpoint_stored"]
+    printed = [line.split()[2] for line in str(story).splitlines()]
+    assert [kind for kind in printed if kind != "checkpoint_stored"] == others
+    assert printed.count("checkpoint_stored") <= 4
+    assert len(story) - len(others) >= 10
+    assert "in a row" in str(story)
