@@ -8,6 +8,7 @@ from typing import Any
 
 import click
 
+from superlearner._util.dependencies import naming_old_dependencies
 from superlearner._util.install_command import install_command
 from superlearner._util.os_compat import shell
 from superlearner._util.os_compat.streams import prepare_output, raise_if_pipe_closed
@@ -93,7 +94,7 @@ class Commands(click.Group):
         ``SUPERLEARNER_DEBUG=1`` shows the traceback instead.
         """
         try:
-            with own_program(), printable_logs():
+            with own_program(), printable_logs(), naming_old_dependencies():
                 return super().invoke(ctx)
         except KeyboardInterrupt:
             raise SystemExit(130) from None

@@ -13,6 +13,7 @@ from collections.abc import Iterator
 
 import click
 
+from superlearner._util.dependencies import dependencies
 from superlearner._util.immutable import immutable
 from superlearner._util.install_command import install_command
 from superlearner._util.os_compat.features import linux_features
@@ -66,10 +67,8 @@ def python() -> Iterator[Check]:
 
 def packages() -> Iterator[Check]:
     """Check the packages that superlearner's metadata requires, including those of the extra ``lab``."""
-    from packaging.requirements import Requirement
-
     try:
-        wanted = importlib.metadata.requires("superlearner") or []
+        wanted = list(dependencies())
     except importlib.metadata.PackageNotFoundError:
         yield Check(
             "package superlearner",
@@ -78,19 +77,10 @@ def packages() -> Iterator[Check]:
             advice="run `pip install .` in its directory",
         )
         return
-    for text in wanted:
-        requirement = Requirement(text)
-        marker = requirement.marker
-        core = marker is None or marker.evaluate({"extra": ""})
-        if not core and (marker is None or not marker.evaluate({"extra": "lab"})):
-            continue
-        try:
-            version = importlib.metadata.version(requirement.name)
-        except importlib.metadata.PackageNotFoundError:
-            version = ""
-        good = bool(version) and requirement.specifier.contains(version, prereleases=True)
-        advice = f"run `{install_command('' if core else 'lab')}` (requires {requirement.specifier})"
-        yield Check(f"package {requirement.name}", good, version or "not installed", advice, needed=core)
+    for one in wanted:
+        advice = f"run `{install_command(one.extra)}` (requires {one.required})"
+        found = one.installed or "not installed"
+        yield Check(f"package {one.name}", one.is_satisfied, found, advice, needed=not one.extra)
 
 
 def chromium() -> Iterator[Check]:

@@ -12,6 +12,7 @@ from typing import Any, Protocol, TypeVar, cast
 from weakref import WeakValueDictionary
 
 from superlearner import setting
+from superlearner._util.dependencies import naming_old_dependencies
 from superlearner._util.durations import in_seconds
 from superlearner._util.running_cell import cells
 from superlearner.cluster.client import validation
@@ -197,9 +198,11 @@ class Session:
         if self._transport is None:
             self.loop = asyncio.get_running_loop()
             self.adapting = self.loop.create_future()
-            transport = await self.connect()
+            with naming_old_dependencies():
+                transport = await self.connect()
             try:
-                await transport.open()
+                with naming_old_dependencies():
+                    await transport.open()
             except BaseException as error:
                 await transport.close()
                 local = self._connection_info if isinstance(self._connection_info, ConnectionInfo) else None

@@ -13,6 +13,7 @@ from contextlib import suppress
 from functools import wraps
 from typing import Any
 
+from superlearner._util.dependencies import naming_old_dependencies
 from superlearner.cluster.dask_compat import servers
 
 #: Maximum bytes in a TLS record.
@@ -79,6 +80,7 @@ def keep_errors_apart_in(server: Any) -> None:
         keep_errors_apart(arguments)
 
 
+@naming_old_dependencies()  # on every kind of process, this is the first use of a recent Tornado
 def make_unused_defaults() -> None:
     """Create Tornado's default TLS context in advance, for example before a fork.
 

@@ -18,7 +18,8 @@ def wheel(package: Distribution, files: Iterable[tuple[str, bytes]]) -> tuple[st
     """Return the name and the content of a wheel for any platform, with these files and the metadata of `package`."""
     stem = f"{re.sub(r'[-_.]+', '_', package.metadata['Name']).lower()}-{package.version}"
     contents = dict(files) | {f"{stem}.dist-info/WHEEL": _WHEEL.encode()}
-    for name in ("METADATA", "entry_points.txt", "licenses/LICENSE"):
+    licences = [f"licenses/{name}" for name in package.metadata.get_all("License-File") or ["LICENSE"]]
+    for name in ("METADATA", "entry_points.txt", *licences):
         if text := package.read_text(name):
             contents[f"{stem}.dist-info/{name}"] = text.encode()
     record = f"{stem}.dist-info/RECORD"
