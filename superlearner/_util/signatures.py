@@ -9,8 +9,10 @@ import inspect
 import sys
 from collections.abc import Callable, Mapping
 from dataclasses import MISSING, fields
-from typing import Any, TypeVar
+from typing import Any, ParamSpec, TypeVar
 
+P = ParamSpec("P")
+T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
 
 
@@ -63,6 +65,11 @@ def _as_call(value: Any) -> Written:
 
 def _readable(parameter: inspect.Parameter) -> inspect.Parameter:
     return parameter.replace(annotation=parameter.empty) if parameter.annotation == "Any" else parameter
+
+
+def typed_as(model: Callable[P, Any]) -> Callable[[Callable[..., T]], Callable[P, T]]:
+    """Tell type checkers that a function has the parameters of `model`."""
+    return lambda function: function
 
 
 def shows(options: Mapping[str, Any], *, keeps: bool = False) -> Callable[[F], F]:

@@ -2,12 +2,25 @@
 
 from __future__ import annotations
 
-from typing import Any, ClassVar
+from collections.abc import Callable
+from typing import Any, ClassVar, TypeVarTuple
 
 from superlearner.otp._processes.brief import head
 from superlearner.otp._processes.callback_check import missing_handler
 from superlearner.otp._processes.process import Sender, current
 from superlearner.otp.messages import NoReply
+
+_Arguments = TypeVarTuple("_Arguments")
+
+
+def _called_by_position(callback: Callable[[*_Arguments], Any]) -> Callable[[*_Arguments], Any]:
+    """Tell type checkers that a subclass may rename the parameters."""
+    return callback
+
+
+def _takes_any_arguments(callback: Callable[..., Any]) -> Callable[..., Any]:
+    """Tell type checkers that a subclass chooses the parameters."""
+    return callback
 
 
 class GenServer:
@@ -47,6 +60,7 @@ class GenServer:
     #: Stored with the state, and passed to `code_change` of the next version as `old_version`; compared with ``==``.
     version: ClassVar[Any] = 1
 
+    @_takes_any_arguments
     def init(self, *args: Any) -> Any:
         """Return the initial state, or ``NoReply(state, continue_=..., timeout=...)``, ``Ignore()``, ``Stop(reason)``.
 
@@ -54,6 +68,7 @@ class GenServer:
         """
         return NoReply(args[0] if args else None)
 
+    @_called_by_position
     def handle_call(self, request: Any, sender: Sender, state: Any) -> Any:
         """Return ``Reply(value, state)``, ``NoReply(state)`` or ``Stop(reason, reply=..., state=...)``.
 
@@ -83,6 +98,7 @@ class GenServer:
         """
         raise _unhandled(self, "handle_call", f"but was called with {_described(request)}")
 
+    @_called_by_position
     def handle_cast(self, message: Any, state: Any) -> Any:
         """Return the new state, ``NoReply(state)`` or ``Stop(reason, state=...)``.
 
@@ -112,6 +128,7 @@ class GenServer:
         """
         raise _unhandled(self, "handle_cast", f"but received {_described(message)} as a cast")
 
+    @_called_by_position
     def handle_info(self, message: Any, state: Any) -> Any:
         """Handle any other message: from `send`, or a `Down`, `ExitSignal` or `Timeout`; return as from `handle_cast`.
 
@@ -150,13 +167,16 @@ class GenServer:
             process.kernel.misuse.report(missing_handler(cls, "handle_info", dropped), key)
         return NoReply(state)
 
+    @_called_by_position
     def handle_continue(self, value: Any, state: Any) -> Any:
         """Handle ``continue_=value``, before any other message; return as from `handle_cast`."""
         raise _unhandled(self, "handle_continue", f"but was continued with {_described(value)}")
 
+    @_called_by_position
     def terminate(self, reason: Any, state: Any) -> Any:
         """Clean up: called after `Stop`, after a handler has raised, and on shutdown if the process traps exits."""
 
+    @_called_by_position
     def code_change(self, old_version: Any, state: Any) -> Any:
         """Convert the previous version's state for this version.
 
@@ -185,10 +205,12 @@ class GenServer:
         """
         return NoReply(state)
 
+    @_called_by_position
     def format_status(self, state: Any) -> Any:
         """Return the word or number that views and listings show for the state; by default, the state itself."""
         return state
 
+    @_called_by_position
     def restore(self, saved: Any, state: Any) -> Any:
         """Return the state after a restart from a checkpoint, given the `saved` state and the one from `init`."""
         return NoReply(saved)

@@ -8,13 +8,13 @@ import threading
 from collections.abc import Callable, Coroutine, Generator, Mapping
 from contextlib import suppress
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, NoReturn, Self, TypeVar, cast, get_args, overload
+from typing import TYPE_CHECKING, Any, NoReturn, Self, TypeAlias, TypeVar, cast, get_args, overload
 
 from superlearner import setting
 from superlearner._util.call_mode import Async, Blocking, HasMode, Mode, awaitable_if_async
 from superlearner._util.durations import Duration, in_seconds, optional_timeout, wait_seconds
 from superlearner._util.node_names import GREEK
-from superlearner._util.signatures import shows
+from superlearner._util.signatures import shows, typed_as
 from superlearner.cluster.client import deliveries, new_actor, sandbox_options, validation
 from superlearner.cluster.client.actor import Actor
 from superlearner.cluster.client.call_reports import report_creation
@@ -24,6 +24,7 @@ from superlearner.cluster.client.live_snapshot import LiveSnapshot
 from superlearner.cluster.client.names import Filters, id_in
 from superlearner.cluster.client.new_actor import NewActor
 from superlearner.cluster.client.offers import Offers
+from superlearner.cluster.client.option_types import Declarations
 from superlearner.cluster.client.sandbox_handle import SandboxHandle
 from superlearner.cluster.client.sandbox_options import if_exists_of, sandbox_spec, spec_options
 from superlearner.cluster.client.session import Session, Steps
@@ -71,6 +72,8 @@ if TYPE_CHECKING:
     from superlearner.views.replay.recording import Recording
 
 T = TypeVar("T")
+#: None, without making callers test for it; as in typeshed.
+MaybeNone: TypeAlias = Any
 #: Seconds to wait for an actor to describe itself before falling back to its stored application.
 _DESCRIBED_WITHIN = 1.0
 ABOUT_DASHBOARD = "For the live view in a notebook, write sl.dashboard(cluster)."
@@ -263,7 +266,7 @@ class Manager(HasMode[Mode]):
         return Sandbox(self._session, id)
 
     @awaitable_if_async
-    def whereis(self, target: SandboxLike) -> Location | None:
+    def whereis(self, target: SandboxLike) -> Location | MaybeNone:
         """Return the location of a sandbox or of a named process; None if it is not running.
 
         Parameters
@@ -580,6 +583,7 @@ class Manager(HasMode[Mode]):
     # -- Sandboxes ---------------------------------------------------------------------------------------
 
     @awaitable_if_async
+    @typed_as(Declarations.create_sandbox)
     @shows(sandbox_options.OPTIONS)
     def create_sandbox(self, /, id: str, app: Any, **options: Any) -> Sandbox[Mode]:
         """Start an application in a new sandbox; return once it is running.
@@ -729,6 +733,7 @@ class Manager(HasMode[Mode]):
     # -- Actors ------------------------------------------------------------------------------------------
 
     @awaitable_if_async
+    @typed_as(Declarations.actor)
     @shows(new_actor.OPTIONS, keeps=True)
     def actor(self, what: Any, /, *args: Any, **keywords: Any) -> Actor:
         """Create an actor from an ordinary class, or look one up by name; return its `Actor` proxy.

@@ -13,7 +13,7 @@ import sys
 from collections.abc import Mapping
 from functools import partial
 from numbers import Integral
-from typing import TYPE_CHECKING, Any, NoReturn, cast
+from typing import TYPE_CHECKING, Any, NoReturn, cast, overload
 
 from superlearner import setting
 from superlearner._util.call_mode import Async, Blocking, Mode, awaitable_if_async
@@ -112,11 +112,41 @@ class Cluster(Manager[Mode]):
     #: The Dask cluster passed to `connect`, to which scaling is delegated.
     _dask: DaskCluster | None = None
 
+    @overload
+    def __init__(
+        self: Cluster[Blocking],
+        nodes: NodesWanted | None = None,
+        *,
+        asynchronous: Blocking = False,
+        dashboard: bool | int | None = None,
+        n_workers: int | None = None,
+        state_dir: str | os.PathLike[str] | None = None,
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: Cluster[Async],
+        nodes: NodesWanted | None = None,
+        *,
+        asynchronous: Async,
+        dashboard: bool | int | None = None,
+        n_workers: int | None = None,
+        state_dir: str | os.PathLike[str] | None = None,
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: Cluster[bool],
+        nodes: NodesWanted | None = None,
+        *,
+        asynchronous: bool,
+        dashboard: bool | int | None = None,
+        n_workers: int | None = None,
+        state_dir: str | os.PathLike[str] | None = None,
+    ) -> None: ...
     def __init__(
         self,
         nodes: NodesWanted | None = None,
         *,
-        asynchronous: Mode = False,  # type: ignore[assignment]
+        asynchronous: bool = False,
         dashboard: bool | int | None = None,
         n_workers: int | None = None,
         state_dir: str | os.PathLike[str] | None = None,
@@ -274,15 +304,45 @@ class Cluster(Manager[Mode]):
             await ask("drain", node=name)
 
 
+@overload
 def connect(
     target: str | Client | DaskCluster | None = None,
     *,
     security: Security | None = None,
     nodes: NodesWanted | None = None,
-    asynchronous: Mode = False,  # type: ignore[assignment, misc]
+    asynchronous: Blocking = False,
     state_dir: str | os.PathLike[str] | None = None,
     storage_options: Mapping[str, Any] | None = None,
-) -> Cluster[Mode]:
+) -> Cluster[Blocking]: ...
+@overload
+def connect(
+    target: str | Client | DaskCluster | None = None,
+    *,
+    security: Security | None = None,
+    nodes: NodesWanted | None = None,
+    asynchronous: Async,
+    state_dir: str | os.PathLike[str] | None = None,
+    storage_options: Mapping[str, Any] | None = None,
+) -> Cluster[Async]: ...
+@overload
+def connect(
+    target: str | Client | DaskCluster | None = None,
+    *,
+    security: Security | None = None,
+    nodes: NodesWanted | None = None,
+    asynchronous: bool,
+    state_dir: str | os.PathLike[str] | None = None,
+    storage_options: Mapping[str, Any] | None = None,
+) -> Cluster[bool]: ...
+def connect(
+    target: str | Client | DaskCluster | None = None,
+    *,
+    security: Security | None = None,
+    nodes: NodesWanted | None = None,
+    asynchronous: bool = False,
+    state_dir: str | os.PathLike[str] | None = None,
+    storage_options: Mapping[str, Any] | None = None,
+) -> Cluster[Any]:
     """Connect to a cluster.
 
     Parameters
@@ -385,7 +445,7 @@ def connect(
         keys = security or Security()
         address = foreign.check_address(target, keys)
     join = partial(foreign.install, address, keys, directory)
-    cluster: Cluster[Mode] = Cluster.of(Session(join, asynchronous=asynchronous))
+    cluster: Cluster[Any] = Cluster.of(Session(join, asynchronous=asynchronous))
     cluster._dask = dask  # noqa: SLF001 - created here
     return cluster
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import os
-from typing import Any, TypeAlias
+from typing import Any, TypeAlias, overload
 
 from distributed import Client, Security
 
 from superlearner import setting
-from superlearner._util.call_mode import Mode, awaitable_if_async
+from superlearner._util.call_mode import Async, Blocking, Mode, awaitable_if_async
 from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.names import id_in
 from superlearner.cluster.client.session import Session
@@ -86,13 +86,40 @@ class DualSandboxManager(Manager[Mode]):
     ...     manager.promote("shop")
     """
 
+    @overload
+    def __init__(
+        self: DualSandboxManager[Blocking],
+        cluster: Target = None,
+        *,
+        security: Security | None = None,
+        state_dir: str | os.PathLike[str] | None = None,
+        asynchronous: Blocking = False,
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: DualSandboxManager[Async],
+        cluster: Target = None,
+        *,
+        security: Security | None = None,
+        state_dir: str | os.PathLike[str] | None = None,
+        asynchronous: Async,
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: DualSandboxManager[bool],
+        cluster: Target = None,
+        *,
+        security: Security | None = None,
+        state_dir: str | os.PathLike[str] | None = None,
+        asynchronous: bool,
+    ) -> None: ...
     def __init__(
         self,
         cluster: Target = None,
         *,
         security: Security | None = None,
         state_dir: str | os.PathLike[str] | None = None,
-        asynchronous: Mode = False,  # type: ignore[assignment]
+        asynchronous: bool = False,
     ) -> None:
         directory = None if state_dir is None else StateDirectory(state_dir)
         self._begin(DualSession(cluster, security, directory, asynchronous=asynchronous))

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import os
+from typing import overload
 
-from superlearner._util.call_mode import Mode
+from superlearner._util.call_mode import Async, Blocking, Mode
 from superlearner.cluster.client.actor_future import register_with_dask
 from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.session import Session
@@ -54,11 +55,32 @@ class LocalSandboxManager(Manager[Mode]):
     1
     """
 
+    @overload
+    def __init__(
+        self: LocalSandboxManager[Blocking],
+        state_dir: str | os.PathLike[str] | None = None,
+        *,
+        asynchronous: Blocking = False,
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: LocalSandboxManager[Async],
+        state_dir: str | os.PathLike[str] | None = None,
+        *,
+        asynchronous: Async,
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: LocalSandboxManager[bool],
+        state_dir: str | os.PathLike[str] | None = None,
+        *,
+        asynchronous: bool,
+    ) -> None: ...
     def __init__(
         self,
         state_dir: str | os.PathLike[str] | None = None,
         *,
-        asynchronous: Mode = False,  # type: ignore[assignment]
+        asynchronous: bool = False,
     ) -> None:
         directory = None if state_dir is None else StateDirectory(state_dir)
         self._begin(LocalSession(directory, asynchronous=asynchronous))

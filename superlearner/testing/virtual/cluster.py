@@ -7,9 +7,9 @@ import threading
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
 from time import monotonic as wall_clock
-from typing import Any, TypeVar, cast
+from typing import Any, TypeVar, cast, overload
 
-from superlearner._util.call_mode import Mode
+from superlearner._util.call_mode import Async, Blocking, Mode
 from superlearner._util.cpython_compat.event_loops import running_loop
 from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.observer import current_observer
@@ -358,13 +358,40 @@ class VirtualCluster(Manager[Mode]):
     real = False
     chaos: VirtualChaos[Mode]
 
+    @overload
+    def __init__(
+        self: VirtualCluster[Blocking],
+        nodes: NodesWanted = 3,
+        *,
+        seed: int = 0,
+        live: bool = False,
+        asynchronous: Blocking = False,
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: VirtualCluster[Async],
+        nodes: NodesWanted = 3,
+        *,
+        seed: int = 0,
+        live: bool = False,
+        asynchronous: Async,
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: VirtualCluster[bool],
+        nodes: NodesWanted = 3,
+        *,
+        seed: int = 0,
+        live: bool = False,
+        asynchronous: bool,
+    ) -> None: ...
     def __init__(
         self,
         nodes: NodesWanted = 3,
         *,
         seed: int = 0,
         live: bool = False,
-        asynchronous: Mode = False,  # type: ignore[assignment]
+        asynchronous: bool = False,
     ) -> None:
         simulation = Simulation(labelled(nodes), World(seed), live=live)
         self._begin(VirtualSession(simulation, asynchronous=asynchronous))
