@@ -21,7 +21,7 @@ def test_buttons_expose_a_raft_that_commits_without_a_majority(tmp_path):
         lab.start_all(page)
         live = LivePage(page)
         live.wait_for("A script injects the faults")
-        page.get_by_text("The worked Raft survived the script").wait_for()
+        live.wait_for("The worked Raft survived the script")
         page.get_by_text("[3]:").wait_for(state="attached")
 
         live.start()
