@@ -11,14 +11,16 @@ import socket
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import pairwise
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import nbformat
 from PIL import Image
-from playwright.sync_api import Page, sync_playwright
+from playwright.sync_api import FloatRect, Page, sync_playwright
 
 from superlearner.teaching.definition.progress_path import PROGRESS_VARIABLE
 
@@ -97,6 +99,31 @@ def screencast(page: Page) -> Iterator[dict[float, bytes]]:
     yield shots
     devtools.remove_listener("Page.screencastFrame", receive)
     devtools.send("Page.stopScreencast")
+
+
+def cropped(png: bytes, box: FloatRect) -> Image.Image:
+    """Return the part of a screenshot that shows an element."""
+    area = (box["x"], box["y"], box["x"] + box["width"], box["y"] + box["height"])
+    return Image.open(io.BytesIO(png)).convert("RGB").crop(area)
+
+
+def frames_of(shots: dict[float, bytes], box: FloatRect) -> list[Frame]:
+    """Return an element's frames from a `screencast` that has just ended."""
+    return [Frame(cropped(shots[start], box), end - start) for start, end in pairwise([*shots, time.time()])]
+
+
+def save_webp(frames: list[Frame], picture: Path) -> None:
+    """Replace a picture with a long animation."""
+    # Unlike Pillow's animated PNG, WebP stores only the pixels that change.
+    frames[0].image.save(
+        picture,
+        save_all=True,
+        append_images=[frame.image for frame in frames[1:]],
+        duration=[round(1000 * frame.seconds) for frame in frames],
+        lossless=True,
+        method=4,
+        minimize_size=True,
+    )
 
 
 def animate(frames: list[Frame]) -> bytes:

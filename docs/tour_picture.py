@@ -6,13 +6,10 @@ animation that plays in real time, and a still of the first result. They are in 
 
 from __future__ import annotations
 
-import io
 import sys
-import time
-from itertools import pairwise
 from pathlib import Path
 
-from picture import Frame, notebook, screencast
+from picture import Frame, cropped, frames_of, notebook, save_webp, screencast
 from PIL import Image
 from playwright.sync_api import Page
 
@@ -59,33 +56,18 @@ def record(page: Page) -> tuple[list[Frame], Image.Image]:
     page.wait_for_timeout(2000)  # until the notebook has stopped scrolling
     box = page.locator(".sl-tour").bounding_box()
     assert box is not None
-    area = (box["x"], box["y"], box["x"] + box["width"], box["y"] + box["height"])
     with screencast(page) as shots:
         play(page, "every 2 s", "a checkpoint that had only")
         still = page.screenshot()
         play(page, "every sale", "Each sale was saved")
-
-    def cropped(png: bytes) -> Image.Image:
-        return Image.open(io.BytesIO(png)).convert("RGB").crop(area)
-
-    frames = [Frame(cropped(shots[start]), end - start) for start, end in pairwise([*shots, time.time()])]
-    return frames, cropped(still)
+    return frames_of(shots, box), cropped(still, box)
 
 
 def main() -> None:
     """Record the tour and replace both pictures."""
     with notebook(CELL, width=WIDTH) as page:
         frames, still = record(page)
-    # Unlike Pillow's animated PNG, WebP stores only the pixels that change.
-    frames[0].image.save(
-        FOLDER / "tour.webp",
-        save_all=True,
-        append_images=[frame.image for frame in frames[1:]],
-        duration=[round(1000 * frame.seconds) for frame in frames],
-        lossless=True,
-        method=4,
-        minimize_size=True,
-    )
+    save_webp(frames, FOLDER / "tour.webp")
     still.save(FOLDER / "tour_still.png", optimize=True)
 
 

@@ -68,7 +68,7 @@ def run_script(page: Path, folder: Path) -> str:
 
 @pytest.mark.slow
 def test_the_first_example_survives_a_kill(tmp_path: Path):
-    assert run_script(README, tmp_path) == "seat 1\nseat 2\n"
+    assert run_script(README, tmp_path) == "70 130\n"
 
 
 @pytest.mark.slow
@@ -87,7 +87,7 @@ def test_the_parameter_server_survives_a_killed_worker(tmp_path: Path):
 
 def test_the_replay_in_the_readme_was_recorded_from_its_example():
     (example,) = blocks(README, "py")
-    assert example.removeprefix("cluster = sl.connect()\n") in (DOCS / "screenshots.py").read_text("utf-8")
+    assert example.split("cluster = sl.connect()\n")[1] in (DOCS / "screenshots.py").read_text("utf-8")
 
 
 def test_the_experiment_for_authors_quotes_the_template():
