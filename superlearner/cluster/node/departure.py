@@ -13,6 +13,7 @@ from superlearner.cluster.node.node import Node
 from superlearner.cluster.node.replicator import MAX_LEFT_SIZE
 from superlearner.cluster.node.sandbox_actor import SandboxActor
 from superlearner.core.health.close_losses import LOSS_KINDS
+from superlearner.core.health.lost_calls import orphaned_calls
 
 #: Seconds that the last checkpoint of a sandbox may take: a nanny kills a worker that takes more than four to close.
 _LAST_SAVE = 3.0
@@ -68,6 +69,9 @@ class Departure:
         await asyncio.gather(self._clients.leave(), node.message_router.leave())
         if node.writer is not None:
             await node.writer.close()
+        for (caller, receiver), count in node.message_router.orphaned_calls().items():
+            loss = orphaned_calls(receiver, count)
+            node.record("messages_dropped", caller, loss.detail, loss.reason)
         node.undelivered.update(await node.message_router.close())
         node.report_refusals()
         return [version for version in left if version is not None]

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -108,6 +108,13 @@ class MessageRouter:
         for receiver in self._receivers:
             receiver.release_held()
         await self._served.leave()
+
+    def orphaned_calls(self) -> Counter[tuple[str, str]]:
+        """Count the calls that nothing can retry after `close`, by caller and receiver."""
+        counts: Counter[tuple[str, str]] = Counter()
+        for sender in self._senders.values():
+            counts[sender.source, sender.sandbox] += sender.orphaned
+        return +counts
 
     async def close(self) -> Counter[str]:
         """Stop all senders; return how many unawaited messages to each sandbox are dropped."""
@@ -330,11 +337,11 @@ class OutgoingMessages:
         self._pending[number] = (sender, message)
         sender.take(message)
 
-    def hand_over(self, epoch: int) -> None:
+    def hand_over(self, epoch: int, reported: Container[int]) -> None:
         """Close after a planned stop. Calls are still delivered, before the messages of a successor on this node."""
         self._pending.clear()
         for sender in list(self._senders.values()):
-            sender.hand_over()
+            sender.hand_over(reported)
         self._router.keep(self._sandbox, epoch, self._senders)
 
     def withdraw(self) -> Counter[str]:

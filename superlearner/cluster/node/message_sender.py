@@ -18,7 +18,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Container, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Protocol
@@ -84,6 +84,8 @@ class Message:
     stamp: Stamp = b""
     #: False once its caller has cancelled it.
     may_resend: bool = True
+    #: Whether its host's stop has reported that its reply is discarded.
+    is_reported: bool = False
 
     def time_left(self, now: float) -> float | None:
         """Return the seconds until its deadline; None: no deadline."""
@@ -165,6 +167,12 @@ class MessageSender:
         """The number of messages that no caller awaits, and that are queued or unconfirmed."""
         queued = sum(message.number <= 0 for message in self._queue.values())
         return len(self._posts) + queued + sum(message.number < 0 for message in self._unconfirmed_calls())
+
+    @property
+    def orphaned(self) -> int:
+        """The number of unreported calls of stopped hosts that have arrived, but may still need a retry."""
+        arrived = set(self.retriable()).difference(self._queue.values(), self._unconfirmed_calls())
+        return sum(call.number == _NO_CALLER and not call.is_reported for call in arrived)
 
     def _unconfirmed_calls(self) -> Iterator[Message]:
         for message in self._sent.values():
@@ -289,11 +297,12 @@ class MessageSender:
         if (last := next(calls, None)) is not None:
             self._post(last.route, "press", last.generation, last.seq, hops)
 
-    def hand_over(self) -> None:
-        """Close, but still deliver the calls; their responses are discarded."""
+    def hand_over(self, reported: Container[int] = ()) -> None:
+        """Close, but still deliver the calls; their responses are discarded, as `reported` for these numbers."""
         self.on_room = None
         for message in (*self._queue.values(), *self._sent.values()):
             if message.verb in _CALLS:
+                message.is_reported |= message.number in reported
                 message.number = _NO_CALLER
                 message.deadline = None
             elif message.number:

@@ -9,6 +9,10 @@ from typing import Any, NamedTuple
 
 from superlearner.core.history import Event
 
+_ADVICE = (
+    "Check the receiver's state. Between durable actors, sl.call_later(0, other.method, ...) survives a crash"
+)
+
 
 class CallLoss(NamedTuple):
     """The reason and the detail of such an event."""
@@ -21,7 +25,16 @@ def unanswered_calls(receiver: str, count: int) -> CallLoss:
     """Describe calls that a restored state counts as made, and that nothing will retry."""
     reason = (
         f"{_calls(count)} to {receiver} may be lost: the caller was restored from a checkpoint that had no reply yet. "
-        "Check the receiver's state. Between durable actors, sl.call_later(0, other.method, ...) survives a crash"
+        f"{_ADVICE}"
+    )
+    return CallLoss(reason, {"dropped": count, "receiver": receiver})
+
+
+def orphaned_calls(receiver: str, count: int) -> CallLoss:
+    """Describe calls that have arrived, but have no reply when the only node that can retry them shuts down."""
+    reason = (
+        f"{_calls(count)} to {receiver} may be lost: the sending node shut down with no reply yet, so there is no "
+        f"retry if the receiver fails first. {_ADVICE}"
     )
     return CallLoss(reason, {"dropped": count, "receiver": receiver})
 

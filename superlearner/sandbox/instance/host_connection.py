@@ -411,7 +411,7 @@ class HostConnection:
             for receiver, count in gate.discarded_replies().items():
                 loss = discarded_replies(receiver, count)
                 self._owner.record("messages_dropped", loss.reason, **loss.detail)
-        self._open_outgoing().hand_over(self._epoch)
+        self._open_outgoing().hand_over(self._epoch, gate.awaited if self._has_final else ())
 
     def _warn_of_duplicates(self, reason: str) -> None:
         advice = "Check the receivers for duplicates. Calls with a request_id take effect only once."

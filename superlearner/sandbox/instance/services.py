@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
 from typing import Any, Protocol
 
 from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion
@@ -56,8 +56,11 @@ class OutgoingMessages(Protocol):
     def retry(self, number: int, call: Retry) -> None:
         """Send a call of an earlier host again, as this one's request `number`."""
 
-    def hand_over(self, epoch: int) -> None:
-        """Close after a planned stop. Calls are still delivered, before the messages of a successor on this node."""
+    def hand_over(self, epoch: int, reported: Container[int]) -> None:
+        """Close after a planned stop. Calls are still delivered, before the messages of a successor on this node.
+
+        `reported` has the numbers of the calls whose replies were reported as discarded.
+        """
 
     def withdraw(self) -> Counter[str]:
         """Drop the messages that wait for their receiver's address; return how many each receiver has lost."""

@@ -33,6 +33,9 @@ class Ledger:
         await asyncio.sleep(2)
         self.entries.append(entry)
 
+    async def stall(self, seconds):
+        await asyncio.sleep(seconds)
+
     async def reject(self):
         await asyncio.sleep(2)
         raise ValueError("no such account")
@@ -136,6 +139,43 @@ def test_a_planned_restart_reports_no_unawaited_call(cluster, operation):
     else:
         sandbox.restart()
     assert (ledger.entries, losses(cluster)) == ([1, 2], [])
+
+
+# -- Nodes that shut down
+
+
+@pytest.mark.slow_after(1)
+@pytest.mark.parametrize("before", ["nothing", "a restart", "a migration that leaves them behind"])
+def test_a_node_that_shuts_down_reports_the_calls_that_nothing_will_retry(cluster, before, caplog):
+    shop, ledger = deploy(cluster)
+    ledger.stall(10)
+    shop.order(1, bytes(MAX_RETRY_BYTES if "migration" in before else 1)).result()
+    if before == "a restart":
+        cluster.restart_sandbox("shop")
+    elif before != "nothing":
+        cluster.migrate_sandbox("shop", "gamma")
+    assert losses(cluster) == []
+    cluster.remove_node("alpha")
+    cluster.chaos.kill_node("beta")
+    assert (ledger.entries, losses(cluster)) == ([], [("shop", "ledger", 2)])
+    assert "2 calls to ledger may be lost" in caplog.text
+
+
+def test_a_node_that_shuts_down_reports_no_call_that_is_answered_in_time(cluster):
+    shop, ledger = deploy(cluster)
+    shop.order(1).result()
+    cluster.sleep(1)
+    cluster.remove_node("alpha")
+    assert (ledger.entries, losses(cluster)) == ([1], [])
+
+
+@pytest.mark.slow
+def test_a_node_that_shuts_down_counts_a_discarded_reply_once(cluster):
+    shop, ledger = deploy(cluster)
+    ledger.stall(10)
+    shop.order_and_confirm(1).result()
+    cluster.remove_node("alpha")
+    assert losses(cluster) == [("shop", "ledger", 1)]
 
 
 # -- Discarded replies

@@ -157,7 +157,7 @@ class Ways:
     def close(self) -> None:
         self.closed = True
 
-    def hand_over(self, epoch: int) -> None:
+    def hand_over(self, epoch: int, reported: Any) -> None:
         self.close()
 
 
