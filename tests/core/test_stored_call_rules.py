@@ -135,6 +135,19 @@ def test_all_is_delivered_after_two_equal_sweeps_without_pending_calls():
     ]
 
 
+def test_a_delayed_call_is_waited_for_once_it_is_due():
+    status = OutboxStatus(delayed=1, due_at=10)
+    assert [len(obstacles({"ann": status.at(now)})) for now in (9, 10)] == [0, 1]
+
+
+def test_only_a_revived_timer_can_be_a_repeat():
+    latest = (60.0, 2)
+    repeats = [
+        stored_calls.is_repeat(timer, 3, latest) for timer in [(50.0, 1), latest, (60.0, 3), (50.0, 4)]
+    ]
+    assert repeats == [True, True, False, False]
+
+
 def test_only_an_overdue_call_raises_an_alert():
     waiting = OutboxStatus(pending=1, stored_at=10)
     (condition,) = overdue_conditions({"ann": waiting, "bob": waiting._replace(overdue=True)})

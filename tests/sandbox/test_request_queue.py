@@ -204,7 +204,7 @@ async def test_a_barrier_passes_only_with_the_replies_before_it(trouble):
     line.queue.hold_response(line.host, 1, OK, b"")
     line.queue.hold_barrier(line.host)
     line.queue.settle(earlier, None)
-    assert ["barrier_passed", True] not in line.frames
+    assert "barrier_passed" not in [frame[0] for frame in line.frames]
     line.queue.settle(line.queue.mark(), trouble)
     assert line.frames.count(["barrier_passed", trouble is None]) == 1
     assert 1 in line.responses

@@ -31,6 +31,8 @@ _MAX_BACKOFF = 5.0
 
 #: ``died``: the receiver's OS process died during this call; ``missing``: no sandbox has the receiver's name.
 Failure = Literal["died", "missing", "other"]
+#: A timer's deadline in Unix time, and its number.
+TimerKey = tuple[float, int]
 
 
 def first_number(epoch: int, serial: int) -> int:
@@ -56,6 +58,22 @@ def classify(number: int, after: int, last: int) -> Literal["new", "duplicate", 
     if number <= last:
         return "duplicate"
     return "gap" if after > last else "new"
+
+
+def is_repeat(timer: TimerKey, revived: int, latest: TimerKey | None) -> bool:
+    """Decide about a delayed call with a new number, given the `latest` timer of its sender whose call has run here.
+
+    A delayed call is numbered when its timer fires, so it gets a second number if ``restore`` revives that timer.
+    Timers fire in the order of their keys, so one up to `latest` has fired before, or was cancelled. Only those up to
+    the number `revived` are compared: another may have a lower key because the clock has stepped back.
+
+    >>> [is_repeat((60.0, 1), revived=1, latest=latest) for latest in (None, (30.0, 2), (60.0, 1))]
+    [False, False, True]
+    >>> is_repeat((50.0, 2), revived=1, latest=(60.0, 1))
+    False
+    """
+    _, number = timer
+    return number <= revived and latest is not None and timer <= latest
 
 
 def is_full(calls: int, size: int) -> bool:

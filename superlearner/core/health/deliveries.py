@@ -29,6 +29,13 @@ class OutboxStatus(NamedTuple):
     overdue: bool = False
     #: Whether its stored checkpoint may still have answered calls, which a crash would send to a replaced receiver.
     unsaved: bool = False
+    #: The Unix time at which the first delay ends; and whether it has, which the node decides, as a host may be busy.
+    due_at: float | None = None
+    is_due: bool = False
+
+    def at(self, now: float) -> OutboxStatus:
+        """Return the status at a Unix time."""
+        return self._replace(is_due=self.due_at is not None and self.due_at <= now)
 
     def describe(self) -> str:
         """Describe the pending calls.
@@ -68,6 +75,8 @@ def obstacles(sweep: Sweep) -> list[str]:
             found.append(f"{actor} has {status.describe()}")
         elif status.unsaved:
             found.append(f"{actor} has yet to save that its calls were answered")
+        elif status.is_due:
+            found.append(f"{actor} has yet to store a call whose delay has ended")
     return found
 
 
@@ -107,16 +116,13 @@ def overdue_conditions(statuses: Mapping[str, OutboxStatus]) -> list[Condition]:
 def after_intervention(actor: str, what: Intervention, status: OutboxStatus, at: float) -> Event:
     """Return the event that warns of an intervention in an actor, given its last status before that."""
     undelivered = status.pending + status.delayed
-    revived = "any delayed call in that checkpoint is sent again, even if it has been delivered since"
     if not undelivered:
         reason = f"it was {what}, which undoes no stored call in other actors, so totals may have changed"
-        if what == "restored":
-            reason += f"; {revived}"
         return Event("stored_calls_diverged", at=at, sandbox=actor, reason=reason)
 
     fate = "They are no longer sent"
     if what == "restored":
-        fate = f"Those stored after its checkpoint are no longer sent, and {revived}"
+        fate = "Those made after its checkpoint are no longer sent"
     return Event(
         "state_lost",
         at=at,

@@ -506,7 +506,7 @@ class ActorServer(ClassHost):
     async def _handle_stored_call(self, request: Any, sender: Sender, state: Any) -> Any:
         if isinstance(state, _Unmade):
             return Reply(refusal("the receiver could not be created"), state)
-        if (outcome := self.outbox.admit(request.arguments)) is not None:
+        if (outcome := self.outbox.admit(request.method, request.arguments)) is not None:
             return Reply(outcome, state)
         reply = await self._handle_call(request, sender, state, NOT_RUN)
         self.outbox.finish(request.method, request.arguments, reply.value)

@@ -7,6 +7,7 @@ from typing import Any, Literal, NamedTuple
 
 from superlearner._util.immutable import immutable
 from superlearner._util.moved_modules import pickled_in
+from superlearner.core.durability.stored_calls import TimerKey
 from superlearner.core.info import ACTOR_PROCESS
 from superlearner.otp.lowlevel import (
     Conflict,
@@ -59,6 +60,9 @@ class Delivery(NamedTuple):
     #: The number of the call that must have run before.
     after: int
     arguments: Payload
+    #: Of a delayed call: its timer, and the number up to which ``restore`` has revived the sender's timers.
+    timer: TimerKey | None = None
+    revived: int = 0
 
 
 def is_stored(request: Any) -> bool:

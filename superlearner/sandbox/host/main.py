@@ -581,6 +581,8 @@ class Host:
             self._waits = MethodWaits(kernel, actor, self._gateway.open_calls)
             actor.timers.report = self._report_timer
             actor.timers.deaths = config["timer_deaths"]
+            if config.get("revives"):
+                actor.timers.mark_revived()
             self._checkpointer.watch_timers(actor.timers)
 
         write_durable = self.write

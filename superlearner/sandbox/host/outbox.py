@@ -8,17 +8,18 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import heapq
 import sys
 import time
 import traceback
 import uuid
 from collections import deque
-from collections.abc import Callable, Hashable
+from collections.abc import Callable
 from functools import partial
 from typing import Any, NamedTuple
 
 from superlearner.core.durability import stored_calls
-from superlearner.core.durability.stored_calls import NO_CALL, SILENCE, Attempt, Dropped
+from superlearner.core.durability.stored_calls import NO_CALL, SILENCE, Attempt, Dropped, TimerKey
 from superlearner.core.health.deliveries import OutboxStatus, count_calls
 from superlearner.errors import Overloaded, SuperlearnerError
 from superlearner.otp.lowlevel import CALL, Conversion, DurableDict, ServerProcess, peek, without_stamp
@@ -30,8 +31,8 @@ from superlearner.sandbox.host.stored_arguments import call_text, serialize
 from superlearner.sandbox.pickling.parcel import LARGE, Parcel
 from superlearner.sandbox.pickling.payload import dumps_error, has_local_code, loads
 
-#: A call's receiver, method, serialised arguments, and the Unix time at which it was stored.
-Entry = tuple[str, str, bytes, float]
+#: A call's receiver, method, serialised arguments, the Unix time at which it was stored, and its timer if it had one.
+Entry = tuple[str, str, bytes, float, *tuple[TimerKey, ...]]
 #: Seconds before a failed checkpoint is tried again.
 _STORE_AGAIN = 1.0
 #: Maximum number of calls that are listed in the log when they are dropped together.
@@ -52,7 +53,10 @@ class WithOutbox(NamedTuple):
     #: Its pending calls by number, oldest first.
     calls: DurableDict[int, Entry]
     #: The number of the last call of each sender, by id. Nothing expires, as a sender may be down for any time.
-    received: DurableDict[str, int]
+    #: Under `_timer_slot`, also the latest timer of each sender of delayed calls.
+    received: DurableDict[str, Any]
+    #: Its timers up to this number were revived by ``restore``.
+    revived: int = 0
 
 
 class Outbox:
@@ -65,11 +69,15 @@ class Outbox:
         #: Empty until the first stored call, which also creates the tables: other actors do not pay for them.
         self._id = ""
         self._calls: DurableDict[int, Entry]
-        self._received: DurableDict[str, int]
+        self._received: DurableDict[str, Any]
+        self.revived = 0
         #: The calls that the table still lacks. A reference keeps an unnamed receiver alive.
         self._new: deque[tuple[Entry, Reference]] = deque()
         #: The receivers of the calls that wait for a timer, by the timer's key.
-        self.delayed: dict[Hashable, Reference] = {}
+        self.delayed: dict[TimerKey, Reference] = {}
+        #: A heap of those keys, including some removed ones, and the keys that it still lacks.
+        self._deadlines: list[TimerKey] = []
+        self._new_deadlines: deque[TimerKey] = deque()
         self._couriers: dict[str, Courier] = {}
         #: The newest call that is in the table, that a checkpoint was requested for, and that is in a stored one.
         self._newest = self._requested = self._stored = NO_CALL
@@ -111,14 +119,17 @@ class Outbox:
 
     # -- Storing
 
-    def add(self, receiver: str, method: str, arguments: bytes) -> None:
-        """Store a call."""
-        self._new.append(((receiver, method, arguments, self._now()), held_actors.reference(receiver)))
+    def add(self, receiver: str, method: str, arguments: bytes, *timer: TimerKey) -> None:
+        """Store a call; a delayed one comes with its timer."""
+        self._new.append(
+            ((receiver, method, arguments, self._now(), *timer), held_actors.reference(receiver))
+        )
         self._loop.call_soon_threadsafe(self._store, context=self._context)
 
-    def delay(self, timer: Hashable, receiver: str) -> None:
+    def delay(self, timer: TimerKey, receiver: str) -> None:
         """Record that a timer will store a call."""
         self.delayed[timer] = held_actors.reference(receiver)
+        self._new_deadlines.append(timer)
 
     def created(self) -> None:
         """Allow sending once the current handler has returned: only then is the new object in the checkpoints."""
@@ -140,11 +151,22 @@ class Outbox:
             number = max(first, self._newest + 1)
             self._calls[number] = entry
             self._enqueue(number, entry)
+        if self._deadlines or self._new_deadlines:
+            self.update_deadlines()
         # Before the checkpoint: the node must know of a call before the sender of its cause gets an answer.
         self.report()
 
+    def update_deadlines(self) -> None:
+        """Find the first delay to end. Call it between methods, so that a call stays due until it is pending."""
+        for _ in range(len(self._new_deadlines)):
+            heapq.heappush(self._deadlines, self._new_deadlines.popleft())
+        if len(self._deadlines) > 2 * len(self.delayed):
+            self._deadlines = sorted(self.delayed.copy())
+        while self._deadlines and self._deadlines[0] not in self.delayed:
+            heapq.heappop(self._deadlines)
+
     def _enqueue(self, number: int, entry: Entry) -> None:
-        receiver, _, arguments, _ = entry
+        receiver, _, arguments, *_ = entry
         if receiver not in self._couriers:
             self._couriers[receiver] = Courier(self._process, receiver, self._request, self._settle)
         courier = self._waiting[receiver] = self._couriers[receiver]
@@ -202,12 +224,13 @@ class Outbox:
             courier.send(self._stored)
 
     def _request(self, attempt: Attempt) -> Invoke:
-        _, method, arguments, _ = peek(self._calls, attempt.number)
+        _, method, arguments, _, *timer = peek(self._calls, attempt.number)
         payload = arguments if len(arguments) < LARGE else Parcel.of([arguments], [])
         call = Delivery(self._process.kernel.sandbox, self._id, attempt.number, attempt.after, payload)
-        ticket = (
-            int(self._id, 16) + attempt.number
-        )  # the same for every attempt, so that a replay can match them
+        if timer:
+            call = call._replace(timer=timer[0], revived=self.revived)
+        # The same for every attempt, so that a replay can match them.
+        ticket = int(self._id, 16) + attempt.number
         return Invoke(method, call, ticket)  # type: ignore[arg-type] # see `invoke`
 
     def _settle(self, courier: Courier, answered: list[int], dropped: Dropped | None) -> None:
@@ -215,7 +238,7 @@ class Outbox:
         if dropped is not None:
             self._report_dropped(courier.receiver, dropped)
         for number in answered if dropped is None else dropped.numbers:
-            _, _, arguments, _ = self._calls.pop(number)
+            _, _, arguments, *_ = self._calls.pop(number)
             self._resize(-len(arguments))
             self._removed += 1
             self.on_change()  # no hurry: after a crash, the receiver recognises the repeat
@@ -246,7 +269,7 @@ class Outbox:
 
     def _report_dropped(self, receiver: str, dropped: Dropped) -> None:
         for number in dropped.numbers[:_MAX_LOGGED]:
-            _, method, arguments, _ = peek(self._calls, number)
+            _, method, arguments, *_ = peek(self._calls, number)
             sys.stderr.write(f"Dropped the stored call {receiver}.{call_text(method, arguments)}\n")
         if (more := len(dropped.numbers) - _MAX_LOGGED) > 0:
             sys.stderr.write(f"... and {more:,} more\n")
@@ -270,8 +293,9 @@ class Outbox:
     def _status(self) -> OutboxStatus:
         counts = len(self._calls), len(self.delayed), str(self._newest)
         if not self._calls:
-            return OutboxStatus(*counts, unsaved=self._removed > self._removed_saved)
-        receiver, method, _, stored_at = peek(self._calls, next(iter(self._calls)))
+            due_at = self._deadlines[0][0] if self._deadlines else None
+            return OutboxStatus(*counts, unsaved=self._removed > self._removed_saved, due_at=due_at)
+        receiver, method, _, stored_at, *_ = peek(self._calls, next(iter(self._calls)))
         lane = self._couriers[receiver].lane
         error = lane.error or (_NOT_STORED if self._store_failed else "")
         return OutboxStatus(
@@ -292,7 +316,7 @@ class Outbox:
 
     # -- Receiving
 
-    def admit(self, call: Delivery) -> MethodResult | None:
+    def admit(self, method: str, call: Delivery) -> MethodResult | None:
         """Return the reply to a call that must not run; otherwise `finish` must follow."""
         if self.store_then is None:
             return refusal("the receiver is not durable")
@@ -302,6 +326,15 @@ class Outbox:
                 return "duplicate", b""  # like any reply, it waits until the effect is stored
             case "gap":
                 return refusal("an earlier call has not arrived")
+        if call.timer and stored_calls.is_repeat(
+            call.timer, call.revived, self._received.get(_timer_slot(call))
+        ):
+            self._received[call.sender] = call.number
+            sys.stderr.write(
+                f"Skipped the stored call {call_text(method, call.arguments)} from {call.source}: it was delivered "
+                "or cancelled before that actor was restored.\n"
+            )
+            return "duplicate", b""
         self._running = call.sender
         return None
 
@@ -311,6 +344,9 @@ class Outbox:
         if outcome[0] == "refused" or self._process.dead:
             return
         self._received[call.sender] = call.number
+        if call.timer:
+            slot = _timer_slot(call)
+            self._received[slot] = max(call.timer, self._received.get(slot, call.timer))
         if outcome[0] == "error":
             error = loads(outcome[1], "the error")
             sys.stderr.write(
@@ -336,13 +372,13 @@ class Outbox:
             return state
         self._begin_use()
         self._take_new()
-        return WithOutbox(state, self._id, self._calls, self._received)
+        return WithOutbox(state, self._id, self._calls, self._received, self.revived)
 
     def restore(self, saved: Any) -> Any:
         """Undo `saved`. The calls wait for a new checkpoint, since this one may exist only on this node."""
         if type(saved) is not WithOutbox:
             return saved
-        _, self._id, self._calls, self._received = saved
+        _, self._id, self._calls, self._received, self.revived = saved
         for number in self._calls:
             self._enqueue(number, peek(self._calls, number))
         return saved.object
@@ -361,9 +397,13 @@ class Outbox:
     def _replace_arguments(self, pickles: dict[int, bytes]) -> None:
         for number, arguments in pickles.items():
             if number in self._calls:
-                receiver, method, before, stored_at = peek(self._calls, number)
-                self._calls[number] = receiver, method, arguments, stored_at
+                receiver, method, before, stored_at, *timer = peek(self._calls, number)
+                self._calls[number] = receiver, method, arguments, stored_at, *timer
                 self._resize(len(arguments) - len(before))
+
+
+def _timer_slot(call: Delivery) -> str:
+    return f"{call.sender} timer"
 
 
 def refusal(reason: str) -> MethodResult:

@@ -24,6 +24,7 @@ from weakref import WeakKeyDictionary
 from superlearner._util.durations import Duration, in_seconds
 from superlearner._util.immutable import immutable
 from superlearner._util.signatures import signature_of
+from superlearner.core.durability.stored_calls import TimerKey as Key
 from superlearner.core.retry import MAX_DEATHS
 from superlearner.errors import InvalidSpec, NotInProcess
 from superlearner.otp.lowlevel import (
@@ -47,8 +48,6 @@ TIMER_DUE = "timer due"
 #: Bounds of one sleep in seconds; the wall clock may be adjusted meanwhile.
 _MIN_SLEEP = 0.001
 _MAX_SLEEP = 5.0
-#: A timer's deadline in Unix time, and its number.
-Key = tuple[float, int]
 #: The name of a timer's method, or ``actor.method`` for a stored call; and its positional and keyword arguments.
 Entry = tuple[str, Any, Any]
 Table = MutableMapping[Key, Entry]
@@ -317,8 +316,13 @@ class Timers:
         if self.outbox.in_use and isinstance(self.table, DurableDict):
             for key in self.table:
                 self._note_receiver(key, peek(self.table, key)[0])
+            self.outbox.update_deadlines()
         self._rebuild_heap()
         return saved.object
+
+    def mark_revived(self) -> None:
+        """Record that the timers come from an earlier checkpoint, so that they may have fired since."""
+        self.outbox.revived = self._created
 
     def convert(self, conversion: Conversion) -> None:
         """Convert the timers' arguments to the classes of a reload."""
@@ -416,7 +420,7 @@ class TimerCall(Sender):
             return None
         receiver, _, method = self.method.rpartition(".")
         if receiver:
-            self._timers.outbox.add(receiver, method, serialize(self._args, self._kwargs))
+            self._timers.outbox.add(receiver, method, serialize(self._args, self._kwargs), self.key)
             return None
         value = getattr(state, self.method)(*self._args, **self._kwargs)
         return _without_result(value) if inspect.iscoroutine(value) else None

@@ -107,6 +107,8 @@ class Instance:
         self._last_cpu = (0.0, 0.0)
         #: The checkpoints that `restore` is returning to. Their unanswered calls were settled long ago.
         self._rewinds: list[tuple[int, int]] = []
+        #: The checkpoint that a client has chosen to restore while the sandbox was down.
+        self._chosen = order.exact if order.seed is None and not order.tentative else None
 
     @property
     def status(self) -> str:
@@ -130,9 +132,12 @@ class Instance:
 
     def poll_outbox(self) -> OutboxStatus | None:
         """Return `outbox` to a caller that waits for it to be empty, also in the stored checkpoint."""
-        if self._host is not None and self.outbox is not None and self.outbox.unsaved:
+        if self._host is None or self.outbox is None:
+            return None
+        status = self.outbox.at(unix_time())
+        if status.unsaved or status.is_due:  # a checkpoint also shows that a due call was cancelled
             self._host.write(["save_answers"])
-        return self.outbox
+        return status
 
     # -- Operations
 
@@ -422,6 +427,7 @@ class Instance:
             "dirty": dirty,
             "strict": strict,
             "rewinds": version is not None and version.version in self._rewinds,
+            "revives": version is not None and version.version in (*self._rewinds, self._chosen),
             "timer_deaths": self._requests.timer_deaths,
             "traced": self._traced,
             "traced_for": self._traced_for(),

@@ -169,6 +169,16 @@ def test_a_delayed_call_survives_a_crash_and_can_be_cancelled(simulated, ann, bo
     assert delivered(simulated, bob) == ["late"]
 
 
+def test_the_wait_includes_a_call_whose_delay_has_ended_while_its_sender_is_busy(simulated, ann, bob):
+    ann.send(bob, *range(5), delay=0.5)
+    ann.run(lambda self: [handle.cancel() for handle in self.handles[1:]])
+    ann.run(lambda self: sl.call_later(0.2, self.note_slowly, 3)).result()
+    simulated.sleep(1)
+    with pytest.raises(TimeoutError, match="ann has yet to store a call whose delay has ended"):
+        simulated.wait_for_deliveries(timeout=0)
+    assert delivered(simulated, bob) == [0]
+
+
 def test_actors_without_stored_calls_keep_their_format(simulated, monkeypatch):
     monkeypatch.delattr(outbox, "WithOutbox")
     actor = simulated.actor(Clerk, durable=True)
@@ -407,6 +417,44 @@ def test_an_intervention_warns_and_later_calls_arrive(simulated, warned, name, h
     assert delivered(simulated, bob) == [*kept, 3]
     assert f"Actor {name}: it was {how}" in warned.text
     assert not alerts(simulated)
+
+
+@pytest.mark.slow_after(1)
+@pytest.mark.parametrize("sender", ["runs", "has failed", "crashes afterwards"])
+def test_a_restore_repeats_no_delayed_call_and_keeps_the_undelivered_ones(simulated, bob, sender):
+    ann = simulated.actor(
+        Clerk, name="ann", durable=True, restart="temporary", checkpoint=sl.Checkpoint(keep=20)
+    )
+    for note, delay in [("later", 4), ("due", 1.5), ("delivered", 0.5)]:
+        ann.send(bob, note, delay=delay).result()
+    saved = simulated.sandbox("ann").checkpoint()
+    simulated.sleep(1)
+    assert bob.notes == ["delivered"]
+    with simulated.chaos.lose_messages("ann", "bob"):
+        simulated.sleep(1)
+        if sender == "has failed":
+            simulated.chaos.kill_sandbox("ann")
+            simulated.sleep(0.1)
+        simulated.sandbox("ann").restore(saved["epoch"], saved["seq"])
+        if sender == "crashes afterwards":
+            simulated.chaos.kill_sandbox("ann")
+            simulated.restart_sandbox("ann")
+    ann.send(bob, "new", delay=0.1).result()
+    simulated.sleep(3)
+    assert delivered(simulated, bob) == ["delivered", "due", "new", "later"]
+    assert "Skipped the stored call note('delivered') from ann" in simulated.sandbox("bob").logs()
+
+
+@slow
+def test_a_delayed_call_runs_again_if_both_actors_are_restored(simulated):
+    create = functools.partial(simulated.actor, Clerk, durable=True, checkpoint=sl.Checkpoint(keep=20))
+    bob = create(name="bob")
+    create(name="ann").send(bob, 1, delay=0.5).result()
+    backup = {name: simulated.sandbox(name).checkpoint() for name in ("bob", "ann")}
+    simulated.sleep(1)
+    for name, saved in backup.items():
+        simulated.sandbox(name).restore(saved["epoch"], saved["seq"])
+    assert delivered(simulated, bob) == [1]
 
 
 def test_after_the_wait_no_crash_sends_a_call_to_a_replaced_receiver(simulated, ann, bob):
