@@ -17,6 +17,7 @@ import pytest
 from click.testing import CliRunner
 
 import superlearner as sl
+from superlearner._util.os_compat.id_names import id_of
 from superlearner.cli import main
 from tests.support.cluster.power_cut import wait_until
 from tests.support.released.record import PYTHON, record_state
@@ -41,7 +42,7 @@ class Opened(NamedTuple):
         """Return a sandbox that can be called: stored code runs only on the version of Python that stored it."""
         if id != IMPORTED and self.python != PYTHON:
             pytest.skip(f"the code of {id!r} was stored by Python {self.python}, and this is Python {PYTHON}")
-        if not any(self.stored.glob(f"**/sandboxes/{id}")):
+        if id not in {id_of(path.name) for path in self.stored.glob("**/sandboxes/*")}:
             pytest.skip(f"{self.stored.parent.name} was recorded without {id!r}")
         return self.cluster.sandbox(id)
 
