@@ -3,22 +3,25 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
+
+from superlearner._util.os_compat.file_io import open_private
 
 #: Seconds between two attempts to take a lock.
 _RETRY = 0.01
 
 
 class FileLock:
-    """The lock on the file `path`, which is created as a private file; raises `OSError` if it cannot be written.
+    """The lock on the file `path`, which `opener` creates as a private file; raises `OSError` if it cannot be written.
 
     Outside Windows it is ``flock``, as in every release. The file cannot hold data, because each attempt empties it.
     Never delete it while it is in use, since two processes could then hold the lock.
     """
 
-    def __init__(self, path: Path) -> None:
-        os.close(os.open(path, os.O_CREAT | os.O_RDWR, 0o600))
+    def __init__(self, path: Path, opener: Callable[[str, int], int] = open_private) -> None:
+        os.close(opener(str(path), os.O_CREAT | os.O_RDWR))
         self.path = path
         self._held = ExitStack()
 

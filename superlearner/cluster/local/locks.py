@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from superlearner._util.os_compat.file_locks import FileLock
+from superlearner._util.os_compat.own_files import open_own
 from superlearner._util.paths import write_private, writing
 from superlearner.errors import SuperlearnerError, with_fields
 
@@ -66,7 +67,7 @@ def locked(
     process's. `otherwise` is the consequence to report if the file cannot be written.
     """
     with writing(path, otherwise):
-        lock = FileLock(path)
+        lock = FileLock(path, open_own)
     try:
         # Even without `wait` this takes a moment, for which `lock_holder` may hold the lock.
         while not _take(lock):
@@ -89,7 +90,7 @@ def lock_holder(path: Path) -> LockHeld | None:
     """Return the error with which `locked` would refuse now; None if the lock is free."""
     with contextlib.suppress(OSError):  # there are no locks on this file system
         if path.exists():
-            lock = FileLock(path)
+            lock = FileLock(path, open_own)
             if not _take(lock):
                 return _refusal(path)
             lock.release()

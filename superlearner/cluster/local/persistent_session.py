@@ -24,6 +24,7 @@ from superlearner.cluster.local.launch import stop_daemon
 from superlearner.cluster.local.locks import LockHeld, holder_name, lock_holder, locked
 from superlearner.cluster.storage.connection_file import JOURNAL, ConnectionInfo
 from superlearner.cluster.storage.journal import read_newest_run
+from superlearner.cluster.storage.privacy import prepare_directory
 from superlearner.cluster.storage.state_dir import LOCK, StateDirectory
 from superlearner.core.health.close_losses import LOSS_KINDS, losses_at_close
 from superlearner.core.health.state_loss import risk_of
@@ -85,10 +86,12 @@ class PersistentSession(Session):
 
     def _take_ownership(self, ownership: ExitStack) -> None:
         try:
-            self._path.mkdir(mode=0o700, parents=True, exist_ok=True)
+            prepare_directory(self._path)
             ownership.enter_context(locked(self._path / _OWNER_LOCK))
         except LockHeld as held:
             raise self._in_use(f"a cluster of {holder_name(held)}") from None
+        except InvalidSpec:
+            raise
         except (OSError, SuperlearnerError) as error:
             cause = error if isinstance(error, OSError) else error.__context__
             raise InvalidSpec(

@@ -22,9 +22,10 @@ from superlearner.cluster.storage.file_format import (
     write_segment,
     write_version,
 )
+from superlearner.cluster.storage.privacy import SANDBOXES
 from superlearner.cluster.storage.segment_files import DamagedSegment, SegmentReader, SegmentWriter
 from superlearner.cluster.storage.staged_files import stages
-from superlearner.cluster.storage.state_dir import SANDBOXES, SPEC, STORED
+from superlearner.cluster.storage.state_dir import SPEC, STORED
 from superlearner.core.durability.checkpoints import (
     CheckpointVersion,
     Content,

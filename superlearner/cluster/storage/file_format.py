@@ -14,11 +14,12 @@ import threading
 import zlib
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, BinaryIO
 
 import msgpack
 
-from superlearner._util.os_compat.file_io import open_private, sync_folder, sync_handle, when_free
+from superlearner._util.os_compat.file_io import sync_folder, sync_handle, when_free
+from superlearner._util.os_compat.own_files import open_own
 from superlearner.core.durability.checkpoints import (
     CheckpointVersion,
     Content,
@@ -49,9 +50,15 @@ def write_file(path: Path, body: bytes) -> None:
         _write_sealed(handle, body)
 
 
+def open_stored(path: str | Path) -> BinaryIO:
+    """Open a file for reading; raise OSError if another user may have put it there."""
+    return open(path, "rb", opener=open_own)
+
+
 def read_file(path: Path) -> bytes:
     """Return the body of a file; raise `SuperlearnerError` if its checksum is wrong."""
-    data = when_free(path.read_bytes)
+    with when_free(open_stored, path) as file:
+        data = file.read()
     seal = data[:_SEALED]
     body = data[_SEALED:]
     _check(path, seal, zlib.crc32(body))
@@ -132,7 +139,7 @@ def peek_checkpoint(path: Path) -> CheckpointVersion | None:
     """Return the version in a file as `read_checkpoint` does, but neither read nor verify a large state."""
     if path.stat().st_size < FILED + _MAX_HEAD:
         return read_checkpoint(path, None)
-    with path.open("rb") as file:
+    with open_stored(path) as file:
         file.seek(_SEALED)
         fields, start, size = _before_payload(file.read(_MAX_HEAD))
         file.seek(_SEALED + start + size)
@@ -148,7 +155,7 @@ def damaged(
 
 def write_version(path: str, version: Version) -> None:
     """Overwrite an existing file with an (epoch, seq), in place."""
-    handle = open_private(path, os.O_WRONLY)
+    handle = open_own(path, os.O_WRONLY)
     try:
         _write_sealed(handle, _VERSION.pack(*version))
     finally:
@@ -179,7 +186,7 @@ def _replacing(path: str, reused: str | None = None) -> Iterator[int]:
     if reused is not None:
         with contextlib.suppress(FileNotFoundError, PermissionError):  # removed meanwhile, or open on Windows
             os.replace(reused, temporary)  # noqa: PTH105
-    handle = open_private(temporary, os.O_WRONLY | os.O_CREAT)
+    handle = open_own(temporary, os.O_WRONLY | os.O_CREAT)
     try:
         try:
             yield handle
@@ -230,7 +237,7 @@ def _packed(version: CheckpointVersion) -> Iterator[bytes]:
 
 def _read_large(path: Path, states: StateFolder) -> CheckpointVersion:
     """Return the version in a file, with its state in a file of `states`; raise if a checksum is wrong."""
-    with path.open("rb") as file:
+    with open_stored(path) as file:
         seal = file.read(_SEALED)
         head = file.read(_MAX_HEAD)
         fields, start, size = _before_payload(head)

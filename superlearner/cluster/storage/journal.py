@@ -16,6 +16,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 from superlearner._util.clocks import unix_time
+from superlearner._util.os_compat.own_files import open_own, why_foreign
 from superlearner.cluster.storage.connection_file import DAMAGED
 from superlearner.core.health.samples import KEPT, CompactSample
 from superlearner.core.history import Event, is_routine
@@ -49,7 +50,7 @@ class Journal:
     """
 
     def __init__(self, path: str | Path) -> None:
-        os.close(os.open(path, os.O_CREAT | os.O_RDWR, 0o600))
+        os.close(open_own(str(path), os.O_CREAT | os.O_RDWR))
         self._path = path
         self._identity = _identity(path)
         #: How many routine records of each kind were appended since the file was opened.
@@ -61,6 +62,7 @@ class Journal:
             self._database.execute(_SCHEMA)
             self._database.execute(_SAMPLES)
             self._database.execute(_ROUTINE)
+            _refuse_foreign_files(path)
         except BaseException:  # a damaged schema can also raise UnicodeDecodeError
             self._database.close()
             raise
@@ -125,6 +127,14 @@ class Journal:
     def close(self) -> None:
         """Close the file."""
         self._database.close()
+
+
+def _refuse_foreign_files(path: str | Path) -> None:
+    """Check the files that SQLite has opened by name, before any event is read or written."""
+    for file in (f"{path}{suffix}" for suffix in ("", "-wal", "-shm")):
+        with suppress(FileNotFoundError):  # this file system supports no write-ahead log
+            if (why := why_foreign(file, os.lstat(file))) is not None:
+                raise PermissionError(f"{file} {why}")
 
 
 def is_damage(error: Exception) -> bool:

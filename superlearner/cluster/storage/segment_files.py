@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from pathlib import Path
 
+from superlearner.cluster.storage.file_format import open_stored
 from superlearner.core.durability.checkpoints import CheckpointVersion, Content
 from superlearner.core.durability.retention import Version
 from superlearner.core.durability.segments import (
@@ -29,7 +29,7 @@ _SUFFIX_BYTES = 8
 
 
 def _file_blocks(path: str) -> Iterator[bytes]:
-    with Path(path).open("rb") as file:
+    with open_stored(path) as file:
         yield from iter(partial(file.read, BLOCK), b"")
 
 

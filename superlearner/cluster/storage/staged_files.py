@@ -33,9 +33,11 @@ def read_newest(path: Path) -> bytes:
     return read_file(path)
 
 
-def recover(folder: Path) -> None:
-    """Complete or discard a folder's writes that were in flight when their writer died."""
+def recover(folder: Path, only: Callable[[str], bool] | None = None) -> None:
+    """Complete or discard a folder's writes that were in flight when their writer died; `only` selects names."""
     for path in sorted(folder.glob(".*"), reverse=True):  # the older stage first
+        if only is not None and not only(path.name):
+            continue
         if path.name.startswith(_STAGES):
             with suppress(SuperlearnerError):  # torn by a power cut
                 read_file(path)

@@ -13,7 +13,8 @@
 - ``set-aside/<id>-<number>``: files of a sandbox that could not be restored, after a new one got its id.
 - ``groups/<id>``: the group's spec, its members in order, and whether it has given up.
 
-An ``<id>`` has a suffix if another system would confuse or refuse it: see `id_names`.
+An ``<id>`` has a suffix if another system would confuse or refuse it: see `id_names`. The directory may also
+hold other people's files, so `privacy` lists every name that is used at its top.
 
 `file_format` describes each file. Specs and groups reach the disk through `staged_files`, checkpoints through
 `checkpoint_files`; both keep the last synced file until a newer one is synced.
@@ -33,8 +34,10 @@ from typing import Literal, NamedTuple
 from superlearner._util.os_compat.file_io import delete_folder, when_free
 from superlearner._util.os_compat.file_locks import FileLock
 from superlearner._util.os_compat.id_names import id_of, portable_name
+from superlearner._util.os_compat.own_files import open_own
 from superlearner._util.paths import local_path
 from superlearner.cluster.storage.file_format import checkpoint_name, peek_checkpoint, stored_versions
+from superlearner.cluster.storage.privacy import GROUPS, SANDBOXES, is_our_name, prepare_directory
 from superlearner.cluster.storage.staged_files import StagedFiles, read_newest, recover
 from superlearner.cluster.wire.processes import machine_id
 from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
@@ -44,7 +47,6 @@ from superlearner.core.spec import validate_id
 from superlearner.errors import InvalidSpec, SuperlearnerError
 
 LOCK = "lock"
-SANDBOXES = "sandboxes"
 SPEC = "spec"
 STORED = "stored"
 _OLD_SPEC = "spec.old"
@@ -64,12 +66,12 @@ class UnfinishedMove(NamedTuple):
 
 
 class StateDirectory:
-    """A directory with sandboxes, groups and checkpoints; created if missing, and readable by its owner only."""
+    """A directory with sandboxes, groups and checkpoints; created if missing. Only their owner can read them."""
 
     def __init__(self, path: str | os.PathLike[str]) -> None:
         self.path = local_path(path, "state_dir").absolute()
         self._sandboxes = self.path / SANDBOXES
-        self._groups = self.path / "groups"
+        self._groups = self.path / GROUPS
         self._set_aside = self.path / "set-aside"
         self._lock: FileLock | None = None
         self._epochs: dict[str, int] = {}
@@ -89,12 +91,13 @@ class StateDirectory:
         """Lock the directory; raise `InvalidSpec` if it is unusable, or another manager or cluster uses it."""
         try:
             created = [folder for folder in (self.path, *self.path.parents) if not folder.exists()]
-            self._sandboxes.mkdir(mode=0o700, parents=True, exist_ok=True)
-            self._groups.mkdir(mode=0o700, exist_ok=True)
-            self.path.chmod(0o700)
-            lock = FileLock(self.path / LOCK)
+            prepare_directory(self.path)
+            lock = FileLock(self.path / LOCK, open_own)
         except OSError as error:
-            raise InvalidSpec(f"state_dir={str(self.path)!r} cannot be used: {error}.") from error
+            raise InvalidSpec(
+                f"state_dir={str(self.path)!r} cannot be used: {error}. No sandbox was started. Choose a directory "
+                "that you can read and write."
+            ) from error
         try:
             is_taken = lock.acquire(timeout=0)
         except OSError as error:
@@ -110,7 +113,7 @@ class StateDirectory:
         self._lock = lock
         for folder in (self.path, self._groups, *self.folders()):
             with contextlib.suppress(OSError):  # readers find staged files, too
-                recover(folder)
+                recover(folder, is_our_name if folder == self.path else None)
         for folder in (self._sandboxes, self.path, *created):
             self._files.sync_names(folder.parent)
         self._mark_running()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import pickle
-from contextlib import asynccontextmanager, suppress
 
 import dask
 import pytest
@@ -15,6 +14,7 @@ from superlearner.cluster.client import routes
 from superlearner.cluster.client.actor import Actor
 from superlearner.cluster.wire import relay
 from superlearner.cluster.wire.unix_socket import NearbyComm
+from tests.support.cluster.host_kit import Tunnel
 from tests.support.pace import scaled
 
 
@@ -38,38 +38,6 @@ def dask_cluster(workers=1):
     return LocalCluster(
         n_workers=workers, threads_per_worker=1, processes=False, asynchronous=True, **options
     )
-
-
-class Tunnel:
-    """A forwarded port, as of ``ssh -L``."""
-
-    def __init__(self, port):
-        self.port, self.address, self._writers = port, "", []
-
-    def break_connections(self):
-        for writer in self._writers:
-            writer.transport.abort()
-
-    @asynccontextmanager
-    async def running(self):
-        server = await asyncio.start_server(self._serve, "127.0.0.1", 0)
-        self.address = f"tcp://127.0.0.1:{server.sockets[0].getsockname()[1]}"
-        try:
-            yield self
-        finally:
-            server.close()
-            self.break_connections()
-
-    async def _serve(self, reader, writer):
-        far_reader, far_writer = await asyncio.open_connection("127.0.0.1", self.port)
-        self._writers += (writer, far_writer)
-        await asyncio.gather(self._copy(reader, far_writer), self._copy(far_reader, writer))
-
-    async def _copy(self, reader, writer):
-        with suppress(OSError):
-            while data := await reader.read(2**16):
-                writer.write(data)
-        writer.close()
 
 
 def run(work):

@@ -3,7 +3,6 @@
 import os
 from contextlib import closing, contextmanager
 from dataclasses import replace
-from pathlib import Path
 from unittest import mock
 
 import pytest
@@ -127,7 +126,7 @@ def test_a_checkpoint_is_not_written_without_one_of_its_segments(files):
 )
 def test_a_failed_read_is_not_taken_for_a_power_cut(files, error, kind):
     files.put(version(1), keep=3)
-    with mock.patch.object(Path, "read_bytes", side_effect=[error, b""]):
+    with mock.patch("superlearner.cluster.storage.file_format.open_stored", side_effect=error):
         assert [*map(type, files.others("shop", ()))] == [kind]
 
 

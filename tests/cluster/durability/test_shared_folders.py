@@ -1,0 +1,171 @@
+"""A state directory in a shared folder: our files are private, and others are neither changed nor loaded."""
+
+import os
+import shutil
+import stat
+from contextlib import closing
+
+import pytest
+
+import superlearner as sl
+from superlearner._util.os_compat import own_files
+from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
+from superlearner.cluster.storage.journal import Journal
+from superlearner.cluster.storage.privacy import is_our_name
+from superlearner.cluster.storage.state_dir import StateDirectory
+from superlearner.core.control.saved_registry import SavedSandbox
+from superlearner.core.durability.checkpoints import UnreadableCheckpoint
+from superlearner.core.spec import SandboxSpec
+from tests.support.cluster.host_kit import Counter
+from tests.support.cluster.replica_kit import version
+from tests.support.released.releases import RELEASES
+
+as_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs the right to give a file away")
+STRANGER = 12345
+CHECKPOINT = "sandboxes/shop/1-1.checkpoint"
+ENTRIES = ["lock", "journal.sqlite", "cluster-id", "groups", "sandboxes", "sandboxes/shop/spec", CHECKPOINT]
+
+
+@pytest.fixture
+def team(tmp_path):
+    folder = tmp_path / "team"
+    folder.mkdir()
+    folder.chmod(0o2775)
+    (folder / "notes").write_text("theirs")
+    (folder / "notes").chmod(0o664)
+    return folder
+
+
+def store(folder):
+    with closing(StateDirectory(folder)) as directory:
+        directory.lock()
+        directory.cluster_id()
+        directory.save_sandbox(SavedSandbox(SandboxSpec("shop"), epoch=1))
+        CheckpointFiles(folder).put(version(1), keep=3)
+        Journal(folder / "journal.sqlite").close()
+
+
+def restored(folder):
+    with closing(StateDirectory(folder)) as directory:
+        directory.lock()
+        return [saved.spec.id for saved in directory.load_sandboxes()]
+
+
+def mode(path):
+    return stat.S_IMODE(path.stat().st_mode)
+
+
+def exposed(folder):
+    return {path.name for path in folder.rglob("*") if mode(path) & 0o077}
+
+
+@pytest.mark.slow
+def test_a_cluster_in_a_teams_folder_exposes_nothing_and_changes_no_mode(team):
+    with sl.Cluster(nodes=1, state_dir=team) as cluster:
+        assert cluster.actor(Counter, name="counter", durable=True).add().result() == 1
+        assert exposed(team) == {"notes"}
+        assert [path.name for path in team.iterdir() if not is_our_name(path.name)] == ["notes"]
+    assert mode(team) == 0o2775
+    assert restored(team) == ["counter"]
+
+
+@pytest.mark.parametrize("name", [".new-ideas", ".next-steps", ".syncing-data"])
+def test_files_that_resemble_unfinished_writes_are_kept(team, name):
+    (team / name).write_text("theirs")
+    store(team)
+    assert (team / name).read_text() == "theirs"
+    assert mode(team) == 0o2775
+
+
+def test_a_teams_file_with_one_of_our_names_is_not_taken_over(team):
+    (team / "lock").write_text("theirs")
+    with pytest.raises(sl.InvalidSpec, match="already has 'lock'"):
+        store(team)
+    assert (team / "lock").read_text() == "theirs"
+
+
+@as_root
+def test_an_empty_volume_of_another_owner_is_used_as_it_is(team):
+    (team / "notes").unlink()
+    os.chown(team, STRANGER, -1)
+    store(team)
+    assert restored(team) == ["shop"]
+    assert mode(team) == 0o2775
+    assert not exposed(team)
+
+
+@as_root
+@pytest.mark.parametrize("name", ENTRIES)
+def test_another_users_entry_is_refused_until_the_directory_is_copied(team, tmp_path, name):
+    store(team)
+    (team / "notes").unlink()
+    os.chown(team / name, STRANGER, -1)
+    for _ in range(2):
+        with pytest.raises(sl.InvalidSpec, match=f"{name} belongs to another user.*cp -RL"):
+            restored(team)
+    assert restored(shutil.copytree(team, tmp_path / "copy")) == ["shop"]
+
+
+@pytest.mark.parametrize("name", ENTRIES)
+def test_a_link_is_refused_and_its_target_is_untouched(team, tmp_path, name):
+    store(team)
+    target = (team / name).rename(tmp_path / "target")
+    target.chmod(0o755)
+    (team / name).symlink_to(target)
+    for start in (restored, lambda folder: sl.Cluster(state_dir=folder)):
+        with pytest.raises(sl.InvalidSpec, match=f"{name} is a symbolic link"):
+            start(team)
+    assert mode(target) == 0o755
+
+
+def test_a_file_that_everyone_can_write_is_refused(team):
+    store(team)
+    (team / CHECKPOINT).chmod(0o666)
+    with pytest.raises(sl.InvalidSpec, match="can be written by every user"):
+        restored(team)
+
+
+@pytest.mark.parametrize("kind", ["link", "pipe", "writable", pytest.param("foreign", marks=as_root)])
+def test_a_checkpoint_that_is_replaced_after_the_start_is_not_loaded(team, tmp_path, kind):
+    store(team)
+    path = team / CHECKPOINT
+    if kind == "link":
+        path.symlink_to(path.rename(tmp_path / "target"))
+    elif kind == "pipe":
+        path.unlink()
+        os.mkfifo(path)
+    elif kind == "writable":
+        path.chmod(0o666)
+    else:
+        os.chown(path, STRANGER, -1)
+    [found] = CheckpointFiles(team).others("shop", ())
+    assert isinstance(found, UnreadableCheckpoint)
+
+
+def test_a_mount_that_shows_another_owner_for_every_file_is_usable(team, monkeypatch):
+    monkeypatch.setattr(own_files, "is_own", lambda _: False)
+    store(team)
+    assert restored(team) == ["shop"]
+
+
+def test_links_to_a_private_directory_and_from_it_to_a_folder_are_followed(tmp_path):
+    store(tmp_path / "state")
+    sandboxes = tmp_path / "state" / "sandboxes"
+    sandboxes.symlink_to(sandboxes.rename(tmp_path / "large disk"))
+    (tmp_path / "link").symlink_to(tmp_path / "state")
+    assert restored(tmp_path / "link") == ["shop"]
+
+
+@pytest.mark.parametrize("is_shared", [False, True])
+@pytest.mark.parametrize(
+    "stored", [RELEASES[0] / "state/cluster", RELEASES[-1] / "folder"], ids=["first", "last"]
+)
+def test_a_copy_of_a_released_directory_opens_and_becomes_private(team, stored, is_shared):
+    shutil.copytree(stored, team, dirs_exist_ok=True)
+    for path in (team, *team.rglob("*")):
+        path.chmod(0o2775 if path.is_dir() else 0o664)
+    if not is_shared:
+        (team / "notes").unlink()
+    assert restored(team) == sorted(path.name for path in (stored / "sandboxes").iterdir())
+    assert exposed(team) == ({"notes"} if is_shared else set())
+    assert mode(team) == (0o2775 if is_shared else 0o700)
