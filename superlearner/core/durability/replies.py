@@ -172,6 +172,8 @@ class Replication:
     trouble: str = ""
     #: Whether a recipient knows a newer epoch.
     stale: bool = False
+    #: Whether all copies are on its node's host, although one has to leave it; see `separation`.
+    confined: bool = False
 
     @property
     def is_empty(self) -> bool:
@@ -182,7 +184,7 @@ class Replication:
         """Add a peer's response; a peer that has not stored the checkpoint knows a newer epoch.
 
         >>> Replication().with_response("beta", stored=True).with_response("gamma", stored=False)
-        Replication(nodes=('beta',), in_directory=None, on_control_plane=None, trouble='', stale=True)
+        Replication(nodes=('beta',), in_directory=None, on_control_plane=None, trouble='', stale=True, confined=False)
         """
         nodes = (*self.nodes, node) if stored else self.nodes
         stale = self.stale or not stored
@@ -192,8 +194,8 @@ class Replication:
 def why_not_durable(peers: Collection[str], replication: Replication) -> str | None:
     """Return why a checkpoint is not durable, or None.
 
-    It must be in the state directory if there is one; otherwise on at least one peer, or with the control plane.
-    Without any of these, its own node suffices.
+    It must be in the state directory if there is one; otherwise on at least one peer, or with the control plane,
+    and not confined to one host. Without any of these, its own node suffices.
 
     >>> why_not_durable(["beta"], Replication(("beta",))), why_not_durable([], Replication())
     (None, None)
@@ -206,6 +208,8 @@ def why_not_durable(peers: Collection[str], replication: Replication) -> str | N
         return replication.trouble or "another instance has taken over"
     if replication.in_directory is False:
         return replication.trouble
+    if replication.confined:
+        return "no node on another host could take a replica"
     if replication.nodes or replication.on_control_plane or replication.in_directory:
         return None
     if replication.trouble:

@@ -30,6 +30,9 @@ REPORT_INTERVAL = 1.0
 REPORT_TIMEOUT = 5.0
 #: Retries of such a report before replies fail: a large graph can block a scheduler for minutes.
 REPORT_RETRIES = 24
+#: Seconds that replies wait for a replica on another host, whose worker a task may block, and between two attempts.
+OTHER_HOST_TIMEOUT = 120.0
+_OTHER_HOST_RETRY = 0.25
 _REPLICATION = "replication"
 #: Stands for the control plane among the nodes that may have a checkpoint.
 _CONTROL_PLANE = ""
@@ -49,6 +52,8 @@ class InstanceCheckpoints:
         #: While True, no checkpoint is stored: this instance does not own the sandbox yet, and a stored one would
         #: fence off the owner.
         self.tentative = order.tentative
+        #: Whether replies may wait for another host. Not during a start, when no lost peer would be replaced.
+        self.awaits_other_host = False
         #: What was last stored: ``epoch seq size nodes at``, and ``trouble`` if it has too few replicas.
         self.stored: dict[str, Any] | None = None
         #: The number of the newest checkpoint.
@@ -174,6 +179,14 @@ class InstanceCheckpoints:
         if to is None:  # the peers may have changed while this was queued
             to = self.peers
         replication: Replication = yield ReplicateVersion(version, to, replies_wait, written)
+        if replication.confined and replies_wait and self.awaits_other_host:
+            deadline = (yield ReadClock()) + OTHER_HOST_TIMEOUT
+            while (
+                replication.confined and (yield ReadClock()) < deadline and (yield Sleep(_OTHER_HOST_RETRY))
+            ):
+                to = self.peers  # if that host is lost, the control plane replaces its peers
+                peers += [node for node, _ in to if node not in peers]
+                replication = yield ReplicateVersion(version, to, replies_wait, written)
         if version.large:
             yield EndCheckpoint()
         nodes = [*(holders or [self._node]), *replication.nodes]

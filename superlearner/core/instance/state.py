@@ -162,6 +162,7 @@ class InstanceState:
             yield SealHost()
         elif not self.stopping:
             self.status = "running"
+            self.checkpoints.awaits_other_host = True
             yield ForwardRequests()
         yield WatchHost()
         return started | refused
@@ -431,6 +432,8 @@ class InstanceState:
         if self.checkpoints.durable:
             trouble = yield from self.checkpoints.make_durable(version)
             yield SettleReplies(saved.mark, trouble)
+            if trouble is None:  # it may have waited for another host
+                stored.pop("trouble", None)
         if saved.incomplete is not None:
             stored |= {"incomplete": saved.incomplete}
         return Outcome(stored, unhandled=saved.unhandled)
