@@ -111,6 +111,14 @@ if is_loaded():
     _dask_config()
 
 
+def default(key: str) -> Any:
+    """Return the default of the setting ``superlearner.<key>``."""
+    value = _defaults()["superlearner"]
+    for part in key.split("."):
+        value = value[part]
+    return value
+
+
 def get(key: str) -> Any:
     """Return the setting ``superlearner.<key>``, such as ``get("telemetry.interval")``."""
     dask_config = _dask_config()
@@ -119,9 +127,7 @@ def get(key: str) -> Any:
         value = dask_config.get(f"superlearner.{key}", _MISSING)
     if value is _MISSING:
         # Also after a `with dask.config.set(...)` around the import of this module, whose exit removes the defaults.
-        value = _defaults()["superlearner"]
-        for part in key.split("."):
-            value = value[part]
+        value = default(key)
     return _seconds(key, value) if key in _DURATIONS else value
 
 

@@ -13,11 +13,11 @@ properties:
       start-timeout:
         type: [number, string]
         exclusiveMinimum: 0
-        description: Seconds to wait for a local cluster to become ready.
+        description: Seconds to wait for a local cluster to become ready, or for superlearner to start on a Dask cluster, besides the wait for old leases.
       connect-timeout:
         type: [number, string]
         exclusiveMinimum: 0
-        description: Seconds to wait for a connection to a cluster.
+        description: Seconds to wait for a connection to a cluster. While it has its default, connect() waits for a Dask scheduler as long as Dask does (distributed.comm.timeouts.connect).
       relay:
         enum: [auto, always, never]
         description: Whether the scheduler relays a client's calls to the workers; read on the client. auto = only if the client cannot connect to a worker directly.

@@ -6,6 +6,7 @@ import os
 import re
 import stat
 import sys
+from contextlib import suppress
 from pathlib import Path
 
 #: What Windows refuses or drops in a file's name, and the names that it takes for devices, with any suffix.
@@ -45,5 +46,6 @@ def held(path: str) -> int:
     import fcntl  # unavailable in a browser
 
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
-    fcntl.flock(descriptor, fcntl.LOCK_SH)
+    with suppress(OSError):  # some Lustre and NFS mounts have no locks; nothing else relies on this one
+        fcntl.flock(descriptor, fcntl.LOCK_SH)
     return descriptor

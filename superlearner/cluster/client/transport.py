@@ -24,10 +24,11 @@ from superlearner.cluster.client.event_handlers import EventHandler, EventHandle
 from superlearner.cluster.client.long_waits import LongWaits
 from superlearner.cluster.client.offer_handlers import OfferHandler, OfferHandlers
 from superlearner.cluster.client.output_streams import OutputStreams
+from superlearner.cluster.client.patience import dask_timeout
 from superlearner.cluster.client.routes import NodeRoutes
 from superlearner.cluster.client.sandbox_output import SandboxOutput
 from superlearner.cluster.client.send_order import Lane, OncePosition, Position
-from superlearner.cluster.wire.addresses import EXEMPT, can_break
+from superlearner.cluster.wire.addresses import EXEMPT, can_break, location
 from superlearner.cluster.wire.certificates import raise_if_expired, why_expired
 from superlearner.cluster.wire.channel import (
     CHANNEL_OP,
@@ -87,6 +88,7 @@ _READ_VERBS = frozenset(
         "recent_history",
         "metrics",
         "explain",
+        "why_unplaced",
         "alerts",
         "health",
         "bottlenecks",
@@ -139,6 +141,7 @@ class ClusterTransport:
 
     A `persistent` transport waits for a busy or restarting control plane for as long as it takes. Any other gives up
     according to the setting ``connect-timeout``, or ``start-timeout`` while `is_guarded` says that it will be back.
+    To a remote scheduler it reconnects for at least as long as Dask's client does.
     """
 
     def __init__(
@@ -181,6 +184,8 @@ class ClusterTransport:
         self._ended = False
         #: Whether the scheduler responds, but has no control plane.
         self._uninstalled = False
+        #: Whether a network or a tunnel may lie between this client and a Dask scheduler.
+        self._is_remote = False
         self._reconnected = asyncio.Event()
         self._reconnecting: asyncio.Task[None] | None = None
         #: Last delivered event, and events buffered until the gap before them is filled.
@@ -210,7 +215,9 @@ class ClusterTransport:
         try:
             async with asyncio.timeout(timeout):
                 await self._on_hello(unpack(*await control.request("hello", payload.dumps({}))))
-                await control.request("subscribe", self._kinds)
+                # The control plane keeps this client's unnamed actors until its last attempt to reconnect is over.
+                grace = self._patience() + timeout if self._is_remote else None
+                await control.request("subscribe", self._kinds, grace)
         except BaseException:
             await control.close()
             raise
@@ -240,11 +247,12 @@ class ClusterTransport:
         self.stamps.era = hello.get("era", 0)
         self._routes.learn(hello)
         self._long_waits.enabled = hello.get("external", False)
+        is_forwarded = self.cluster_id is not None and location(hello["address"]) != location(self.address)
+        self._is_remote = hello.get("external", False) or is_forwarded
         # The same server, through a comm backend with exempt connections.
         if can_break(hello["address"]):
             scheme, _, _ = hello["address"].partition("://")
-            _, _, location = self.address.partition("://")
-            self._exempt_address = f"{scheme}://{location}"
+            self._exempt_address = f"{scheme}://{location(self.address)}"
 
     async def close(self) -> None:
         """Close every channel."""
@@ -283,20 +291,34 @@ class ClusterTransport:
         """Dispatch a connection state event."""
         self._handlers.dispatch(Event(kind, at=unix_time()))
 
+    def _patience(self) -> float:
+        """Return the seconds for which to try to reconnect."""
+        own: float = 2 * setting.get("connect-timeout")
+        return max(own, dask_timeout()) if self._is_remote else own
+
     async def _reconnect(self) -> bool:
-        """Retry for as long as a restart of the control plane may take; return whether it succeeded."""
+        """Retry for as long as an outage or a restart of the control plane may take; return whether it succeeded."""
         timeout = setting.get("connect-timeout")
         loop = asyncio.get_running_loop()
-        deadline = math.inf if self._persistent else loop.time() + 2 * timeout
+        deadline = math.inf if self._persistent else loop.time() + self._patience()
         guarded_deadline = loop.time() + setting.get("start-timeout")
         pause = _RETRY
         expired = None
+        is_restoring = False
+        attempted = loop.time()
         while not self._ended:
-            if loop.time() >= deadline and (loop.time() >= guarded_deadline or not self._is_guarded()):
+            # Dask's backoff within an attempt can miss a tunnel's return, so the last one begins after the deadline.
+            is_late = (attempted if self._is_remote else loop.time()) >= deadline
+            if is_late and (loop.time() >= guarded_deadline or not (is_restoring or self._is_guarded())):
                 break
+            attempted = loop.time()
+            is_restoring = False
             try:
-                self._uninstalled = not await self._has_control_plane(timeout)
+                left = deadline - attempted
+                limit = left if self._is_remote and 0 < left < timeout else timeout
+                self._uninstalled = not await self._has_control_plane(limit)
                 if not self._uninstalled:
+                    is_restoring = self._is_remote  # it serves no client until the old leases have expired
                     await self._connect(timeout)
                     return True
                 pause = min(2 * pause, _MAX_RETRY)

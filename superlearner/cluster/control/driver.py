@@ -21,6 +21,7 @@ from superlearner.cluster.control.actor_collector import ActorCollector
 from superlearner.cluster.control.alert_monitor import AlertMonitor
 from superlearner.cluster.control.application_versions import ApplicationVersions
 from superlearner.cluster.control.deliveries import Deliveries
+from superlearner.cluster.control.distances import announce_distances, distance_to_control_plane
 from superlearner.cluster.control.effects import Effects
 from superlearner.cluster.control.faults import FaultControl
 from superlearner.cluster.control.held_states import hold_copy, hold_here
@@ -65,6 +66,7 @@ from superlearner.core.control.instructions import (
 )
 from superlearner.core.control.records import ControlPolicy, SandboxRecord
 from superlearner.core.durability.checkpoints import CheckpointVersion
+from superlearner.core.durability.separation import OTHER_HOST
 from superlearner.core.durability.unused_sandboxes import UnusedSandboxes
 from superlearner.core.health.latency import CallDurations
 from superlearner.core.health.thresholds import Thresholds
@@ -226,6 +228,10 @@ class ControlDriver(Effects):
                 self.nodes.prepare(fields["address"])
                 self.snapshots.note_node(node)
                 domain = self.failure_domain(fields["address"])
+                if self.is_external and not self.keeps_state:  # first, so that it precedes any start there
+                    facts = self.node_facts[node]
+                    facts["distance"] = distance_to_control_plane(domain, facts["machine"], self.address)
+                    announce_distances(facts, domain, self.state.nodes.values(), self.send_to_node)
                 self.handle(control_event(kind, {**fields, "domain": domain}, cause, now))
             case "node_leaving":
                 node = fields["node"]
@@ -276,8 +282,13 @@ class ControlDriver(Effects):
                 self._spawn(drop(sandbox), address)
 
     def _hold_large(self, worker: str, version: dict[str, Any], address: str, number: int) -> None:
-        """Store a single-node cluster's checkpoint that has a large state or segments, and acknowledge it."""
-        if "manifest" in version or (here := hold_here(version)) is None:
+        """Store a checkpoint that has a large state or segments, and acknowledge it."""
+        # Another host's file may be visible on a network file system, but would not outlast its deletion there.
+        is_remote = any(
+            facts["address"] == address and facts.get("distance") == OTHER_HOST
+            for facts in self.node_facts.values()
+        )
+        if is_remote or "manifest" in version or (here := hold_here(version)) is None:
             self._spawn(self._copy_large(worker, version, address, number), address)
         else:  # synchronously: the node and its files may be about to vanish
             self.hold_checkpoint(here)

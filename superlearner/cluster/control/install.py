@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import importlib
 import logging
+import math
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -14,6 +15,7 @@ from weakref import WeakKeyDictionary
 from distributed import Client, Security
 
 from superlearner import setting
+from superlearner.cluster.client.patience import Progress, scheduler_timeout
 from superlearner.cluster.control import versions
 from superlearner.cluster.dask_compat import features
 from superlearner.cluster.dask_compat.helpers import get_backend, parse_address
@@ -23,11 +25,14 @@ from superlearner.cluster.storage.bucket import Bucket, state_location
 from superlearner.cluster.storage.connection_file import SchedulerAddress
 from superlearner.cluster.wire.addresses import is_gateway
 from superlearner.cluster.wire.certificates import is_encrypted, raise_if_expired
-from superlearner.errors import ClusterNotFound, InvalidSpec, Unsupported
+from superlearner.core.scheduling.lease import safe_expiry
+from superlearner.errors import ClusterNotFound, ClusterSilent, InvalidSpec, Unsupported
 from superlearner.sandbox.pickling.parcel import Deferred
 
 logger = logging.getLogger(__name__)
 _EXAMPLE = 'pass an address such as "tls://host:8786", or a Dask client'
+#: Seconds between two questions about a control plane that is starting.
+_READY_POLL = 0.5
 #: By scheduler: held while a client starts its control plane.
 _start_locks: WeakKeyDictionary[Any, asyncio.Lock] = WeakKeyDictionary()
 
@@ -66,7 +71,9 @@ async def install(
     Raises
     ------
     ClusterNotFound
-        No Dask scheduler responds within the setting ``superlearner.connect-timeout``.
+        No Dask scheduler responds within `scheduler_timeout`.
+    ClusterSilent
+        The control plane is not ready within the setting ``start-timeout``, after the wait for old leases.
     Unsupported
         The scheduler, or every worker, lacks superlearner or has an incompatible version. Or one of them has an
         incompatible Dask, or a worker does not see `state_dir`. Nothing was changed there.
@@ -74,50 +81,69 @@ async def install(
         A setting of this process, the scheduler or a worker is wrong. Or `state_dir` cannot be used, or another cluster
         uses it, or the control plane is already running with another one.
     """
-    # Imported on use: a client of a local cluster does not need the control plane.
-    from superlearner.cluster.control.plane import ControlPlane
-    from superlearner.cluster.control.store_check import check_bucket
-
     features.require()
     setting.everything()  # report an invalid setting before connecting
-    timeout = setting.get("connect-timeout")
+    timeout = scheduler_timeout()
+    progress = Progress(address)
+    patience = None
     try:
         async with (
+            progress.logged(),
             asyncio.timeout(3 * timeout) as limit,
             Client(
                 address, security=security, asynchronous=True, set_as_default=False, timeout=timeout
             ) as client,
         ):
             await _check_scheduler(client)
-            # The scheduler responds. Taking over a bucket may mean waiting out its previous owner.
-            if isinstance(state_dir, Bucket) or await client.run_on_scheduler(_preloads_bucket):
-                limit.reschedule(asyncio.get_running_loop().time() + setting.get("start-timeout"))
-            running, used = await client.run_on_scheduler(plane_state)
-            if not running:
-                workers = await _usable_workers(client)
-                await _check_dask(client, workers)
-                await _check_settings(client, workers)
-                state_dir = state_dir or await client.run_on_scheduler(_configured_directory)
-                if isinstance(state_dir, Bucket):
-                    await check_bucket(client, workers, state_dir)
-                elif state_dir is not None:
-                    await check_directory(client, workers, state_dir)
-                # Created by the scheduler, whose paths may be those of another system.
-                plane = Deferred(partial(ControlPlane, state=state_dir))
-                used = await client.run_on_scheduler(_start_once, plane)
-            if state_dir is not None and used != str(state_dir):
-                raise InvalidSpec(
-                    f"The control plane at {address} is already running "
-                    f"{'without a state directory' if used is None else f'with state_dir={used!r}'}; nothing was "
-                    "changed. Omit state_dir, or restart the scheduler first."
-                )
-            await client.run_on_scheduler(_wait_for_agents, timeout=timeout)
+            patience = setting.get("start-timeout") + await client.run_on_scheduler(_longest_takeover)
+            limit.reschedule(asyncio.get_running_loop().time() + patience)
+            progress.step = "starting superlearner on the scheduler and the workers"
+            await _ensure_started(client, address, state_dir)
+            while (step := await client.run_on_scheduler(_why_not_ready)) is not None:
+                progress.step = step
+            progress.step = "waiting for the workers to join"
+            await client.run_on_scheduler(_wait_for_agents, timeout=setting.get("connect-timeout"))
             dashboard = _dashboard(client)
     except (OSError, TimeoutError) as error:
         raise_if_expired(address, error, security)
-        reason = str(error) or f"timed out after {timeout:g} s"
-        raise _no_scheduler(address, reason) from None
+        if patience is None:
+            raise _no_scheduler(address, str(error) or f"timed out after {timeout:g} s") from None
+        failure = (
+            ClusterSilent(
+                f"The cluster at {address} was not ready after {patience:.0f} s: still {progress.step}."
+            )
+            if limit.expired()
+            else ClusterNotFound(f"Connecting to {address} failed while {progress.step} ({error}).")
+        )
+        failure.advice = "Stored state is kept. Check the scheduler's log, and connect again."
+        raise failure from None
     return SchedulerAddress(address, security, dashboard)
+
+
+async def _ensure_started(client: Client, address: str, state_dir: str | Bucket | None) -> None:
+    # Imported on use: a client of a local cluster does not need the control plane.
+    from superlearner.cluster.control.plane import ControlPlane
+    from superlearner.cluster.control.store_check import check_bucket
+
+    running, used = await client.run_on_scheduler(plane_state)
+    if not running:
+        workers = await _usable_workers(client)
+        await _check_dask(client, workers)
+        await _check_settings(client, workers)
+        state_dir = state_dir or await client.run_on_scheduler(_configured_directory)
+        if isinstance(state_dir, Bucket):
+            await check_bucket(client, workers, state_dir)
+        elif state_dir is not None:
+            await check_directory(client, workers, state_dir)
+        # Created by the scheduler, whose paths may be those of another system.
+        plane = Deferred(partial(ControlPlane, state=state_dir))
+        used = await client.run_on_scheduler(_start_once, plane)
+    if state_dir is not None and used != str(state_dir):
+        raise InvalidSpec(
+            f"The control plane at {address} is already running "
+            f"{'without a state directory' if used is None else f'with state_dir={used!r}'}; nothing was "
+            "changed. Omit state_dir, or restart the scheduler first."
+        )
 
 
 def _no_scheduler(address: str, reason: object) -> ClusterNotFound:
@@ -175,8 +201,30 @@ async def _start_once(plane: Any, dask_scheduler: Any) -> str | None:
         return used
 
 
-def _preloads_bucket() -> bool:
-    return str(setting.get("state-dir")).startswith("s3://")
+def _longest_takeover() -> float:
+    """Return the seconds that this scheduler may wait for its predecessor: for its bucket, then for its leases."""
+    from superlearner.cluster.control.plane import store_term
+
+    if setting.judged()[2]:
+        return 0.0  # the start is about to be refused for an invalid setting
+    lease = setting.get("lease") or 0.0
+    return safe_expiry(store_term(lease)) + safe_expiry(lease)
+
+
+async def _why_not_ready(dask_scheduler: Any) -> str | None:
+    """Wait briefly until the control plane serves clients; otherwise return what it is waiting for."""
+    from superlearner.cluster.control.plane import PLUGIN_NAME
+
+    plane = dask_scheduler.plugins[PLUGIN_NAME]
+    with suppress(TimeoutError):
+        async with asyncio.timeout(_READY_POLL):
+            await plane.wait_ready()
+            return None
+    if (left := plane.old_leases_expire - asyncio.get_running_loop().time()) > 0:
+        return (
+            f"waiting {math.ceil(left)} s more for the previous run's leases to expire (superlearner.lease)"
+        )
+    return "restoring the stored sandboxes"
 
 
 def _configured_directory(dask_scheduler: Any) -> str | Bucket | None:
@@ -268,7 +316,7 @@ async def _usable_workers(client: Client) -> list[str]:
         found = await versions.of_workers(client)
     except TimeoutError:
         raise Unsupported(
-            f"A worker did not respond within {setting.get('connect-timeout'):g} s, so it is not known whether it has "
+            f"A worker did not respond within {scheduler_timeout():g} s, so it is not known whether it has "
             "superlearner; nothing was changed there. Connect again when all workers respond."
         ) from None
     usable = [address for address, installed in found.items() if installed.compatible]

@@ -6,13 +6,12 @@ import asyncio
 import pickle
 import uuid
 from collections import deque
-from collections.abc import Collection, Iterable
-from contextlib import suppress
+from collections.abc import Collection, Hashable, Iterable
+from contextlib import AsyncExitStack, suppress
 from functools import partial
 from itertools import compress
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlsplit
 
 from distributed import Client, Scheduler
 from distributed.comm import Comm
@@ -24,6 +23,7 @@ from superlearner.cluster.control import prometheus
 from superlearner.cluster.control.driver import ControlDriver
 from superlearner.cluster.control.faults import FaultControl
 from superlearner.cluster.control.job_stops import JobStops
+from superlearner.cluster.control.node_names import NodeNames
 from superlearner.cluster.control.protocols import NodeLauncher
 from superlearner.cluster.control.scaling import Scaling
 from superlearner.cluster.control.scheduler_log import SchedulerLog
@@ -33,13 +33,13 @@ from superlearner.cluster.dask_compat import tasks as dask_tasks
 from superlearner.cluster.dask_compat.jobs import Jobs
 from superlearner.cluster.dask_compat.plugin_loader import UNUSABLE_OP, Guarded
 from superlearner.cluster.dask_compat.spans import own_span
-from superlearner.cluster.node.agent import LEASE_OP, RENEWER_OP, REPORT_OP, START_OP, node_name
+from superlearner.cluster.node.agent import IDENTIFY_OP, LEASE_OP, RENEWER_OP, REPORT_OP, START_OP
 from superlearner.cluster.node.commands import ChannelNodeClient
 from superlearner.cluster.node.plugin import NodePlugin, find_instance
 from superlearner.cluster.storage.bucket import Bucket
 from superlearner.cluster.storage.bucket_registry import BucketRegistry
 from superlearner.cluster.storage.state_dir import StateDirectory
-from superlearner.cluster.wire.addresses import EXEMPT, can_break
+from superlearner.cluster.wire.addresses import EXEMPT, can_break, host_of
 from superlearner.cluster.wire.channel import CONTROL_OP, INSTALLED_TOPIC, NODE_PLUGIN
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT
 from superlearner.cluster.wire.process_exits import ProcessWatcher
@@ -78,6 +78,11 @@ _MAX_ACTOR_DELAY = 5.0
 _ACTOR_KEY = "superlearner-"
 
 
+def store_term(lease: float) -> float:
+    """Return the seconds for which a scheduler owns an object store without renewing its ownership."""
+    return float(max(setting.get("store-lease"), 3 * lease))
+
+
 class ControlPlane(ControlDriver, SchedulerPlugin):
     """The control plane of a cluster, as a plugin of its scheduler.
 
@@ -109,10 +114,20 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
             self.must_save = True
         self.launcher = launcher
         self.is_external = launcher is None
+        self.node_names = NodeNames()
+        #: The event loop's time at which the workers of an earlier run can no longer be serving.
+        self.old_leases_expire = 0.0
 
     async def start(self, scheduler: Scheduler) -> None:
         """Register with the scheduler: handle requests and reports, and install a node agent on each worker."""
         features.require("scheduler")
+        # Dask never closes a plugin whose start has failed, and the next one needs its lock and its handlers.
+        async with AsyncExitStack() as undo:
+            await self._install(scheduler, undo)
+            undo.pop_all()
+
+    async def _install(self, scheduler: Scheduler, undo: AsyncExitStack) -> None:
+        undo.push_async_callback(self.close_directory)
         self.scheduler = scheduler
         self.address = scheduler.address
         keep_errors_apart_in(scheduler)
@@ -124,6 +139,8 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         lease = setting.get("lease")
         partition = setting.get("partition")
         self.begin(ControlPolicy(lease=lease, partition=partition, object_store=self._store is not None))
+        undo.callback(self._recorder.close)
+        undo.push_async_callback(self.alert_monitor.close)
         if (store := self._store) is not None:
             self.grants.grant_until = lambda: store.owned_until
             store.on_failure = self._on_store_failure
@@ -148,19 +165,24 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         jobs = Jobs(scheduler)
         self._job_stops = JobStops(self, jobs, self._files)
         self._scaling = Scaling(scheduler, self.state, jobs, self._job_stops.cancelled)
+        undo.callback(self._scaling.close)
         connection_args = servers.connection_args(scheduler)
         servers.add_handlers(
             scheduler,
             rpc={
                 CONTROL_OP: self._serve,
+                IDENTIFY_OP: self._identify,
                 RENEWER_OP: self.grants.serve,
                 RELAY_OP: Relay(scheduler.workers, connection_args).serve,
             },
             stream={REPORT_OP: self._on_serialized_report, UNUSABLE_OP: self._on_unusable},
         )
         scheduler.log_event(INSTALLED_TOPIC, "installed")
+        undo.callback(self._stop_serving)
         self.nodes = ChannelNodeClient(connection_args)
         self._restarts = WorkerRestarts(scheduler, self.nodes, self._hosts, self._spawn)
+        undo.callback(self._restarts.close)
+        undo.callback(self._job_stops.close)
         self.faults = FaultControl(self, ChannelNodeClient({**connection_args, **EXEMPT}))
         if can_break(self.address):  # otherwise this may be a client's own process
             LOCAL_ENDPOINT.name = SCHEDULER
@@ -173,11 +195,42 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         interval = setting.get("telemetry.interval")
         agent = NodePlugin(interval, lease, fenced=partition == "quorum", state=self.state_path)
         agent.cluster_id = self.requests.cluster_id
+        agent.is_external = self.is_external
+        undo.pop_all()  # from here on, it is complete enough for an ordinary stop
+        undo.push_async_callback(self._abandon_start)
         await self.client.register_plugin(Guarded(agent, NODE_PLUGIN, PROTOCOL_VERSION))
         if self._directory is None:
             self._ready.set()
         elif self.launcher is None:
             self._spawn(self._restore_external())
+
+    async def _abandon_start(self) -> None:
+        self._stop_serving()
+        with suppress(Exception):  # on the worker that made the start fail
+            await self.client.unregister_worker_plugin(NODE_PLUGIN)
+        self._ignore_reports()
+        await self.before_close()
+
+    def _stop_serving(self) -> None:
+        self.stop()
+        servers.remove_handlers(self.scheduler, CONTROL_OP, RELAY_OP, IDENTIFY_OP)
+        self.scheduler.log_event(INSTALLED_TOPIC, "uninstalled")
+
+    def _ignore_reports(self) -> None:
+        """Drop late reports."""
+        ignored = dict.fromkeys((REPORT_OP, UNUSABLE_OP), lambda **_: None)
+        servers.add_handlers(self.scheduler, rpc={}, stream=ignored)
+
+    def _identify(self, name: Hashable) -> tuple[str, str]:
+        """Return the node name and the address of the worker with this name."""
+        # A disconnected node keeps its name: a namesake would pass for its restart while its lease is still valid.
+        self.node_names.retain({*self._worker_names(), *self.node_facts})
+        addresses = {worker.name: worker.address for worker in self.scheduler.workers.values()}
+        return self.node_names.of(name), addresses[name]
+
+    async def wait_ready(self) -> None:
+        """Wait until clients may send requests."""
+        await self._ready.wait()
 
     async def _take_over_store(self, bucket: Bucket) -> None:
         """Take ownership of an object store, once the previous owner's leases have certainly expired."""
@@ -187,7 +240,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
                 f"State in {bucket} needs leases that stop sandboxes; no sandbox was started. On the scheduler, set "
                 "superlearner.lease to a number and superlearner.partition to quorum."
             )
-        store = BucketRegistry(bucket, term=max(setting.get("store-lease"), 3 * lease))
+        store = BucketRegistry(bucket, term=store_term(lease))
         locking = asyncio.create_task(asyncio.to_thread(store.lock))
         starting.add(locking)  # other clients wait, rather than install a rival
         locking.add_done_callback(starting.discard)
@@ -221,6 +274,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         lease = self.state.policy.lease
         if lease is not None and self._directory.ids():
             # The previous scheduler's workers may keep serving until their leases expire.
+            self.old_leases_expire = asyncio.get_running_loop().time() + safe_expiry(lease)
             await asyncio.sleep(safe_expiry(lease))
         await self.wait_for_agents(_JOIN_TIMEOUT)  # else all would start on the first node
         self.restore()
@@ -244,7 +298,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         return (record.address for record in self.state.sandboxes.values())
 
     def _worker_names(self) -> set[str]:
-        return {node_name(worker.name) for worker in self.scheduler.workers.values()}
+        return {self.node_names.of(worker.name) for worker in self.scheduler.workers.values()}
 
     async def wait_for_agents(self, timeout: float) -> None:
         """Wait until all present workers have joined as nodes, or failed to; at most `timeout` seconds."""
@@ -252,7 +306,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
             async with asyncio.timeout(timeout):
                 while any(
                     worker.address not in {facts["address"] for facts in self.node_facts.values()}
-                    and node_name(worker.name) not in self.failed
+                    and self.node_names.of(worker.name) not in self.failed
                     for worker in self.scheduler.workers.values()
                 ):
                     await self.wait_change()
@@ -310,14 +364,12 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
                 f"Without a state_dir, uninstalling would delete these sandboxes: {', '.join(self.state.sandboxes)}. "
                 "Nothing was changed. Destroy them first."
             )
-        self.stop()
-        servers.remove_handlers(self.scheduler, CONTROL_OP, RELAY_OP)
-        self.scheduler.log_event(INSTALLED_TOPIC, "uninstalled")
+        self._stop_serving()
         await self.save_all()
         try:
             await self.client.unregister_worker_plugin(NODE_PLUGIN)
         finally:
-            servers.add_handlers(self.scheduler, rpc={}, stream={REPORT_OP: lambda **_: None})  # late reports
+            self._ignore_reports()
             await self.client.unregister_scheduler_plugin(PLUGIN_NAME)
             await self.before_close()
 
@@ -434,7 +486,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
 
     def _on_unusable(self, reason: str, worker: str) -> None:
         if (state := self.scheduler.workers.get(worker)) is not None:
-            self.on_report("node_failed", {"node": node_name(state.name), "reason": reason}, worker)
+            self.on_report("node_failed", {"node": self.node_names.of(state.name), "reason": reason}, worker)
 
     def _publish(self, event: Event) -> None:
         super()._publish(event)
@@ -527,7 +579,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
 
     def failure_domain(self, address: str) -> Domain:
         """Return the host and the job of a worker."""
-        return Domain(urlsplit(address).hostname or "", self._scaling.add_worker(address))
+        return Domain(host_of(address), self._scaling.add_worker(address))
 
     def watch(self, facts: dict[str, Any]) -> bool:
         """Watch a worker's process, if it runs on this machine."""

@@ -189,11 +189,15 @@ class Requests:
     async def serve(self, comm: Comm) -> None:
         """Serve one client until it disconnects."""
         channel = ServedChannel(comm)
+        grace = 2 * setting.get("connect-timeout")
 
         def handle(message: tuple[Any, ...]) -> None:
+            nonlocal grace
             verb, id, *body = message
             if verb == "subscribe":
                 kinds = body[0] if body else None
+                if len(body) > 1 and body[1] is not None:  # how long the client would try to reconnect
+                    grace = body[1]
                 self._subscribers[channel] = None if kinds is None else frozenset(kinds)
                 self._announce_era(channel)
                 channel.answer(id, OK, payload.dumps(None))
@@ -212,7 +216,8 @@ class Requests:
         finally:
             self._subscribers.pop(channel, None)
             self._followers.discard(channel)
-            grace = LONG_GRACE if channel.timed_out else 2 * setting.get("connect-timeout")
+            if channel.timed_out:
+                grace = max(grace, LONG_GRACE)
             self._plane.unnamed_actors.disconnected(channel, grace)
             for offer in self._offers.gone(channel):
                 self._record_offer(offer, "operation_removed", reason="its process has ended")

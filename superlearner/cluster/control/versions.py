@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from distributed import Client
 
-from superlearner import setting
 from superlearner._util.protocol_version import PROTOCOL_VERSION
+from superlearner.cluster.client.patience import scheduler_timeout
 from superlearner.cluster.dask_compat.clients import worker_names
 
 #: Evaluated remotely, where a function of this package could not be unpickled. It raises no exception for an old
@@ -48,7 +48,7 @@ async def of_scheduler(client: Client) -> Installed:
 
 async def of_workers(client: Client) -> dict[str, Installed]:
     """Return each worker's installation, by address; raise TimeoutError if one does not respond."""
-    async with asyncio.timeout(setting.get("connect-timeout")):
+    async with asyncio.timeout(scheduler_timeout()):
         replies = await client.run(eval, _QUERY, {}, on_error="return")
     names = await worker_names(client)
     found = {}

@@ -18,6 +18,11 @@ async def run_on_scheduler(worker: Worker, function: Callable[..., Any], *args: 
     return await _run(worker.scheduler.run_function, function, args)
 
 
+async def ask_scheduler(worker: Worker, op: str, **fields: Any) -> Any:
+    """Call a handler of a worker's scheduler, and wait for as long as that is busy."""
+    return await getattr(worker.scheduler, op)(**fields)
+
+
 async def run_on_nanny(worker: Worker, function: Callable[..., Any], *args: Any) -> Any:
     """Call a function in the process of a worker's nanny; raise OSError if that fails."""
     return await _run(worker.rpc(worker.nanny).run, function, args)

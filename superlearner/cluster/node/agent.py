@@ -56,7 +56,9 @@ RENEWER_OP = "superlearner_renewer"
 NODE_LOST_OP = "superlearner_gone"
 NODE_REJOINED_OP = "superlearner_back"
 SETTLED_OP = "superlearner_settled"
-_LONGEST_NAME = 63
+DISTANCES_OP = "superlearner_distances"
+IDENTIFY_OP = "superlearner_identify"
+LONGEST_NAME = 63
 
 
 def node_name(worker_name: object) -> str:
@@ -65,7 +67,7 @@ def node_name(worker_name: object) -> str:
     >>> node_name("alpha"), node_name(0), node_name("tcp://10.0.0.7:40001")
     ('alpha', '0', 'tcp-10-0-0-7-40001')
     """
-    return re.sub(r"[^A-Za-z0-9_]+", "-", str(worker_name)).strip("-")[:_LONGEST_NAME]
+    return re.sub(r"[^A-Za-z0-9_]+", "-", str(worker_name)).strip("-")[:LONGEST_NAME]
 
 
 def spares_needed(node: Node) -> int:
@@ -115,7 +117,7 @@ class NodeAgent(Node):
         """Start the fork server, register the request handlers, and report that the node is ready."""
         self.worker = worker
         keep_errors_apart_in(worker)
-        self.node = node_name(worker.name)
+        self.node, self.address = await self.identify()
         self.prepare()
         #: The node's own processes, besides its fork server and spare hosts.
         self.own_pids = [os.getpid()]
@@ -125,40 +127,38 @@ class NodeAgent(Node):
         self.shared_lease = self.make_shared_lease()
         if self.fenced and self.lease_length is not None:
             self.fork_server.enforce(self.shared_lease)
-        self.states = self.make_state_folder(worker.local_directory)
 
         self._peers = Peers(ChannelNodeClient(servers.connection_args(worker)), PEER_TIMEOUT, self._spawn)
         self._reports = ConfirmedReports(self.report)
         self._membership = Membership(
             self,
-            worker.address,
+            self.address,
             self.lease_length,
             self.shared_lease,
             fenced=self.fenced,
-            announce=lambda: self.ready(worker.address, self.labels, machine_id(), worker.nanny),
+            announce=lambda: self.ready(self.address, self.labels, machine_id(), worker.nanny),
             extended=self.on_lease_extended,
             spawn=self._spawn,
         )
         self.lease = self._membership.lease
-        self._replicator = Replicator(self, worker.address, self.lease, self._peers, self._reports)
+        self._replicator = Replicator(self, self.address, self.lease, self._peers, self._reports)
         self._clients = ClientServer(self, self.lease)
         self._departure = Departure(self, self.lease, self._clients)
 
         try:
+            self.states = self.make_state_folder(worker.local_directory)
             await self.open_storage()
             #: Labels of this node, matched by the ``node_selector`` of sandboxes.
             self.labels = self.read_labels()
             await self.fork_server.start()
-        except Exception as error:
-            # Dask logs the error and continues without the plugin, so it must be reported.
-            self.report("node_failed", node=self.node, reason=f"{type(error).__name__}: {error}")
+        except Exception:
             self.shared_lease.close()
             raise
 
         locator = partial(
             ClusterLocator,
             self.node,
-            worker.address,
+            self.address,
             worker.scheduler.address,
             servers.connection_args(worker),
         )
@@ -179,6 +179,7 @@ class NodeAgent(Node):
             LEASE_OP: self.on_lease,
             NODE_LOST_OP: self._peers.on_lost,
             NODE_REJOINED_OP: self._peers.on_rejoined,
+            DISTANCES_OP: self._peers.on_distances,
             SETTLED_OP: self._reports.on_confirmed,
         }
         servers.add_handlers(worker, rpc={}, stream=stream)
@@ -187,6 +188,10 @@ class NodeAgent(Node):
         self._telemetry = asyncio.create_task(
             self.sample(self.own_pids, self.interval), name="superlearner-telemetry"
         )
+
+    async def identify(self) -> tuple[str, str]:
+        """Return the node's name, and the address by which the scheduler and the other nodes know it."""
+        return node_name(self.worker.name), self.worker.address
 
     def make_shared_lease(self) -> SharedLease:
         """Return the lease as the node's other processes see it."""
@@ -218,13 +223,13 @@ class NodeAgent(Node):
         failure = self.why_terminated()
         if failure is None:
             # First, since its nanny may kill it before it has left.
-            self.report("node_leaving", node=self.node, address=worker.address)
+            self.report("node_leaving", node=self.node, address=self.address)
         await self.leave()
         self._telemetry.cancel()
         await asyncio.gather(self._telemetry, return_exceptions=True)
         await self._nearby.close()
         self.report_refusals()
-        self.report("node_left", node=self.node, address=worker.address, failure=failure)
+        self.report("node_left", node=self.node, address=self.address, failure=failure)
         await self.fork_server.close()
         self.shared_lease.close()
         await self._peers.client.close()

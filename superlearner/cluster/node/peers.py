@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterable, Mapping
 from contextlib import suppress
 from typing import Any
 
 from superlearner.cluster.node.commands import ChannelNodeClient
+from superlearner.cluster.wire.addresses import host_of
 from superlearner.core.durability.replies import SilentPeers
+from superlearner.core.durability.separation import NO_SEPARATION, OTHER_HOST, Separation
 
 #: Runs a coroutine in a task that the node cancels when it closes.
 Spawn = Callable[[Coroutine[Any, Any, None]], object]
@@ -24,6 +26,27 @@ class Peers:
         #: Addresses of lost nodes that have not rejoined.
         self.lost: set[str] = set()
         self.silent = SilentPeers()
+        #: The distances to the nodes on this host, by address.
+        self._distances: dict[str, int] = {}
+        #: None where distances do not matter: with a state directory, and in a local or simulated cluster.
+        self._control_plane_distance: int | None = None
+
+    def on_distances(self, nodes: Mapping[str, int], control_plane: int | None = None) -> None:
+        """Record the distances that the control plane has announced."""
+        self._distances.update(nodes)
+        if control_plane is not None:
+            self._control_plane_distance = control_plane
+
+    def separation(self, own_address: str, peers: Iterable[tuple[str, str]]) -> Separation:
+        """Return the distances to these peers; one on this host is assumed to share the job until it is announced."""
+        if self._control_plane_distance is None:
+            return NO_SEPARATION
+        host = host_of(own_address)
+        distances = {
+            node: self._distances.get(address, 0) if host_of(address) == host else OTHER_HOST
+            for node, address in peers
+        }
+        return Separation(distances, self._control_plane_distance)
 
     def on_lost(self, address: str) -> None:
         """Close the channel to a lost node, and send it nothing more.

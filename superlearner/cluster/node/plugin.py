@@ -20,7 +20,9 @@ from distributed.diagnostics.plugin import WorkerPlugin
 from superlearner.cluster.dask_compat import features, servers
 from superlearner.cluster.dask_compat import tasks as dask_tasks
 from superlearner.cluster.dask_compat.helpers import CPU_COUNT, MEMORY_LIMIT
-from superlearner.cluster.node.agent import REPORT_OP, NodeAgent, node_name
+from superlearner.cluster.dask_compat.plugin_loader import UNUSABLE_OP
+from superlearner.cluster.dask_compat.remote import ask_scheduler
+from superlearner.cluster.node.agent import IDENTIFY_OP, NodeAgent, node_name
 from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
 from superlearner.cluster.node.renewer import Renewer
 from superlearner.cluster.node.sandbox_actor import SandboxActor
@@ -51,6 +53,8 @@ class NodePlugin(NodeAgent, WorkerPlugin):
     name = NODE_PLUGIN
     idempotent = True
     cpus = CPU_COUNT
+    #: Whether superlearner did not start the worker, and so chose neither its name nor its address.
+    is_external = False
 
     def __init__(
         self, interval: float, lease: float | None, *, fenced: bool, state: str | Bucket | None
@@ -85,6 +89,14 @@ class NodePlugin(NodeAgent, WorkerPlugin):
         self._starting = asyncio.create_task(self._start_agent(worker))  # not cancelled halfway by `teardown`
 
     async def _start_agent(self, worker: Worker) -> None:
+        try:
+            await self._set_up_agent(worker)
+        except Exception as error:
+            # If it were raised, Dask would only log it on a late worker, and fail the whole installation otherwise.
+            logger.exception("superlearner: this worker runs Dask tasks, but no sandboxes")
+            _report_failure(worker, f"{type(error).__name__}: {error}")
+
+    async def _set_up_agent(self, worker: Worker) -> None:
         self.memory_limit = min(MEMORY_LIMIT, servers.memory_limit(worker) or MEMORY_LIMIT)
         self.is_limited = bool(servers.memory_limit(worker)) or psutil.virtual_memory().total > MEMORY_LIMIT
         self.dask_client = _client_opener(worker)
@@ -93,13 +105,22 @@ class NodePlugin(NodeAgent, WorkerPlugin):
             # is running and the renewer is still starting.
             make_unused_defaults()
         await super().setup(worker)
-        servers.add_handlers(worker, rpc={CLUSTER_ID_OP: self._identify}, stream={})
+        servers.add_handlers(worker, rpc={CLUSTER_ID_OP: self._cluster_and_socket}, stream={})
         self._started = True
         self._restore_sigterm = close_on_sigterm(worker)
         self._renewer = Renewer(self)
         self._keep_renewer_running()
 
-    def _identify(self) -> tuple[str | None, tuple[str, bytes] | None]:
+    async def identify(self) -> tuple[str, str]:
+        """Ask the scheduler, which resolves a worker's contact address, and knows which names are taken."""
+        if not self.is_external:
+            return await super().identify()
+        name, address = await ask_scheduler(self.worker, IDENTIFY_OP, name=self.worker.name)
+        if self.endpoint.name == node_name(self.worker.name):  # set by the preload
+            self.endpoint.name = name
+        return name, address
+
+    def _cluster_and_socket(self) -> tuple[str | None, tuple[str, bytes] | None]:
         return self.cluster_id, self._nearby.address
 
     def on_lease_extended(self) -> None:
@@ -188,8 +209,7 @@ def _check_dask(worker: Worker) -> None:
 
 
 def _report_failure(worker: Worker, reason: str) -> None:
-    fields = pickle.dumps({"node": node_name(worker.name), "reason": reason})
-    servers.send_to_scheduler(worker, {"op": REPORT_OP, "kind": "node_failed", "fields": fields})
+    servers.send_to_scheduler(worker, {"op": UNUSABLE_OP, "reason": reason})
 
 
 async def find_instance(sandbox: str, epoch: int) -> SandboxActor | None:

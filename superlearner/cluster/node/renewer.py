@@ -97,7 +97,7 @@ def _settings(agent: NodeAgent, worker: Worker) -> dict[str, Any] | None:
         # The scheduler applies the faults of the node's link in both directions.
         "handshake": {HANDSHAKE: {"name": agent.endpoint.name, "ignores_rules": True}},
         "op": RENEWER_OP,
-        "node": [agent.node, worker.address],
+        "node": [agent.node, agent.address],
         "worker": os.getpid(),
         "length": agent.lease_length,
         "lease": agent.shared_lease.path or agent.shared_lease.descriptor,

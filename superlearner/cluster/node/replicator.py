@@ -23,6 +23,7 @@ from superlearner.cluster.storage.file_format import damaged
 from superlearner.core.durability.checkpoints import CheckpointVersion, Content
 from superlearner.core.durability.replies import Replication, replica_timeout
 from superlearner.core.durability.segments import SegmentId, checksum_of, size_of, verified
+from superlearner.core.durability.separation import NO_SEPARATION, Separation
 from superlearner.sandbox.state_files import StateFile, StateFolder
 
 #: Maximum bytes of a checkpoint that the control plane keeps when no other place has it.
@@ -73,11 +74,20 @@ class Replicator:
             command = "store"
             body = pickle.dumps((version.plain(), keep), pickle.HIGHEST_PROTOCOL)
 
+        peers = tuple(peers)
+        separation = NO_SEPARATION
+        if writer is None and (replies_wait or policy.durability == "reply"):
+            # A lost peer counts until the control plane has replaced it, perhaps with one on a third host.
+            separation = self._peers.separation(self._address, peers)
+            if size > MAX_LEFT_SIZE:
+                separation = separation._replace(control_plane=0)
+
         reachable = tuple((node, address) for node, address in peers if address not in self._peers.lost)
         limit = replica_timeout(size, needed=True)
+        needs_peer = (writer is None or not written) and not separation.control_plane
         asked = [
             (node, address, client.start_request(address, command, body, limit=limit))
-            for node, address in self._peers.silent.choose(reachable, needed=writer is None or not written)
+            for node, address in self._peers.silent.choose(reachable, needed=needs_peer)
         ]
         try:
             if asked:  # let the requests be sent, so that peers work while the file is written
@@ -93,7 +103,7 @@ class Replicator:
                 await asyncio.wait(late, timeout=replica_timeout(size, needed=not replies_wait))
             # Those that have responded come first.
             for node, address, answer in sorted(asked, key=lambda request: not request[2].done()):
-                if not answer.done() and not copies.is_empty:
+                if not answer.done() and not separation.awaits(node, copies):
                     self._peers.mark_silent(address)
                     continue
                 # Do not raise its error: the traceback would keep the state file alive until garbage collection.
@@ -110,22 +120,32 @@ class Replicator:
                     continue
                 copies = copies.with_response(node, stored=not refused)
 
-            nowhere = copies.is_empty and not copies.stale
-            if nowhere and writer is not None and not written:
+            if copies.stale:
+                return copies
+            if writer is None:
+                copies = await self._spread(version, copies, separation, limit)
+            elif copies.is_empty and not written:
                 copies = await writer.write(version, policy)
-            elif nowhere and writer is None and size <= MAX_LEFT_SIZE:
-                left = await self._leave_copy(version, limit)
-                copies = replace(
-                    copies, on_control_plane=left, trouble="" if left else "the control plane does not answer"
-                )
         finally:
             for _, _, answer in asked:
                 answer.cancel()
             self._node.copying.pop((version.sandbox, *version.version), None)
         return copies
 
+    async def _spread(
+        self, version: CheckpointVersion, copies: Replication, separation: Separation, limit: float
+    ) -> Replication:
+        """Add a copy on the control plane if the peers' are too few or too near; note if they still are too near."""
+        if separation is NO_SEPARATION and copies.nodes:
+            return copies  # fast path: durable replies wait for this
+        if separation.needs_control_plane(copies) and version.total_size <= MAX_LEFT_SIZE:
+            left = await self._leave_copy(version, limit)
+            trouble = "" if left else "the control plane does not answer"
+            copies = replace(copies, on_control_plane=left, trouble=trouble)
+        return replace(copies, confined=True) if separation.is_confined(copies) else copies
+
     async def _leave_copy(self, version: CheckpointVersion, limit: float) -> bool:
-        """Store an unreplicated checkpoint on the control plane; return whether that was acknowledged.
+        """Store a checkpoint on the control plane; return whether that was acknowledged.
 
         An unacknowledged report may be lost with this process.
         """

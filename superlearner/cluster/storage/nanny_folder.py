@@ -35,7 +35,8 @@ class ReplicaFolder(NannyPlugin):
         self._folder_lock = held(path)
         # Dask must never find it unlocked, so where possible it gets its name afterwards.
         self._dask_lock = FileLock(Path(path + (".new" if MOVES_OPEN_FILES else DIR_LOCK_EXT)))
-        self._dask_lock.acquire()
+        with suppress(OSError):  # on a file system without locks, Dask deletes no folders either
+            self._dask_lock.acquire()
         if MOVES_OPEN_FILES:
             self._dask_lock.path.replace(path + DIR_LOCK_EXT)
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+from functools import lru_cache
+from urllib.parse import urlsplit
 
 #: Connection arguments for a connection that is exempt from faults; other comm backends ignore them.
 EXEMPT = {"exempt": True}
@@ -22,6 +24,16 @@ def can_break(address: str) -> bool:
 def is_gateway(address: str) -> bool:
     """Return whether this is the address of a scheduler behind Dask Gateway's proxy."""
     return address.startswith("gateway://")
+
+
+@lru_cache(maxsize=1024)  # durable replies wait for it
+def host_of(address: str) -> str:
+    """Return the host in an address.
+
+    >>> host_of("tls://10.0.0.7:8786")
+    '10.0.0.7'
+    """
+    return urlsplit(address).hostname or ""
 
 
 def location(address: str) -> str:

@@ -8,7 +8,6 @@ import logging
 import multiprocessing.forkserver
 import multiprocessing.util
 import os
-import pickle
 import re
 import tomllib
 from contextlib import asynccontextmanager
@@ -25,6 +24,7 @@ import superlearner as sl
 from superlearner.cluster.control.install import install
 from superlearner.cluster.control.plane import ControlPlane
 from superlearner.cluster.dask_compat import clients, features, local_cluster, servers
+from superlearner.cluster.dask_compat.plugin_loader import UNUSABLE_OP
 from superlearner.cluster.dask_compat.streams import send_on
 from superlearner.cluster.local import fork_server
 from superlearner.cluster.local.launch import DaemonFailed
@@ -158,9 +158,8 @@ def test_late_incompatible_worker_reports_why(remove):
     with pytest.raises(Unsupported):
         run(NodePlugin(1.0, None, fenced=False, state=None).setup(worker))
     [report] = sent
-    fields = pickle.loads(report["fields"])
-    assert (report["kind"], fields["node"]) == ("node_failed", "late")
-    assert "Worker#stream_handlers" in fields["reason"]
+    assert report["op"] == UNUSABLE_OP
+    assert "Worker#stream_handlers" in report["reason"]
 
 
 # -- Fallbacks -----------------------------------------------------------------------------------------
