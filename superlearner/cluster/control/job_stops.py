@@ -83,13 +83,14 @@ class JobStops:
 
         if closing:
             plane.stop()
+        running = [record.id for record in plane.state.sandboxes.values() if record.node is not None]
         before = plane.log.last_seq
         timeout = SAVE_TIMEOUT if threading.main_thread().is_alive() else SAVE_TIMEOUT_AT_EXIT
         with suppress(TimeoutError):
             async with asyncio.timeout(timeout):
                 await plane.stop_nodes(nodes)
         if closing and self._files is not None:  # the clients have left, but this is their program
-            unsaved = [id for id in plane.state.sandboxes if id in self._unsaved]
+            unsaved = [id for id in running if id in self._unsaved]
             for warning in losses_at_close(plane.log.since(before), unsaved).values():
                 logger.warning("superlearner: %s", warning)
 

@@ -162,7 +162,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
             uuid.uuid4().hex if self._directory is None else self._directory.cluster_id()
         )
         self._scheduler_log = SchedulerLog()
-        jobs = Jobs(scheduler)
+        jobs = Jobs(scheduler, self.node_facts)
         self._job_stops = JobStops(self, jobs, self._files)
         self._scaling = Scaling(scheduler, self.state, jobs, self._job_stops.cancelled)
         undo.callback(self._scaling.close)

@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 import re
 import weakref
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import ExitStack
 from functools import cached_property
 from typing import Any, NamedTuple
@@ -16,9 +16,6 @@ from typing import Any, NamedTuple
 from distributed import Nanny, Scheduler, SpecCluster, Worker
 
 from superlearner.cluster.dask_compat.features import JOBS
-
-#: In the name of a job array, which the job's shell expands.
-_VARIABLE = re.compile(r"\$\{\w+\}|\$\w+")
 
 
 class Job(NamedTuple):
@@ -34,12 +31,16 @@ class Job(NamedTuple):
 
 
 class Jobs:
-    """The cluster object that owns `scheduler`, if any. It has no jobs if it runs workers or nannies itself."""
+    """The cluster object that owns `scheduler`, if any. It has no jobs if it runs workers or nannies itself.
 
-    def __init__(self, scheduler: Scheduler) -> None:
+    A worker is recognised by its name, or else by the job id in `nodes`, the ``node_ready`` reports.
+    """
+
+    def __init__(self, scheduler: Scheduler, nodes: Mapping[str, Mapping[str, Any]]) -> None:
         clusters = list(SpecCluster._instances) if JOBS.available else []  # noqa: SLF001
         found = next((one for one in clusters if getattr(one, "scheduler", None) is scheduler), None)
         self._scheduler = scheduler
+        self._nodes = nodes
         self._cluster: Any = (lambda: None) if found is None else weakref.ref(found)
         self._adjustments = ExitStack()
 
@@ -68,15 +69,27 @@ class Jobs:
         groups = {name: specs.get(name, cluster.new_spec or {}).get("group", ()) for name in classes}
         groups = {name: group for name, group in groups.items() if _is_job(classes[name])}
 
-        owners = {f"{name}{suffix}": name for name, group in groups.items() for suffix in ("", *group)}
-        workers: dict[Any, list[str]] = {name: [] for name in groups}
-        for address, worker in self._scheduler.workers.items():
-            if (name := _owner(str(worker.name), owners)) is not None:
-                workers[name].append(address)
+        workers = self._workers(groups, cluster.workers)
         return [
             Job(name, len(group) or self.size, tuple(workers[name]), cluster.workers.get(name))
             for name, group in groups.items()
         ]
+
+    def _workers(
+        self, groups: Mapping[Any, Iterable[str]], handles: Mapping[Any, Any]
+    ) -> dict[Any, list[str]]:
+        """Return the addresses of each job's workers, given the suffixes that it has declared for their names."""
+        by_name = {f"{job}{suffix}": job for job, group in groups.items() for suffix in ("", *group)}
+        by_id = {id: job for job, handle in handles.items() if (id := getattr(handle, "job_id", None))}
+        ids = {node["address"]: node.get("job_id") for node in self._nodes.values()}
+        found: dict[Any, list[str]] = {job: [] for job in groups}
+        for address, worker in self._scheduler.workers.items():
+            name = str(worker.name)
+            if name not in by_name:
+                name = re.sub(r"-\d+$", "", name)  # ``dask worker`` numbers its workers if it starts several
+            if (job := by_name.get(name, by_id.get(ids.get(address)))) in found:
+                found[job].append(address)
+        return found
 
     def of(self, address: str) -> Job | None:
         """Return the job of a worker."""
@@ -168,21 +181,3 @@ class Jobs:
 
 def _is_job(cls: object) -> bool:
     return isinstance(cls, type) and not issubclass(cls, Worker | Nanny)
-
-
-def _owner(worker: str, owners: Mapping[str, Any]) -> Any:
-    """Look up a worker's name, to which ``dask worker`` appends a number if it starts several; None if it is unknown.
-
-    >>> owners = {"slurm-1": "plain", "array-${JOB_ID}-1": "array"}
-    >>> [_owner(name, owners) for name in ("slurm-1", "slurm-1-0", "slurm-10", "array-47_2-1-0", "array-47_2-0-1")]
-    ['plain', 'plain', None, 'array', None]
-    """
-    names = (worker, re.sub(r"-\d+$", "", worker))
-    for name in names:
-        if name in owners:
-            return owners[name]
-    for template in filter(_VARIABLE.search, owners):
-        pattern = "[^-]*".join(map(re.escape, _VARIABLE.split(template)))
-        if any(re.fullmatch(pattern, name) for name in names):
-            return owners[template]
-    return None

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from superlearner._util.clocks import monotonic, on_grid, unix_time
 from superlearner._util.os_compat.signals import send_signal
+from superlearner.cluster.node.batch_job import job_id
 from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
 from superlearner.cluster.node.loop_delay import LoopDelay
 from superlearner.cluster.node.message_router import MessageRouter
@@ -101,6 +102,7 @@ class Node(NodeServices):
             began=self._began,
             machine=machine,
             nanny=nanny,
+            job_id=job_id(),
             replicas={id: self.checkpoints.epoch(id) for id in self.checkpoints.sandboxes()},
         )
 
