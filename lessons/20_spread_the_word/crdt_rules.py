@@ -200,7 +200,7 @@ def removed_stays_removed(run):
         for guest in sorted(set(record.value) - run.memo["standing"].keys()):
             remove = _removes(record, guest)[-1]
             raise Contradiction(
-                f"{record.gate} lists {guest!r}, although it has {remove}, and no add that has not been removed.",
+                f"{record.gate} lists {guest!r}, although it has {remove}, and every add of that guest is cancelled.",
                 remove.step,
                 look=_cells(record, guest, cancelled=True),
             )
@@ -331,7 +331,9 @@ class Host:
 def reported_guests(run):
     """Draw whether each gate lists the guests who have been edited so far."""
     edited = sorted({GUESTS[0], *(one.argument[1] for one in run.history)})
-    legend = {"": "has [2, 0, 1]: it has two of alpha's updates, none of beta's, and one of gamma's"}
+    legend = {
+        "": "For example, “has [2, 0, 1]” means two of alpha's updates, none of beta's, and one of gamma's."
+    }
     for name in GATES:
         listed = run.ask(name, "value")
         cells = {guest: Cell("yes", tone=2) if guest in listed else Cell("no") for guest in edited}
@@ -363,7 +365,7 @@ def reports_follow_from_updates(run):
             listed = run.ask(name, "value")
             for guest in sorted(listed ^ set(standing_adds(known)), key=str):
                 problem = (
-                    f"lists {guest!r}, although it has no add that has not been removed"
+                    f"lists {guest!r}, although its removes have cancelled every add of that guest"
                     if guest in listed
                     else f"does not list {guest!r}, although it has an add that no remove had seen"
                 )

@@ -21,7 +21,7 @@ def test_buttons_expose_a_raft_that_commits_without_a_majority(tmp_path):
         lab.start_all(page)
         live = LivePage(page)
         live.wait_for("A script injects the faults")
-        live.wait_for("The worked Raft survived the script")
+        page.get_by_text("The worked Raft survived the script").locator("visible=true").first.wait_for()
         page.get_by_text("[3]:").wait_for(state="attached")
 
         live.start()
@@ -31,6 +31,7 @@ def test_buttons_expose_a_raft_that_commits_without_a_majority(tmp_path):
         live.leader(other_than=old)
         live.press(f"Order at {old}")
         live.wait_for("was committed twice")
+        page.get_by_text("This verdict is about the scripted run").wait_for()
         live.panel.locator(".picture.alarm .marked").first.wait_for()
         page.wait_for_function("document.querySelector('.sl-live')?.offsetHeight < 530")
 

@@ -20,6 +20,7 @@ from superlearner._util.paths import state_dir
 from superlearner.otp import GenServer, Reply, call, cast, self_, send_after
 from superlearner.teaching import Finale
 from superlearner.teaching.definition.exercise_script import run_source, standalone
+from superlearner.teaching.definition.lesson import InvalidLesson
 from superlearner.teaching.protocols import hand_run
 from superlearner.teaching.protocols.live_panel import LivePanel
 from superlearner.teaching.protocols.live_run import LiveRun, Plan
@@ -293,6 +294,56 @@ def test_start_runs_a_raft_that_has_not_passed_and_exposes_it(cluster):
 def test_random_buttons_do_not_break_a_worked_solution(lesson, about):
     verdict, _ = simulate(lesson, about, seed=1)
     assert verdict.label == NOTHING_BROKE, verdict.message
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("options", "result", "text"),
+    [
+        ({}, NOTHING_BROKE, "2 of 2 requests were answered (the judge sent 1 of the 2)."),
+        ({"verdict": lambda _: False}, "wrong", "returned False"),
+        ({"always": [lambda _: True, lambda _: False]}, "wrong", "returned False"),
+        ({"always": lambda run: "value" in run.states["alpha"]}, NOTHING_BROKE, "Open."),
+        ({"always": lambda run: run.states["alpha"]["vaule"]}, NOT_JUDGED, "test_live_runs.py, line"),
+        ({"always": lambda run: run.ask("alfa")}, NOT_JUDGED, "alfa"),
+        ({"always": lambda run: run.ask("alpha", run.time)}, NOTHING_BROKE, "was never checked"),
+        ({"buttons": {"Send as ann": ("ann", lambda *_: "raed")}}, NOT_JUDGED, "has no such method"),
+    ],
+)
+def test_a_teachers_finale_neither_passes_nor_blames_by_accident(start, options, result, text):
+    run = start(register(), Finale(register, **{"verdict": lambda _: "Open.", **options}))
+    press(run, "Send as ann", pause=0.5)
+    verdict = finish(run)
+    assert (verdict.label or verdict.outcome) == result
+    assert text in verdict.message
+
+
+def test_a_button_for_an_unknown_client_is_refused(cluster, start):
+    with pytest.raises(InvalidLesson, match="'anne', but the network has only ann, alpha"):
+        start(register(), Finale(register, str, buttons={"Read": ("anne", lambda *_: "read")}))
+    assert cluster.sandboxes() == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("old", "new", "whose"),
+    [
+        ("alpha is alive", "another comment", "The worked"),
+        ("timeout=0.3", "timeout=0.4", "Your"),
+        ('GenServer."""', 'GenServer."""\n    PATIENCE = 2', "Your"),
+        ('GenServer."""', 'GenServer."""\n    def record(self): pass', "Your"),
+        ('GenServer."""', 'GenServer."""\nBoxOffice.record = lambda *_: None', "Your"),
+        ("(BoxOffice)", "(GenServer)", "Your"),
+    ],
+)
+def test_a_starter_without_blanks_is_the_learners_once_it_is_edited(cluster, old, new, whose):
+    subject = subject_of(cluster, "design_failover", "budget")
+    lesson = subject.context.lesson
+    starters = [lesson.cut(cell, solution=False) for cell in lesson.cells() if cell.exercise]
+    source = "\n".join(["from superlearner.otp import *", *starters])
+    assert old in source
+    subject.given = run_source(source.replace(old, new), "<cell>")["ThriftyBoxOffice"]
+    assert subject.plan().subject == f"{whose} ThriftyBoxOffice"
 
 
 # -- How a run ends

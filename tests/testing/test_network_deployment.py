@@ -265,6 +265,20 @@ def test_a_crash_is_shown_with_its_line_and_is_silence_for_peers(cluster, caplog
 
 
 @pytest.mark.slow
+def test_the_violation_is_the_earliest_crash_and_names_its_step(cluster):
+    with PROBES.deploy(cluster) as live:
+        for name in ("beta", "alpha"):
+            with pytest.raises(sl.ProcessDied):
+                live.call(name, "crash")
+            cluster.sleep(0.5)
+    trace = live.trace
+    frame = trace.frames[trace.violation.step]
+    assert frame.member == "beta"
+    assert "error" in [effect.kind for effect in frame.effects]
+    assert f"This happened in step {trace.violation.step}." in transcript(trace)
+
+
+@pytest.mark.slow
 def test_a_failed_start_leaves_nothing_behind_and_spares_other_deployments(cluster):
     class Broken(GenServer):
         def init(self, me, peers):

@@ -173,7 +173,7 @@ class TracedOperation:
 
 @dataclass(frozen=True)
 class TracedViolation:
-    """Why a run has failed, in its last frame."""
+    """Why a run has failed."""
 
     #: The name of the property, or ``crash``, ``endless_loop`` or ``flood``.
     property: str
@@ -192,6 +192,8 @@ class TracedViolation:
     stall: str = ""
     #: Whether the exception is no `AssertionError`. A property that raises one has not decided whether it holds.
     is_error: bool = False
+    #: The index of the frame in which it happened, if the run went on, as a deployment does. By default, the last.
+    step: int | None = None
 
 
 @dataclass

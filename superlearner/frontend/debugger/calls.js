@@ -8,7 +8,7 @@
 
 /** @type {(run: ProtocolRun, execution: Execution) => number | undefined} */
 export function failingLine(run, { call, step }) {
-  const locations = step === run.last ? run.view.violation?.locations : [];
+  const locations = step === run.failed ? run.view.violation?.locations : [];
   const ran = new Map(call.lines);
   return locations?.findLast(([name, line]) => name === call.name && ran.has(line))?.[1];
 }
@@ -40,7 +40,7 @@ function stepsThatChangedMarks(run) {
       boxes.flatMap((box, column) => (box[flag] ? JSON.stringify([label, columns[column].label]) : [])),
     );
   };
-  const marked = new Set(cells(run.last, "marked"));
+  const marked = new Set(cells(run.failed, "marked"));
   const steps = marked.size ? [...run.view.steps.keys()].reverse() : [];
   return steps.filter((step) => cells(step, "changed").some((cell) => marked.has(cell)));
 }
@@ -81,9 +81,9 @@ function stepsBehindViolation(run) {
     return [...ignored, ...deadEnds, ...later, ...all.slice(0, stalled).reverse()];
   }
 
-  const cited = [run.last, violation?.earlier ?? run.last];
+  const cited = [run.failed, violation?.earlier ?? run.failed];
   const marks = stepsThatChangedMarks(run);
-  return [run.last, ...ignored, ...marks, ...withCauses(run, cited), ...all.reverse()];
+  return [run.failed, ...ignored, ...marks, ...withCauses(run, cited), ...all.reverse()];
 }
 
 /**

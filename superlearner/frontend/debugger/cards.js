@@ -132,7 +132,7 @@ export function evidenceCards(run, link) {
         ...(operation.ended === null ? [] : [" to ", link(operation.ended)]),
       ),
     );
-  const isShownAsEffect = steps[run.last].effects.some(([kind]) => kind === "error");
+  const isShownAsEffect = steps[run.failed].effects.some(([kind]) => kind === "error");
   const hasDetails = violation.details && !isShownAsEffect && !actions?.puzzle;
   /** @type {(title: string, ...content: Node[]) => HTMLElement} */
   const card = (title, ...content) =>

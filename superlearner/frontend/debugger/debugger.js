@@ -44,7 +44,7 @@ export class Debugger {
     this.folds = view.folds;
     /** Whether the buttons that take steps are shown. A walkthrough and a failed check begin without them. */
     this.playing = Boolean(view.actions) && view.title === null && !view.verdict;
-    this.index = this.guided ? this.run.stops[0] : (view.violation?.stalled ?? this.run.last);
+    this.index = this.guided ? this.run.stops[0] : (view.violation?.stalled ?? this.run.failed);
     /** The step of the walkthrough at which the reader took over. */
     this.leftAt = this.index;
     this.width = 0;
@@ -406,7 +406,7 @@ export class Debugger {
     const { run, index, guided, link } = this;
     const own = stepCards(run, index, guided);
     if (guided) return own;
-    const [operations, traceback] = index === run.last ? evidenceCards(run, link) : ["", ""];
+    const [operations, traceback] = index === run.failed ? evidenceCards(run, link) : ["", ""];
     const findings = run.showsFailure(index) && !run.view.actions?.puzzle ? findingCards(run, link) : [];
     const state = run.view.verdict && !this.playing ? stateCard(run, index) : "";
     const isStall = index === run.view.violation?.stalled;

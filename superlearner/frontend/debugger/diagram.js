@@ -309,7 +309,7 @@ export class Diagram {
     const { violation } = this.run.view;
     const flagged =
       violation &&
-      (index === this.run.last
+      (index === this.run.failed
         ? "violated"
         : [violation.earlier, violation.stalled].includes(index) && "earlier");
     const width = Math.min(24, this.pitch);

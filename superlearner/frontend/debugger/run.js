@@ -82,6 +82,7 @@
  * @property {string} details
  * @property {[name: string, line: number][]} locations The frames of the traceback in the details.
  * @property {string[]} members
+ * @property {number | null} step
  * @property {number | null} earlier
  * @property {number[]} operations
  * @property {number | null} stalled
@@ -125,6 +126,8 @@ export class ProtocolRun {
   constructor(view) {
     this.view = view;
     this.last = view.steps.length - 1;
+    /** The step of the violation, or else the last. Only a deployment goes on after a violation. */
+    this.failed = view.violation?.step ?? this.last;
     /** The lanes that are drawn. */
     this.lanes = view.lanes.filter((name) => !view.idle.includes(name));
     /** The steps that have a caption. */
@@ -159,7 +162,7 @@ export class ProtocolRun {
   /** Whether a step is where the run has failed, or where its progress stopped. @param {number} index */
   showsFailure(index) {
     const { violation } = this.view;
-    return Boolean(violation) && (index === this.last || index === violation?.stalled);
+    return Boolean(violation) && (index === this.failed || index === violation?.stalled);
   }
 
   /** @type {(source: string) => boolean} */
@@ -184,7 +187,7 @@ export class ProtocolRun {
       !steps[index].queued &&
       !steps[index].defers &&
       !steps[index].calls.some(({ waiting }) => waiting) &&
-      !(index === this.last && this.view.violation) &&
+      !(index === this.failed && this.view.violation) &&
       Object.values(steps[index].changes).every((values) => values && !Object.keys(values).length);
     const byTag = [...Map.groupBy(steps.keys(), tagOf)];
     return byTag.flatMap(([tag, deliveries]) => (tag && deliveries.every(isIdle) ? [deliveries] : []));

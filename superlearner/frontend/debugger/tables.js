@@ -46,7 +46,7 @@ export function variablesTable(run, index, names, watch) {
     .filter(({ down }) => !down);
   const keys = new Set(names.flatMap((name) => Object.keys(run.state(index, name).variables)));
   const heading = (/** @type {string} */ name) => {
-    const blamed = index === run.last && violation?.members.includes(name);
+    const blamed = index === run.failed && violation?.members.includes(name);
     return html(
       "th",
       { scope: "col", class: blamed ? "blamed" : name === steps[index]?.member ? "acting" : "" },

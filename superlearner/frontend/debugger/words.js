@@ -64,7 +64,7 @@ export function verdictLines(run, link) {
       { class: "soft" },
       html("code", {}, violation.property),
       " at ",
-      link(run.last),
+      link(run.failed),
       ".",
       ...earlier,
     );

@@ -3,6 +3,16 @@ import { withHeartbeat } from "../shared/heartbeat.js";
 import { initialize } from "../shared/stream.js";
 import { FilmView, SceneView } from "./film.js";
 
+/**
+ * Name each fault button after its tooltip, which includes the member. ipywidgets has no option for that.
+ * @param {Element | null} scene
+ */
+function nameButtons(scene) {
+  for (const button of scene?.querySelectorAll(".sl-members button") ?? []) {
+    button.ariaLabel = button.getAttribute("title");
+  }
+}
+
 /** Create the widget of one model. */
 export default function filmWidget() {
   /** After a run the panel is rendered again, because its saved output changes. That drops the keyboard focus. */
@@ -19,7 +29,11 @@ export default function filmWidget() {
       if (scene) live.draw(scene);
       if (shown.root.parentNode !== el) el.replaceChildren(shown.root);
     };
+    const buttons = new MutationObserver(() => nameButtons(el.closest(".sl-scene")));
     const attachment = new ResizeObserver(() => {
+      const scene = el.closest(".sl-scene");
+      nameButtons(scene);
+      if (scene) buttons.observe(scene, { subtree: true, childList: true, attributeFilter: ["title"] });
       if (!hadFocus || document.activeElement !== document.body) return;
       el.closest(".sl-live")?.querySelector("button")?.focus({ preventScroll: true });
     });
@@ -29,6 +43,7 @@ export default function filmWidget() {
     return () => {
       shown.close();
       attachment.disconnect();
+      buttons.disconnect();
       model.off("change:view", draw);
     };
   });

@@ -1,9 +1,9 @@
-"""Records a deployment as a `Film`, and checks a rule on its members' reports."""
+"""Records a deployment as a `Film`, and checks rules on its members' reports."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from math import inf
 from typing import Any
 
@@ -12,8 +12,9 @@ from superlearner.core.checking.pictures import Cell, Position, Row, plain_rows
 from superlearner.otp.messages import one_line
 from superlearner.testing.network.deployment.reported_run import NotReported, ReportedRun
 from superlearner.testing.network.deployment.watched import LONGEST_FREEZE, Outage, WatchedDeployment
-from superlearner.testing.network.simulation.spec import Network
+from superlearner.testing.network.simulation.spec import Network, Property
 from superlearner.testing.network.simulation.variables import text_of
+from superlearner.testing.network.simulation.violations import name_of, require
 from superlearner.views.protocol.film import Action, Film
 from superlearner.views.text.numbers import shorten
 
@@ -22,7 +23,7 @@ _INTERVAL = 0.25
 _STALE = 1.5
 #: The most scenes of a deployment that is never closed: more than twenty minutes.
 _MAX_RECORDED = 5000
-#: Rounds of reports before the first scene. In each, the picture and the rule may name one more request.
+#: Rounds of reports before the first scene. In each, the picture and each rule may name one more request.
 _WARM_UP = 3
 #: The most characters of a variable, of a reply, and of the reason why a picture has failed.
 _MAX_VALUE = 30
@@ -47,16 +48,25 @@ class Camera:
         live: WatchedDeployment,
         network: Network,
         film: Film,
-        rule: Callable[[Any], object] | None = None,
+        rules: Sequence[Property] = (),
     ) -> None:
         self._live = live
         self._network = network
         self._film = film
-        self._rule = rule
+        self._rules = rules
         self._memo: dict[Any, Any] = {}
         self._has_stopped = False
-        #: What the rule has raised.
+        #: What a rule has raised.
         self.broken: Exception | None = None
+        #: The rules that have never had the reports that they need, and why.
+        self._unchecked = dict.fromkeys(range(len(rules)), "a member has never reported")
+
+    def caveats(self) -> list[str]:
+        """Return a sentence for each rule that was never checked. Any thread may call this."""
+        return [
+            f"The rule {name_of(self._rules[index])} was never checked, because {reason.rstrip('.')}."
+            for index, reason in self._unchecked.copy().items()
+        ]
 
     async def start(self) -> None:
         """Record until the deployment closes."""
@@ -99,16 +109,22 @@ class Camera:
             self.act(ended.format(outage.member))
 
     def _check(self) -> None:
-        if self._rule is None or self.broken is not None:
+        have_all_reported = self._live.reported_at.keys() >= self._network.classes.keys()
+        if not have_all_reported or self.broken is not None:
             return
         run = self._live.reported()
         run.memo = self._memo
-        try:
-            self._rule(run)
-        except NotReported:
-            return
-        except Exception as error:
-            self.broken = error
+        for index, rule in enumerate(self._rules):
+            try:
+                require(rule, run)
+            except NotReported as missing:
+                if index in self._unchecked:
+                    self._unchecked[index] = str(missing)
+            except Exception as error:
+                self.broken = error
+                return
+            else:
+                self._unchecked.pop(index, None)
 
     def _shoot(self, look: Collection[Position] = ()) -> None:
         if self._has_stopped:

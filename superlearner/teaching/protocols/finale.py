@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from itertools import cycle
@@ -17,7 +17,7 @@ from superlearner.teaching.protocols.live_verdict import judge
 from superlearner.teaching.ui.feedback import Shown, show, show_verdict
 from superlearner.testing.network.deployment import Deployment
 from superlearner.testing.network.deployment.watched import WatchedDeployment
-from superlearner.testing.network.simulation.spec import Network
+from superlearner.testing.network.simulation.spec import Network, Property, as_properties
 
 TITLE = "Finale on the real cluster"
 #: Seconds between two requests of a client.
@@ -41,9 +41,8 @@ class Finale:
     #: Returns the member that the next fault strikes. By default the members take turns.
     victim: Callable[[Deployment], str] | None = None
     seconds: Seconds = 10.0
-    #: Gets the members' latest reports as a run, and ends it by raising `AssertionError`. It must hold for reports of
-    #: any age.
-    always: Callable[[Any], object] | None = None
+    #: Properties, as those of a `Network`, of the members' latest reports. They must hold for reports of any age.
+    always: Property | Sequence[Property] | None = None
     #: The panel's request buttons, by label: a client, and a function of the deployment and a rising number that
     #: returns its request. By default, each client has a button that draws from the workload.
     buttons: Mapping[str, tuple[str, Callable[[Deployment, int], Any]]] | None = None
@@ -52,6 +51,7 @@ class Finale:
 
     def __post_init__(self) -> None:
         convert_fields(self, "seconds")
+        as_properties("always", self.always or ())
 
     def play(self, exercise: Exercise, network: Network, live: Deployment, cluster: Any) -> Shown:
         """Run the workload and the faults on a deployment, show their replay, and return the verdict."""

@@ -12,10 +12,11 @@ from itertools import count
 from math import ceil
 from typing import TYPE_CHECKING, Any
 
+from superlearner.teaching.definition.lesson import InvalidLesson
 from superlearner.teaching.protocols.filming import Camera
 from superlearner.teaching.protocols.finale_evidence import MachineLoad
 from superlearner.testing.network.deployment.watched import MemberFault, WatchedDeployment
-from superlearner.testing.network.simulation.spec import Network
+from superlearner.testing.network.simulation.spec import Network, as_properties
 from superlearner.views.charts.plot import PALETTE, Band, Plot, Series
 from superlearner.views.protocol.film import Film
 from superlearner.views.text.status_marks import origin
@@ -62,13 +63,16 @@ class LiveRun:
         self.changing: Counter[tuple[str, MemberFault]] = Counter()
         #: The requests of each client that have not ended.
         self.unanswered: Counter[str] = Counter()
+        #: How many operations of the history the learner or the script has asked for. The judge has sent the rest.
+        self.asked_for = len(live.history)
         self._turns: dict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._numbers = count(1)
         self._chance = random.Random(0)
         self._error: BaseException | None = None
         self.live = live
         try:
-            self.camera = Camera(self.live, network, self.film, plan.finale.always if plan.finale else None)
+            always = plan.finale.always if plan.finale else None
+            self.camera = Camera(self.live, network, self.film, as_properties("always", always or ()))
             self.buttons = self._buttons()
             cluster.run(self.camera.start())
             for name in self.senders:
@@ -85,6 +89,12 @@ class LiveRun:
     def _buttons(self) -> dict[str, tuple[str, Draw]]:
         finale = self.plan.finale
         if finale is not None and finale.buttons:
+            names = [*self.network.clients, *self.network.classes]
+            for label, (name, _) in finale.buttons.items():
+                if name not in names:
+                    raise InvalidLesson(
+                        f"The lesson's button {label!r} uses {name!r}, but the network has only {', '.join(names)}."
+                    )
             return {label: (name, partial(draw, self.live)) for label, (name, draw) in finale.buttons.items()}
         verb = "Send as" if self.network.clients else "Send to"
         buttons: dict[str, tuple[str, Draw]] = {f"{verb} {name}": (name, self._draw) for name in self.senders}
@@ -137,15 +147,26 @@ class LiveRun:
         """Begin a request of the workload at each client that is not waiting."""
         for name in self.senders:
             if not self.unanswered[name]:
-                self._spawn(partial(self._send, name, self._draw))
+                self._spawn(partial(self._send, name, self._draw, by_judge=True))
 
-    async def _send(self, name: str, draw: Draw) -> None:
+    async def _send(self, name: str, draw: Draw, *, by_judge: bool = False) -> None:
         self.unanswered[name] += 1
         try:
             async with self._turns[name]:  # numbered only now, so that a client's numbers rise
-                await self.live.submit(name, draw(next(self._numbers)))
+                request = draw(next(self._numbers))
+                if name in self.network.clients:
+                    self._require_method(name, request)
+                    if not by_judge:
+                        self.asked_for += 1
+                await self.live.submit(name, request)
         finally:
             self.unanswered[name] -= 1
+
+    def _require_method(self, client: str, request: Any) -> None:
+        """Refuse a request that would crash the client, for which the learner would be blamed."""
+        method = request[0] if isinstance(request, tuple) else request
+        if not hasattr(self.network.clients[client], str(method)):
+            raise Stopped(f"The lesson requested {method!r}, but the client {client!r} has no such method.")
 
     async def _keep_sending(self, name: str) -> None:
         jitter = random.Random(name)

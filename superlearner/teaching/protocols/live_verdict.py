@@ -7,12 +7,14 @@ may only mean that the members have not caught up yet, so it counts only if noth
 from __future__ import annotations
 
 import re
+import traceback
 from bisect import bisect_left
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from itertools import count, product
 from math import inf
+from pathlib import Path
 from statistics import median_low
 
 from superlearner.core.checking import linearizability
@@ -100,7 +102,7 @@ def _recover(run: LiveRun) -> str:
             _await_replies(run)
         try:
             assert is_serving(), f"No request was answered after the faults had ended. {_counts(run)}"
-            held = run.plan.finale.verdict(live) if run.plan.finale else "No member crashed."
+            held = _what_held(run)
             break
         except (AssertionError, SuperlearnerError):
             if is_late():
@@ -108,6 +110,14 @@ def _recover(run: LiveRun) -> str:
         run.wait()
     run.check()
     return held
+
+
+def _what_held(run: LiveRun) -> str:
+    if run.plan.finale is None:
+        return "No member crashed."
+    held: object = run.plan.finale.verdict(run.live)
+    assert held is not False, "The finale's verdict function returned False."
+    return held if isinstance(held, str) else ""
 
 
 def _await_replies(run: LiveRun) -> None:
@@ -141,7 +151,7 @@ def _verdict(run: LiveRun, about: str, held: str, failure: Exception | None) -> 
     if trace.violation is not None:
         return wrong(trace.violation.message, _line_in(trace.violation.details))
     if isinstance(run.camera.broken, AssertionError):
-        return wrong(str(run.camera.broken))
+        return wrong(_problem(run.camera.broken))
 
     linear = ""
     if run.network.model is not None:
@@ -152,7 +162,9 @@ def _verdict(run: LiveRun, about: str, held: str, failure: Exception | None) -> 
         linear = "The history is linearizable." if order.holds else "Linearizability could not be decided."
 
     if failure is None:
-        return Verdict(about, "passed", " ".join(filter(None, [_counts(run), linear, held])))
+        return Verdict(
+            about, "passed", " ".join(filter(None, [_counts(run), linear, held, *run.camera.caveats()]))
+        )
     if not isinstance(failure, AssertionError | SuperlearnerError):
         return _lesson_failed(about, failure)
     verdict = wrong(_problem(failure))
@@ -206,7 +218,14 @@ def _excused(verdict: Verdict, excuse: str) -> Verdict:
 
 def _lesson_failed(about: str, error: Exception) -> Verdict:
     advice = "Does every reply have the form that the lesson asks for?"
-    return _not_judged(about, f"The lesson's code raised {_problem(error)} {advice}")
+    return _not_judged(
+        about, f"The lesson's code raised {_problem(error)} That was {_place(error)}. {advice}"
+    )
+
+
+def _place(error: Exception) -> str:
+    frame = traceback.extract_tb(error.__traceback__)[-1]
+    return f"in {frame.name} ({Path(frame.filename).name}, line {frame.lineno})"
 
 
 def _not_judged(about: str, message: str) -> Verdict:
@@ -216,18 +235,20 @@ def _not_judged(about: str, message: str) -> Verdict:
 def _counts(run: LiveRun) -> str:
     history = run.live.history
     served = sum(one.outcome == "ok" for one in history)
-    return f"{served} of {len(history)} requests were answered." if history else ""
+    by_judge = len(history) - run.asked_for
+    share = f" (the judge sent {by_judge} of the {len(history)})" if by_judge > 0 else ""
+    return f"{served} of {len(history)} requests were answered{share}." if history else ""
 
 
 def _problem(error: Exception) -> str:
     if isinstance(error, SuperlearnerError):
         return error.what()  # its advice is for the caller, which is not the learner
-    return str(error) if isinstance(error, AssertionError) else f"{one_line(error).rstrip('.')}."
+    if isinstance(error, AssertionError):
+        return str(error) or f"An assertion failed {_place(error)}."
+    return f"{one_line(error).rstrip('.')}."
 
 
-def _line_in(traceback: str) -> str:
+def _line_in(crash: str) -> str:
     """Return the innermost line of a member's traceback."""
-    lines = [
-        f"{code}  # line {number}, in {function}" for number, function, code in _FRAME.findall(traceback)
-    ]
+    lines = [f"{code}  # line {number}, in {function}" for number, function, code in _FRAME.findall(crash)]
     return lines[-1] if lines else ""

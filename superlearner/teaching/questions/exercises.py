@@ -19,6 +19,7 @@ from superlearner.teaching.grading.learner_traceback import untouched_line
 from superlearner.teaching.grading.missing_await import await_warnings
 from superlearner.teaching.grading.recorder import with_recorded_events
 from superlearner.teaching.grading.schedules import describe_steps, play, repeat, run_solution
+from superlearner.teaching.grading.starter_classes import is_starter_class
 from superlearner.teaching.grading.thorough import THOROUGH_FACTOR, effort
 from superlearner.teaching.housekeeping.forgotten_faults import forgotten_faults
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
@@ -178,8 +179,15 @@ def own_solution(context: LessonContext, exercise: Exercise, given: Any) -> Any:
     checked, _ = context.memory.judged.get(exercise.id, (None, 0))
     for candidate in (_newest(given, exercise), given, NOTEBOOK.value(exercise.defines), checked):
         if callable(candidate) and not is_borrowed(context, exercise, candidate):
-            return None if untouched_line(candidate, _starter(context, exercise)) else candidate
+            return None if _is_unwritten(context, exercise, candidate) else candidate
     return None
+
+
+def _is_unwritten(context: LessonContext, exercise: Exercise, given: Any) -> bool:
+    if not exercise.starter_mistake:
+        return bool(untouched_line(given, _starter(context, exercise)))
+    stages = [one for one in context.questions.values() if isinstance(one, Exercise)]
+    return is_starter_class(given, [_starter(context, stage) for stage in stages])
 
 
 def _costs(

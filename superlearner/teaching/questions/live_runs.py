@@ -34,6 +34,7 @@ if TYPE_CHECKING:
 
 #: Stands in for the exercise of a network that belongs to none.
 _NO_EXERCISE = Exercise("deployment", "", lambda _seen: (), "")
+_SCRIPT_ONLY = "This verdict is about the scripted run, not about later runs or changes to the code."
 
 
 @dataclass
@@ -134,18 +135,24 @@ def _play(subject: LessonProtocol, script: Finale, plan: Plan) -> Shown:
     panel = _show_panel(subject)
     follow = panel.follow if panel else lambda *_: None
     run = None
+
+    def conclude(verdict: Verdict) -> Shown:
+        if panel is not None:  # the verdict stays below the panel while that runs other code
+            verdict = replace(verdict, message=f"{_SCRIPT_ONLY} {verdict.message}")
+        return subject.conclude(run, verdict, TITLE)
+
     try:
         follow(None)
         try:
             run = subject.launch(plan)
         except Exception as error:
-            return subject.conclude(None, not_started(subject.about, error), TITLE)
+            return conclude(not_started(subject.about, error))
         with run.live:
             follow(run, script.seconds)
             verdict = play_script(script, run, subject.about)
-        if verdict.outcome == "passed":  # it stays below the panel while that runs other code
+        if verdict.outcome == "passed":
             verdict = replace(verdict, message=f"{plan.subject} survived the script. {verdict.message}")
-        return subject.conclude(run, verdict, TITLE)
+        return conclude(verdict)
     finally:  # also after an interrupt
         if panel is not None:
             panel.rest(run.film if run else None)

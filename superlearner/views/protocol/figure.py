@@ -37,7 +37,8 @@ def figure(trace: ProtocolTrace, step: int, since: int | None = None) -> str:
     canvas = Canvas()
     grid = grid_at(trace, step)
     description = grid_lines(grid) if grid else []
-    violation = trace.violation if step == len(trace.frames) - 1 else None
+    failed = trace.violation.step if trace.violation else None
+    violation = trace.violation if step == (len(trace.frames) - 1 if failed is None else failed) else None
     if grid is not None:
         _draw_grid(canvas, grid)
     if grid is None or step != since:

@@ -172,9 +172,11 @@ class Steps:
         return [client for client in self.trace.clients if client not in active]
 
     def cited(self) -> set[int]:
-        """Return the steps that explain a violation: the one that it contradicts, or the last before a stall."""
+        """Return the steps that explain a violation: its own, the one it contradicts, or the last before a stall."""
         violation = self.trace.violation
         steps = set()
+        if violation is not None and violation.step:
+            steps.add(violation.step)
         if violation is not None and violation.earlier is not None:
             steps.add(violation.earlier)
         if violation is not None and violation.stalled is not None:

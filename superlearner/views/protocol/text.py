@@ -160,6 +160,8 @@ def _violation(trace: ProtocolTrace) -> Iterator[str]:
     members = f" ({', '.join(violation.members)})" if violation.members else ""
     yield f"✕ {violation.property}{members}: {violation.message}"
     yield from (f"  {line}" for line in violation.details.splitlines())
+    if violation.step:
+        yield f"  This happened in step {violation.step}."
     if violation.stall:
         yield f"  {violation.stall}"
     if violation.earlier is not None:

@@ -19,8 +19,7 @@ class LivePage:
         self.panel = page.locator(".sl-live").nth(number)
 
     def button(self, label):
-        """Find a button by its text or, beside a member's row, by its tooltip."""
-        return self.panel.locator(f'button:text-is("{label}"), button[title="{label}"]')
+        return self.panel.get_by_role("button", name=label, exact=True)
 
     def press(self, label):
         self.button(label).click()

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, Self
 from superlearner._util.durations import Duration, in_seconds, optional_timeout
 from superlearner._util.paths import state_dir
 from superlearner.core.checking.operations import Operation
-from superlearner.core.checking.protocol_trace import Frame, ProtocolTrace, TracedViolation
+from superlearner.core.checking.protocol_trace import Frame, ProtocolTrace
 from superlearner.core.history import Event
 from superlearner.core.link_faults import Link, link_fault
 from superlearner.core.spec import Checkpoint, validate_id
@@ -469,10 +469,6 @@ class Deployment:
             "partitions are shown."
         )
         merge(logs, self._partitions, trace)
-        for name, log in logs.items():
-            if log.crash and trace.violation is None:
-                details, _, summary = log.crash.rpartition("\n")
-                trace.violation = TracedViolation("crash", f"{name} crashed: {summary}", details, (name,))
         return trace
 
 

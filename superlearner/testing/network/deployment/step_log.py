@@ -24,6 +24,7 @@ from superlearner.core.checking.protocol_trace import (
     ProtocolTrace,
     TracedHandler,
     TracedMessage,
+    TracedViolation,
 )
 from superlearner.core.checking.step_kinds import STEP_KINDS
 from superlearner.testing.network.simulation.recorder import operations_in
@@ -95,8 +96,9 @@ class MemberLog:
         self.killed: dict[int, float] = {}
         #: Whether steps were deleted before they could be read.
         self.has_gap = False
-        #: The member's first exception, with its lines of the user's code.
+        #: The member's first exception, with its lines of the user's code, and the time of its step.
         self.crash = ""
+        self.crashed_at = 0.0
 
     @property
     def handlers(self) -> list[TracedHandler]:
@@ -158,6 +160,7 @@ class MemberLog:
                 frame.effects.append(Effect(self.name, "error", details))
                 if fatal and not self.crash:
                     self.crash = details
+                    self.crashed_at = frame.at
             case "error", text:
                 frame.effects.append(Effect(self.name, "error", without_solution_source(text)))
             case kind, text, *message_id:
@@ -208,6 +211,19 @@ def merge(logs: Mapping[str, MemberLog], faults: Iterable[Frame], trace: Protoco
     _mark_losses(trace.frames, delivered={frame.message for frame in frames})
     trace.operations = operations_in(trace)
     trace.handlers = [handler for log in logs.values() for handler in log.handlers]
+    trace.violation = _first_crash(logs.values(), trace.frames)
+
+
+def _first_crash(logs: Iterable[MemberLog], frames: list[Frame]) -> TracedViolation | None:
+    """Return the earliest crash. If its step is not among the frames, frame 0 stands for it."""
+    log = min((log for log in logs if log.crash), key=lambda log: log.crashed_at, default=None)
+    if log is None:
+        return None
+    steps = (n for n, frame in enumerate(frames) if frame.member == log.name and frame.at == log.crashed_at)
+    details, _, summary = log.crash.rpartition("\n")
+    return TracedViolation(
+        "crash", f"{log.name} crashed: {summary}", details, (log.name,), step=next(steps, 0)
+    )
 
 
 def _frames_of(logs: Mapping[str, MemberLog]) -> Iterator[Frame]:

@@ -150,7 +150,7 @@ class Network:
         if self.ordered:
             checked["allowed"] -= {"duplicate_message"}
         for option in ("always", "eventually", "sometimes"):
-            checked[option] = _properties(option, getattr(self, option))
+            checked[option] = as_properties(option, getattr(self, option))
         for option in ("deadline", "latency"):
             checked[option] = _positive(option, getattr(self, option))
         if self.faults is not None:
@@ -305,7 +305,8 @@ def _refused(problem: str) -> InvalidSpec:
     return InvalidSpec(f"Invalid Network: {problem}. Nothing was run.")
 
 
-def _properties(option: str, given: Any) -> tuple[Property, ...]:
+def as_properties(option: str, given: Any) -> tuple[Property, ...]:
+    """Return the value of an option that takes one property or several."""
     properties = tuple(given) if isinstance(given, Iterable) else (given,)
     for one in properties:
         if not callable(one) or inspect.iscoroutinefunction(one) or inspect.isgeneratorfunction(one):
