@@ -330,13 +330,22 @@ class Outbox:
             call.timer, call.revived, self._received.get(_timer_slot(call))
         ):
             self._received[call.sender] = call.number
-            sys.stderr.write(
-                f"Skipped the stored call {call_text(method, call.arguments)} from {call.source}: it was delivered "
-                "or cancelled before that actor was restored.\n"
-            )
+            self._report_skipped(method, call)
             return "duplicate", b""
         self._running = call.sender
         return None
+
+    def _report_skipped(self, method: str, call: Delivery) -> None:
+        sys.stderr.write(
+            f"Skipped the stored call {call_text(method, call.arguments)} from {call.source}, which was restored: "
+            "this call, or one with a later deadline, has already run.\n"
+        )
+        if call.timer != self._received[_timer_slot(call)]:  # only the latest is known to have run
+            reason = (
+                f"it skipped a delayed call of {method}() that a restore of {call.source!r} revived. That call has "
+                "already run, unless it was cancelled or an earlier restore discarded it; see this actor's log"
+            )
+            self._process.kernel.record("stored_calls_diverged", reason=reason)
 
     def finish(self, method: str, call: Delivery, outcome: MethodResult) -> None:
         """Record a call in the step of the event loop in which its method ends, so that no checkpoint intervenes."""

@@ -445,6 +445,20 @@ def test_a_restore_repeats_no_delayed_call_and_keeps_the_undelivered_ones(simula
     assert "Skipped the stored call note('delivered') from ann" in simulated.sandbox("bob").logs()
 
 
+def test_a_revived_call_that_may_never_have_run_is_not_skipped_silently(simulated, bob, warned):
+    ann = simulated.actor(Clerk, name="ann", durable=True, checkpoint=sl.Checkpoint(keep=20))
+    sandbox = simulated.sandbox("ann")
+    ann.send(bob, "second", delay=2).result()
+    before = sandbox.checkpoint()
+    ann.send(bob, "first", delay=1.5).result()
+    after = sandbox.checkpoint()
+    for saved in (before, after):
+        sandbox.restore(saved["epoch"], saved["seq"])
+        simulated.sleep(2.5)
+    assert delivered(simulated, bob) == ["second"]
+    assert warned.text.count("Actor bob: it skipped a delayed call of note()") == 1
+
+
 @slow
 def test_a_delayed_call_runs_again_if_both_actors_are_restored(simulated):
     create = functools.partial(simulated.actor, Clerk, durable=True, checkpoint=sl.Checkpoint(keep=20))
