@@ -11,7 +11,7 @@ from picture import Frame, frames_of, notebook, save_webp, screencast
 from playwright.sync_api import Page
 
 WIDTH = 1120
-#: Milliseconds for which the effect of a click stays, to be read.
+#: Milliseconds for which the effect of a click stays on screen.
 READING = 2500
 CELL = """\
 import superlearner as sl

@@ -329,6 +329,9 @@ class ClusterStatus:
         # Findings come first, since the nodes are usually healthy while a sandbox is not.
         return "\n".join([*(f"{one.summary} {one.advice}" for one in self.findings), repr(self)])
 
+    def _repr_pretty_(self, printer: Any, cycle: object) -> None:
+        printer.text(str(self))
+
 
 class Location(NamedTuple):
     """Where a sandbox or a named process lives."""

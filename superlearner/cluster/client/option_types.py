@@ -3,7 +3,7 @@
 The methods themselves take ``**keywords``, because they must know which options were passed.
 """
 
-# ruff: noqa: D102 - a docstring here would hide that of the method
+# ruff: noqa: D102 - a docstring here would hide the method's docstring
 
 from __future__ import annotations
 
@@ -12,7 +12,8 @@ from typing import Any, Protocol
 
 from superlearner._util.durations import Duration
 from superlearner.cluster.client.sandbox_options import IfExists
-from superlearner.core.spec import Checkpoint, Resources
+from superlearner.core.spec import Checkpoint, OnUnresponsive, PlacementStrategy, Resources
+from superlearner.core.supervision.restart import Restart
 
 
 class Declarations(Protocol):
@@ -26,10 +27,10 @@ class Declarations(Protocol):
         *,
         durable: bool = ...,
         node: str = ...,
-        placement: str = ...,
+        placement: PlacementStrategy = ...,
         resources: Resources | Mapping[str, float] | None = ...,
         checkpoint: Checkpoint = ...,
-        restart: str = ...,
+        restart: Restart = ...,
         max_restarts: int = ...,
         max_seconds: Duration = ...,
         start_timeout: Duration = ...,
@@ -38,7 +39,7 @@ class Declarations(Protocol):
         node_selector: Mapping[str, str] | None = ...,
         anti_affinity: Mapping[str, str] | None = ...,
         group: str | None = ...,
-        on_unresponsive: str = ...,
+        on_unresponsive: OnUnresponsive = ...,
         unresponsive_after: Duration = ...,
         if_exists: IfExists | None = ...,
         workers: Iterable[str] | None = ...,
@@ -54,10 +55,10 @@ class Declarations(Protocol):
         name: str | None = ...,
         durable: bool = ...,
         node: str = ...,
-        placement: str = ...,
+        placement: PlacementStrategy = ...,
         resources: Resources | Mapping[str, float] | None = ...,
         checkpoint: Checkpoint = ...,
-        restart: str = ...,
+        restart: Restart = ...,
         max_restarts: int = ...,
         max_seconds: Duration = ...,
         start_timeout: Duration = ...,
@@ -66,7 +67,7 @@ class Declarations(Protocol):
         node_selector: Mapping[str, str] | None = ...,
         anti_affinity: Mapping[str, str] | None = ...,
         group: str | None = ...,
-        on_unresponsive: str = ...,
+        on_unresponsive: OnUnresponsive = ...,
         unresponsive_after: Duration = ...,
         # The class gets these if it has such a parameter, so they can have any type.
         if_exists: Any = ...,

@@ -35,7 +35,7 @@ class Counter(sl.GenServer):
 cluster = sl.connect()
 cluster.actor(dict, 1, name="shop", durable=True, seats=12, workers=4)
 cluster.actor(dict, durable="yes")  # mistake
-cluster.create_sandbox("shop", Counter, max_restarts="3")  # mistake
+cluster.create_sandbox("shop", Counter, restart="permanant")  # mistake
 print(cluster.status().quorom)  # mistake
 sl.Cluster().chaos.kill_node()  # mistake
 print(sl.connect(asynchronous=True).status().quorum)  # mistake
