@@ -386,10 +386,26 @@ SNAPSHOTS = exercise(
         ),
         Mistake(
             "not-saved",
-            broke("never_goes_back", during="its restart"),
+            broke("never_goes_back", "entries_keep_their_index", during="its restart"),
             "A restart lost committed entries.",
             "The power can fail between two writes. Save the snapshot and the shortened log in one.",
             {"node.disk.save(promise)": "node.disk.save((*promise[:2], Snapshot(state=({}, {})), node.log))"},
+        ),
+        Mistake(
+            "renumbered",
+            broke("entries_keep_their_index"),
+            "A member's log no longer fits its snapshot.",
+            "`node.log[0]` must be the entry after the snapshot's last. `entries_after` counts from `node.snapshot`, "
+            "so shorten the log first, by exactly the covered entries, and then set the new snapshot.",
+            {"node.log = self.entries_after(": "node.snapshot = snapshot; node.log = self.entries_after("},
+        ),
+        Mistake(
+            "shared-state",
+            broke("snapshot_never_changes"),
+            "A snapshot changed after it was taken.",
+            "Does it share a dict or a list with the running store? Copy the data and the sessions, with anything "
+            "mutable inside them, both when you take a snapshot and when you restore from one.",
+            {"dict(node.data), dict(node.sessions)": "node.data, dict(node.sessions)"},
         ),
         Mistake(
             "vote",

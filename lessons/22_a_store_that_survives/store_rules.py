@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, NamedTuple
 
+from snapshot_rules import entries_keep_their_index, snapshot_never_changes
 from store_pictures import stores
 
 from superlearner.core.checking.linearizability import linearizable
@@ -286,6 +287,10 @@ def still_raft(run: World) -> None:
         )
 
 
+#: What stage four requires after each step of every run.
+SNAPSHOT_RULES = (never_goes_back, entries_keep_their_index, snapshot_never_changes, still_raft)
+
+
 def catches_up(run: World) -> None:
     """Require that all running members reach the same commit index."""
     commits = {name: status_of(run, name).commit for name in run.states}
@@ -344,7 +349,7 @@ def network(store: type, *, stage: int = 4, interval: int = INTERVAL) -> Network
         faults.remove("duplicate_message")
     if stage == 4:
         build = partial(CompactingNetwork, interval=interval)
-        always += [never_goes_back, still_raft]
+        always += SNAPSHOT_RULES
         eventually.append(catches_up)
     return build(
         store,

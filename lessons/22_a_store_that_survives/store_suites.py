@@ -32,6 +32,8 @@ def suite(stage):
     calm_rules = [*SAFE, rules.answered_in_time]
     if stage >= 3:
         calm_rules.append(rules.reads_write_nothing)
+    if stage == 4:
+        calm_rules += rules.SNAPSHOT_RULES
     calm = {"faults": (), "always": calm_rules}
     scenarios = [
         DirectedRun(CALM, play.calm, calm, measures=True),

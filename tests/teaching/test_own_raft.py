@@ -97,9 +97,12 @@ def test_a_raft_that_indexes_its_log_carries_the_store(q, given, save, capsys):
     run.request("ann", "add", "sold", 3)
     run.sleep(0.5)
     assert [(node.data, node.log) for node in run.states.values()] == [({"sold": 3}, [])] * 3
-    shown = {call.name for frame in run.trace.frames for call in frame.calls}
-    assert "follow" in shown
-    assert not shown & {"call_raft", "commit_up_to"}
+    assert not [call.name for frame in run.trace.frames for call in frame.calls]
+
+    own = run_source(standalone(STORE, "store"), "<cell>", {"Raft": raft})["Store"]
+    run = q.network("store", own).run()
+    run.stabilize()
+    assert {source.name.partition(".")[0] for source in run.trace.sources.values()} == {"Store"}
 
     q.use("store")
     assert "runs on the given Raft, not on yours" in capsys.readouterr().out

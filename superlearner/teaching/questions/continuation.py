@@ -11,6 +11,7 @@ from superlearner.errors import Unsupported
 from superlearner.teaching.definition.check import Exercise, Verdict
 from superlearner.teaching.definition.exercise_script import worked_solution
 from superlearner.teaching.definition.lesson import Lesson, LessonNotFound, find_lesson
+from superlearner.teaching.definition.lesson_modules import NOT_IN_CODE_VIEW
 from superlearner.teaching.grading.failure_explanation import explained
 from superlearner.teaching.grading.kernel_history import interruptible
 from superlearner.teaching.grading.schedules import run_solution
@@ -134,7 +135,8 @@ class _SavedNotebook:
             return False
 
     def _solution(self, stage: Exercise) -> Any:
-        namespace = {"__name__": "__main__", "display": print}
+        # In this lesson it is given code, which must not push the exercise's lines out of the debugger.
+        namespace = {"__name__": "__main__", "display": print, NOT_IN_CODE_VIEW: True}
         loader = Loader(select(self._program, stage), namespace, _STATEMENT_SECONDS, interruptible=True)
         return loader.solution(stage, self._path.name, self._use)
 
