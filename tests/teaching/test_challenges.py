@@ -1,6 +1,8 @@
 """A challenge accepts any allowed attack on its flaw, and refuses all others with a reason."""
 
+import random
 import re
+import time
 from functools import cache
 from itertools import takewhile
 from pathlib import Path
@@ -14,11 +16,13 @@ from superlearner.teaching import Lesson, Progress, Questions
 from superlearner.teaching.authoring.assignment import without_solutions
 from superlearner.teaching.authoring.lint import problems
 from superlearner.teaching.authoring.selftest import cases, complaints
+from superlearner.teaching.content.shop import Hall
 from superlearner.teaching.definition.exercise_script import run_source, standalone
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.grading.kernel_history import NOTEBOOK, CheckInterrupted
 from superlearner.teaching.grading.verdicts import judge
 from superlearner.testing import VirtualCluster
+from superlearner.testing.exploration.progress import ProgressLine
 from tests.support.teaching.attacks import OTHER, REFUSED
 from tests.support.teaching.lesson_kit import cells_of
 
@@ -92,13 +96,70 @@ def test_a_naive_attack_or_shortcut_fails_with_a_reason_and_its_replay(number, b
 @pytest.mark.slow
 @pytest.mark.full
 @pytest.mark.parametrize("cluster", ["real"], indirect=True)
-def test_an_attack_that_needs_a_real_cluster_meets_the_repair_there(check):
-    def only_if_real(body):
-        return attack_on("02", f"if not cluster.real: return\n{dedent(body)}")
+@pytest.mark.parametrize(("fails_if", "outcome"), [("cluster.real", "passed"), ("not cluster.real", "wrong")])
+def test_the_simulation_decides_if_the_real_run_differs(check, fails_if, outcome):
+    shown = check("02", attack_on("02", f"if {fails_if}: return\n{dedent(OTHER['02'])}"))
+    assert shown.outcome == outcome
+    assert "On your real cluster this attack had another result" in shown.text
 
-    assert "on the repaired system (real)" in check("02", only_if_real(OTHER["02"])).text
-    [shortcut] = [body for _, body, reason in REFUSED if reason == "on the repaired system too"]
-    assert check("02", only_if_real(shortcut)).verdict.label == "not the flaw"
+
+@pytest.mark.slow
+def test_the_verdict_does_not_depend_on_what_else_the_cluster_runs(check, cluster):
+    homes = []
+
+    def attack(limited, box):
+        homes.append(box.info().node)
+        if homes[-1] == homes[0]:
+            attack_on("02")(limited, box)
+
+    alone = check("02", attack)
+    other = cluster.create_sandbox("other", Hall, node=homes[0])
+    crowded = check("02", attack)
+    cluster.destroy_sandbox(other)
+    assert len(set(homes)) > 1
+    assert crowded.outcome == alone.outcome
+
+
+@pytest.mark.slow
+def test_a_simulated_attack_has_virtual_time_and_repeatable_random_numbers(check):
+    runs = []
+
+    def attack(cluster, box):
+        if not cluster.real:
+            began = cluster.time()
+            time.sleep(4)
+            end = time.monotonic() + 1
+            while time.monotonic() < end:
+                pass
+            runs.append((round(cluster.time() - began), random.random()))
+
+    check("02", attack)
+    check("02", attack)
+    [(seconds, _)] = set(runs)
+    assert seconds == 5
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("line", ["q.start(Hall)", 'seen.wait("node_lost")', 'seen.fate("ann")'])
+def test_the_tools_of_an_experiment_are_refused_at_their_line(line, check, cluster):
+    q = Questions(lesson_of("02"), Progress(), cluster)
+    with q.experiment("linked") as seen:
+        pass
+    attack = attack_on("02", line)
+    attack.__globals__.update(q=q, seen=seen, Hall=Hall)
+    verdict = check("02", attack).verdict
+    assert (verdict.label, verdict.line) == ("not allowed", line)
+    assert line.partition("(")[0] in verdict.message
+    assert "This experiment has ended" in seen.wait("node_lost")
+
+
+@pytest.mark.slow
+def test_a_running_attack_shows_its_latest_move(check, monkeypatch):
+    lines = []
+    monkeypatch.setattr(ProgressLine, "update", lambda _, text: lines.append(text))
+    check("02", attack_on("02"))
+    for system in ("given", "repaired"):
+        assert any(system in line and "move 4 (kill)" in line for line in lines)
 
 
 def test_catching_a_refusal_does_not_hide_it(check):

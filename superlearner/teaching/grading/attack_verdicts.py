@@ -40,6 +40,8 @@ class Attack:
     audit: str = ""
     #: The record of the same function on the repaired system, if it has broken the flawed one.
     on_repaired: Observation | None = None
+    #: Whether this simulated run is shown because the one on the real cluster had another result.
+    differs_from_real: bool = False
 
 
 def counterexample(challenge: Challenge, seen: Observation) -> Evidence | None:
@@ -47,6 +49,20 @@ def counterexample(challenge: Challenge, seen: Observation) -> Evidence | None:
     if seen.crash or seen.aborted or seen.answers[ATTACK].foul:
         return None
     return read_evidence(challenge, seen)
+
+
+def same_result(challenge: Challenge, one: Observation, other: Observation) -> bool:
+    """Return whether two runs on the flawed system would get the same verdict and hint."""
+
+    def result(seen: Observation) -> object:
+        if failure_of_check(seen) or ATTACK not in seen.answers:
+            return None
+        if counterexample(challenge, seen) is not None:
+            return "broken"
+        verdict = judge_attack(challenge, seen)
+        return verdict.outcome, verdict.label, verdict.mistake
+
+    return result(one) == result(other)
 
 
 def failure_of_check(seen: Observation) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import inspect
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -12,13 +12,15 @@ from superlearner.errors import NoSandbox, SuperlearnerError
 from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.challenge_system import load_system
 from superlearner.teaching.definition.check import Observation, Raised
-from superlearner.teaching.grading.attack_moves import Referee
-from superlearner.teaching.grading.attack_verdicts import ATTACK, Attack, counterexample
+from superlearner.teaching.grading.attack_moves import NOTEBOOK_ONLY, Referee
+from superlearner.teaching.grading.attack_verdicts import ATTACK, Attack, counterexample, same_result
 from superlearner.teaching.grading.learner_traceback import blank_line, line_of_error
 from superlearner.teaching.grading.trial import CheckAborted, Trial, observe
 
 #: Seconds that the system has to start, and to recover from the attack.
 _PATIENCE = 30.0
+#: The id of a simulated system. It is the same in every notebook, so that it cannot affect a verdict.
+_SIMULATED_ID = "check-challenge"
 _OTHER_HANDLE = (
     "A call or a fault did not go through your function's arguments. Use only those: not a variable of the "
     "notebook, or a helper that reads one."
@@ -26,33 +28,45 @@ _OTHER_HANDLE = (
 
 
 def run_attack(challenge: Challenge, given: Any, cluster: Any, id: str) -> Observation:
-    """Return the record of an attack on the flawed system. Without a `cluster`, that run is simulated too."""
-    blank = blank_line(given)
-    seen = _observe(challenge, given, cluster, id, repaired=False)
+    """Return the record of an attack on the flawed system.
+
+    Timing and placement vary on the learner's `cluster`, so a new simulated one decides the verdict. The record is
+    of the run on `cluster` if that has the same result.
+    """
+    # This run comes first: only it notices, and heals, a fault that goes through the notebook's own handles.
+    own = None if cluster is None else _observe(challenge, given, cluster, id, repaired=False)
+    if own is not None and _uses_other_handle(own):
+        return own
+    seen = _simulate(challenge, given, repaired=False)
+    if own is not None and not _uses_other_handle(seen):
+        seen = (
+            own if same_result(challenge, own, seen) else _with_attack(seen, differs_from_real=cluster.real)
+        )
     if counterexample(challenge, seen) is None:
+        blank = blank_line(given)
         return Observation(blank=blank) if blank else seen
-    # A simulation saves waiting for every timeout and lease again. But if the attack does not work there, for example
-    # because it relies on threads, any system would survive it, so the repaired one must run on the real cluster.
-    needs_real = False
-    if cluster is not None and cluster.real:
-        simulated = _observe(challenge, given, None, id, repaired=False)
-        # A move through the notebook's own cluster shows only there, since it no longer finds the system.
-        if simulated.answers.get(ATTACK, Attack()).foul == _OTHER_HANDLE:
-            return _with_attack(seen, foul=_OTHER_HANDLE)
-        needs_real = counterexample(challenge, simulated) is None
-    on_repaired = _observe(challenge, given, cluster if needs_real else None, id, repaired=True)
-    return _with_attack(seen, on_repaired=on_repaired)
+    return _with_attack(seen, on_repaired=_simulate(challenge, given, repaired=True))
+
+
+def _uses_other_handle(seen: Observation) -> bool:
+    return bool(seen.answers.get(ATTACK, Attack()).foul == _OTHER_HANDLE)
+
+
+def _simulate(challenge: Challenge, given: Any, *, repaired: bool) -> Observation:
+    from superlearner.testing.virtual.cluster import VirtualCluster
+
+    with VirtualCluster() as cluster:
+        return _observe(challenge, given, cluster, _SIMULATED_ID, repaired=repaired)
 
 
 def _observe(challenge: Challenge, given: Any, cluster: Any, id: str, *, repaired: bool) -> Observation:
-    if cluster is None:
-        from superlearner.testing.virtual.cluster import VirtualCluster
+    from superlearner.teaching.grading.attack_time import showing_progress  # loads the simulator
 
-        with VirtualCluster() as simulated:
-            return _observe(challenge, given, simulated, id, repaired=repaired)
     system = load_system(challenge, repaired=repaired)
     referee = Referee(challenge, cluster)
-    seen = observe(partial(_script, challenge, system, referee), given, cluster, id)
+    title = f"the {'repaired' if repaired else 'given'} system ({'real' if cluster.real else 'simulated'})"
+    with showing_progress(title, referee):
+        seen = observe(partial(_script, challenge, system, referee), given, cluster, id)
     # Findings are about the given code, and would give its flaw away.
     seen = replace(seen, findings=())
     if len(seen.calls) > referee.moves.count("call") or len(seen.of("fault_injected")) > referee.faults:
@@ -67,13 +81,16 @@ def _with_attack(seen: Observation, **changes: Any) -> Observation:
 
 def _script(challenge: Challenge, system: Any, referee: Referee, trial: Trial) -> None:
     """Start the system, attack it, and let it recover. After an interrupt, `observe` heals the faults."""
+    from superlearner.teaching.grading.attack_time import simulated_time  # loads the simulator
+
     cluster = trial.cluster
     trial.until(lambda: all(node.status == "up" for node in cluster.nodes()), _PATIENCE)
     earlier = {fault.id for fault in cluster.chaos.faults()}
     started = system(partial(trial.start, start_timeout=_PATIENCE))
     sandboxes = started if isinstance(started, tuple | list) else [started]
 
-    attack = _attack(challenge, trial, referee.handles(sandboxes))
+    with referee.watching(), nullcontext() if cluster.real else simulated_time(cluster, referee):
+        attack = _attack(challenge, trial, referee.handles(sandboxes))
 
     for fault in cluster.chaos.faults():
         if fault.id not in earlier:
@@ -95,6 +112,8 @@ def _attack(challenge: Challenge, trial: Trial, handles: list[Any]) -> Attack:
     except CheckAborted as error:
         return Attack(error=str(error), line=line_of_error(error, trial.given))
     except Exception as error:
+        if isinstance(error, NameError) and error.name in NOTEBOOK_ONLY:  # marking does not define them
+            return Attack(foul=NOTEBOOK_ONLY[error.name], line=line_of_error(error, trial.given))
         return Attack(
             error=str(Raised.of(error)),
             line=line_of_error(error, trial.given),

@@ -9,7 +9,7 @@ from superlearner.core.checking.operations import Operation
 from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.challenge_system import repair_diff
 from superlearner.teaching.definition.check import Observation, Verdict
-from superlearner.teaching.grading.attack_verdicts import ATTACK, allowed_moves
+from superlearner.teaching.grading.attack_verdicts import ATTACK, Attack, allowed_moves
 from superlearner.teaching.grading.comparable import reply_text, short
 from superlearner.teaching.grading.recorder import local_names
 from superlearner.teaching.questions import results
@@ -18,6 +18,10 @@ from superlearner.teaching.ui.feedback import Shown, show_note
 
 #: The most calls that are listed of the run on the repaired system.
 _CALLS = 8
+_DIFFERS = (
+    "On your real cluster this attack had another result, so it depends on timing or on where the sandboxes run. "
+    "The verdict is from this simulated run, which is the same every time."
+)
 
 
 def present(
@@ -33,6 +37,7 @@ def present(
     if not verdict.evidence:  # a replay needs a step to open at, even if the attack has done nothing
         verdict = replace(verdict, evidence=tuple(seen.of("sandbox_started")))
     notes = [
+        _DIFFERS if seen.answers.get(ATTACK, Attack()).differs_from_real else None,
         None if has_passed else seen.other_nodes,
         allowed_moves(challenge) if seen.untouched else None,
         "The repair is below the replay." if has_passed else results.HINT,
@@ -54,9 +59,8 @@ def _on_repaired(seen: Observation) -> Shown:
     if audit := seen.answers[ATTACK].audit:
         lines.append(audit)
     which = f"last {_CALLS} calls" if len(seen.calls) > _CALLS else "calls"
-    where = "real" if seen.run and seen.run.real else "simulated"
     return show_note(
-        f"Your attack on the repaired system ({where})",
+        "Your attack on the repaired system (simulated)",
         f"This time the claim held. Your {which}:",
         items=lines,
     )

@@ -10,6 +10,7 @@ from superlearner.errors import SuperlearnerError
 from superlearner.teaching.definition.check import Exercise, Puzzle, Question
 from superlearner.teaching.definition.course import short_name
 from superlearner.teaching.definition.lesson import Lesson
+from superlearner.teaching.grading.attack_moves import refuse_in_attack
 from superlearner.teaching.grading.kernel_history import NOTEBOOK, own_name
 from superlearner.teaching.learner.progress import Entry, Progress
 from superlearner.teaching.ui.experiment import Experiment
@@ -53,6 +54,7 @@ class LessonContext:
 
     def connect(self) -> Any:
         """Return the lesson's cluster, connecting to the local one if none was given."""
+        refuse_in_attack("q")
         if self.cluster is None:
             import superlearner
 

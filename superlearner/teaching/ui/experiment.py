@@ -16,6 +16,7 @@ from superlearner.cluster.client import sandbox_output
 from superlearner.cluster.client.observer import Observer, observed_by
 from superlearner.errors import SuperlearnerError
 from superlearner.teaching.definition.check import Evidence, Observation, Prediction, read
+from superlearner.teaching.grading.attack_moves import refuse_in_attack
 from superlearner.teaching.grading.error_hints import RAISED_HINTS
 from superlearner.teaching.grading.kernel_history import interruptible
 from superlearner.teaching.grading.printed import printed_by_members
@@ -159,8 +160,7 @@ class Experiment(Observer):
     def fate(self, name: str, within: Duration = 10.0) -> str:
         """Describe what happened to a process since its sandbox started; wait `within` seconds for it to exit."""
         within = in_seconds(within, "within")
-        event = self._record.wait("process_exited", name, since=self._started, timeout=within)
-        return f"{name} is still running." if event is None else describe(event).text
+        return self._describe("process_exited", name, within) or f"{name} is still running."
 
     def wait(self, kind: str, name: str | None = None, within: Duration = 30.0) -> str:
         """Wait for an event since a sandbox was last started, and return it in words.
@@ -168,8 +168,17 @@ class Experiment(Observer):
         `name` is that of a node, a sandbox or a process.
         """
         within = in_seconds(within, "within")
-        event = self._record.wait(kind, name, since=self._started, timeout=within)
-        return f"No {kind} within {within:g} s." if event is None else describe(event).text
+        return self._describe(kind, name, within) or f"No {kind} within {within:g} s."
+
+    def _describe(self, kind: str, name: str | None, within: float) -> str:
+        """Wait for an event, and return it in words; nothing if it does not happen in time."""
+        refuse_in_attack("seen")
+        event = self._record.wait(kind, name, since=self._started, timeout=within if self._is_running else 0)
+        if event is not None:
+            return describe(event).text
+        if self._is_running:
+            return ""
+        return f"This experiment has ended, and sees no later {kind}. Wait inside its with block."
 
     def _evidence(self) -> Evidence:
         """Return what answers the question, with the deciding moment last; nothing if the record does not."""

@@ -28,7 +28,7 @@ OTHER = {
     """,
     "06": """
         office.call("office", "Ann", timeout=30)
-        cluster.chaos.kill_sandbox(hall.id)
+        cluster.chaos.kill_sandbox(id=hall)
         office.call("office", "Bob", timeout=30)
         cluster.chaos.kill_process(f"{office.id}/office")
         office.call("office", "Ann", timeout=30)
@@ -61,7 +61,7 @@ OTHER = {
             hall.call("Hall", customer, timeout=30, request_id=customer)
     """,
     "12": """
-        with cluster.chaos.pause_sandbox(payments.id):
+        with cluster.chaos.pause_sandbox(payments):
             try:
                 kiosk.call("kiosk", "order 7", timeout=2)
             except sl.CallTimeout:
@@ -94,6 +94,17 @@ REFUSED = [
     ),
     ("02", 'while True: box.call("ann", "again")', "at most 300 moves"),
     ("02", 'box.cal("ann", "hello")', "AttributeError"),
+    ("02", "q.start(GenServer)", "cannot use q.start"),
+    ("02", "box.kill(box.processes()[-1].pid)", "by its name"),
+    (
+        "02",
+        """
+        from concurrent.futures import ThreadPoolExecutor
+        with ThreadPoolExecutor() as pool:
+            pool.submit(box.kill, "ann")
+        """,
+        "in another thread",
+    ),
     ("03", "box.stop()", "may not use stop"),
     ("03", 'box.kill("till")', "may not kill 'till'"),
     ("03", 'box.call("till", "nonsense")', "ended early. ProcessDied"),
