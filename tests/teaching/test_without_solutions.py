@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import asyncio
 import gzip
+import hashlib
 import io
 import itertools
 import json
@@ -177,13 +178,108 @@ def test_a_marker_that_is_not_understood_is_refused(own, text):
     assert not Path("25_replicas.zip").exists()
 
 
-def test_a_predictions_answer_is_left_out_and_a_changed_experiment_is_still_noticed(own, tmp_path):
-    lesson = Lesson(create_lesson("Seats"))
-    copy = without_solutions(lesson, tmp_path / "copies")
-    assert '"fresh"' in lesson.text()
-    assert '"fresh"' not in copy.text() + (copy.folder / RECORDINGS).read_text("utf-8")
-    assert render(copy) == render(lesson)
-    assert usual_result(copy, copy.questions()["killed"]) == "fresh"
+WHY = "Its supervisor restarted it, and a restarted process starts from init."
+
+
+@pytest.fixture
+def seats(own):
+    return Lesson(create_lesson("Seats"))
+
+
+def edit(path: Path, old: str, new: str) -> None:
+    text = path.read_text("utf-8")
+    assert old in text
+    path.write_text(text.replace(old, new), "utf-8")
+
+
+def contents(lesson: Lesson) -> dict[str, bytes]:
+    return {name: path.read_bytes() for name, path in files_in(lesson.folder).items()}
+
+
+def test_an_assignment_is_the_same_whatever_a_predictions_answer_is(seats, tmp_path):
+    edit(seats.folder / "check.py", f'"{WHY}"', f'"{WHY}", repaired=("kept",)')
+    first = without_solutions(seats, tmp_path / "first")
+    assert render(first) == render(seats)
+
+    edit(seats.folder / "lesson.md", '"killed", "fresh"', '"killed", "kept"')
+    edit(seats.folder / "check.py", f'"{WHY}", repaired=("kept",)', '"It was stored.", repaired=("gone",)')
+    assert contents(without_solutions(seats, tmp_path / "second")) == contents(first)
+
+
+def predicted(lesson: Lesson, choice: str):
+    with VirtualCluster() as cluster:
+        q = Questions(lesson, Progress(), cluster)
+        q.predict("killed", choice)
+        with q.experiment("killed"):
+            box = q.start(run_source(standalone(lesson, "hall"), "<seats>")["Hall"])
+            box.call("Hall", "buy")
+            box.kill("Hall")
+            box.call("Hall", "buy")
+        return q.check("killed").verdict
+
+
+@pytest.mark.slow
+def test_an_assignment_judges_a_prediction_by_what_happens(seats, tmp_path):
+    copy = without_solutions(seats, tmp_path / "copies")
+    assert predicted(copy, "fresh").message == "As you predicted. Seat 1 again."
+    assert predicted(copy, "kept").outcome == "wrong"
+
+
+@pytest.mark.slow
+def test_an_assignment_with_digests_opens_and_loses_them_when_it_is_shared_again(seats, tmp_path):
+    earlier = without_solutions(seats, tmp_path / "earlier")
+    current = contents(earlier)
+    edit(earlier.folder / "check.py", 'why=""', f'why="{WHY}"')
+    recorded = {"walkthroughs": {}, "predictions": [hashlib.sha256(b"killed fresh").hexdigest()]}
+    (earlier.folder / RECORDINGS).write_text(json.dumps(recorded))
+    assert usual_result(earlier, earlier.questions()["killed"]) == "fresh"
+    assert predicted(earlier, "fresh").why == WHY
+    assert contents(without_solutions(earlier, tmp_path / "again")) == current
+
+
+HELPER = "def ask(text):\n    return Prediction('more', '?', {}, len, text)\n"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "source",
+    [
+        "MORE = Prediction('more', '?', {}, len, ('é, a sec' 'ret'))",
+        "# The secret.\nTEXTS = {1: 'A secret.'}\nMORE = Prediction('more', '?', {}, len, why=TEXTS[1])",
+        "def explained():\n    return 'A secret.'\nMORE = Prediction('more', '?', {}, len, why=explained())",
+        f"{HELPER}TEXT = 'A secret.'\nMORE = ask(TEXT)",
+    ],
+)
+def test_a_why_is_removed_with_what_only_it_uses(seats, source, tmp_path):
+    edit(seats.folder / "check.py", "QUESTIONS = (", f"{source}\nQUESTIONS = (MORE, ")
+    copy = without_solutions(seats, tmp_path / "copies")
+    assert b" sec" not in contents(copy)["check.py"]
+    assert copy.questions()["more"].why == ""
+
+
+@pytest.mark.slow
+def test_a_why_that_cannot_be_removed_is_refused(seats, tmp_path):
+    edit(seats.folder / "check.py", "QUESTIONS = (", f"{HELPER}QUESTIONS = (ask(str(42)), ")
+    with pytest.raises(InvalidLesson, match=r"check\.py:\d+: the why of the prediction more is computed"):
+        without_solutions(seats, tmp_path / "copies")
+
+
+@pytest.mark.slow
+def test_the_author_is_told_of_text_that_may_answer_a_prediction(seats):
+    assert "killed" not in run("pack", seats.name, "--without-solutions")
+
+    text = WHY.replace(", ", ",\n")
+    marked = "<!-- BEGIN SOLUTION -->\nSeat 1.\n<!-- END SOLUTION -->\n\n"
+    edit(seats.folder / "lesson.md", "## Your turn", f"{marked}## Your turn")
+    assert "killed" not in run("pack", seats.name, "--without-solutions")
+
+    line = seats.text().splitlines().index("## Your turn") + 1
+    edit(seats.folder / "lesson.md", "## Your turn", f"{text}\n\n## Your turn")
+    edit(seats.folder / "check.py", f'"{WHY}"', f'"{WHY}", hints=("Think of init.",)')
+    said = run("pack", seats.name, "--without-solutions")
+    assert f"the text after the experiment 'killed' (line {line})" in said
+    assert "lesson.md gives away the prediction 'killed'" in said
+    assert "the hints of the prediction 'killed'" in said
 
 
 @pytest.mark.parametrize(
@@ -402,7 +498,9 @@ def test_a_lesson_of_the_course_loses_its_solutions_and_nothing_else(lesson, tmp
     for id, question in lesson.questions().items():
         if isinstance(question, Prediction):
             assert copy.usual_choice(id) is None
-            assert usual_result(copy, question) == lesson.usual_choice(id)
+            assert usual_result(copy, question) is None
+            assert copy.questions()[id].why == ""
+            assert copy.questions()[id].choices == question.choices
         elif isinstance(question, Exercise):
             with pytest.raises(NoWorkedSolution):
                 worked_solution(copy, question)

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from superlearner.teaching.authoring.lint import place_in_checks
 from superlearner.teaching.authoring.mistake_examples import mistakes_with_examples, without_examples
+from superlearner.teaching.authoring.withheld_predictions import WITHHELD, predictions_of, without_answers
 from superlearner.teaching.authoring.withheld_walkthroughs import without_walkthroughs
 from superlearner.teaching.authoring.written_solutions import written_solutions
 from superlearner.teaching.definition.lesson import RECORDINGS, InvalidLesson, Lesson
@@ -18,7 +19,6 @@ from superlearner.teaching.definition.lesson_files import files_in, notebook_fil
 from superlearner.teaching.definition.lesson_text import Cell
 from superlearner.teaching.definition.notebook import PROOF
 from superlearner.teaching.definition.walkthroughs import walkthroughs_of
-from superlearner.teaching.definition.withheld_choices import choice_digests
 
 _IMAGES = (".gif", ".jpeg", ".jpg", ".png", ".svg", ".webp")
 #: A prediction with a choice, in code, a comment or the text.
@@ -26,25 +26,24 @@ _ANSWERED = re.compile(r"""\bq\.predict\((\s*[^\s,()=]+\s*,|[^()]*\bchoice\s*=)\
 
 
 def without_solutions(lesson: Lesson, parent: Path) -> Lesson:
-    """Copy a lesson into the folder `parent`, without marked solutions, proofs and mistakes' examples.
+    """Copy a lesson into the folder `parent`, without marked solutions, proofs, examples and predictions' answers.
 
+    An earlier version's assignment loses the answers that it still has.
     The walkthroughs that play a worked solution are recorded. Those that only a marked solution shows are removed.
 
     Raises
     ------
     InvalidLesson
         If a marker is not understood, a prediction is answered outside markers, a walkthrough fails, or a
-        walkthrough or an example cannot be removed.
+        walkthrough, an example or a prediction's ``why`` cannot be removed.
     """
-    if not lesson.has_solutions:
-        return _copy(lesson, parent)
     for cell in lesson.cells():
         lesson.cut(cell, solution=False)  # here, an error has the author's line number
     copy = _copy(lesson, parent)
     (copy.folder / "lesson.md").write_text(_text(copy), "utf-8")
     _refuse_answers(lesson, copy)
     withheld = _walkthroughs_in(lesson) - _walkthroughs_in(copy)
-    recorded = {"walkthroughs": _recordings(lesson, withheld), "predictions": choice_digests(lesson)}
+    recorded = {"walkthroughs": _recordings(lesson, withheld)}
     (copy.folder / RECORDINGS).write_text(json.dumps(recorded), "utf-8")
     _reduce_modules(lesson, copy, withheld)
     return copy
@@ -106,6 +105,8 @@ def _refuse_answers(lesson: Lesson, copy: Lesson) -> None:
 def _recordings(lesson: Lesson, withheld: set[str]) -> dict[str, dict[str, str]]:
     from superlearner.teaching.questions.walkthroughs import show_walkthrough  # loads the debugger
 
+    if not lesson.has_solutions:
+        return dict(json.loads((lesson.folder / RECORDINGS).read_bytes())["walkthroughs"])
     with lesson.importing():
         shown = {
             id: show_walkthrough(lesson, id)
@@ -126,7 +127,7 @@ def _names_in_cells(lesson: Lesson) -> set[str]:
 
 
 def _reduce_modules(lesson: Lesson, copy: Lesson, withheld: set[str]) -> None:
-    """Remove the mistakes' examples and the `withheld` walkthroughs from the modules of `copy`."""
+    """Remove the mistakes' examples, the predictions' answers and the `withheld` walkthroughs from `copy`."""
     modules = {}
     for name, path in files_in(copy.folder).items():
         if path.suffix == ".py":
@@ -141,6 +142,7 @@ def _reduce_modules(lesson: Lesson, copy: Lesson, withheld: set[str]) -> None:
             "searched for examples. Fix it, or move it out of the lesson's folder."
         ) from None
     reduced = without_walkthroughs(reduced, withheld, keep=_names_in_cells(copy))
+    reduced = without_answers(reduced, predictions_of(lesson), keep=_names_in_cells(copy))
     for name, source in reduced.items():
         if source != modules[name]:
             (copy.folder / name).write_text(source, "utf-8")
@@ -149,6 +151,14 @@ def _reduce_modules(lesson: Lesson, copy: Lesson, withheld: set[str]) -> None:
             f"{place_in_checks(lesson, mistake.id)}: the example of {mistake.id} is computed, so it cannot be "
             "removed. Write it out as a string or a dict."
         )
+    for prediction in predictions_of(copy):
+        for option in WITHHELD:
+            if getattr(prediction, option):
+                raise InvalidLesson(
+                    f"{place_in_checks(lesson, prediction.id)}: the {option} of the prediction {prediction.id} is "
+                    f"computed, so it cannot be withheld, and nothing was written. "
+                    f"Write it out as Prediction(..., {option}=...)."
+                )
     for id in sorted(withheld & walkthroughs_of(copy).keys()):
         raise walkthroughs_of(lesson)[id].invalid(
             lesson,

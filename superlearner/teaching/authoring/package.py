@@ -18,6 +18,7 @@ from superlearner.errors import SuperlearnerError
 from superlearner.teaching.authoring.assignment import without_solutions
 from superlearner.teaching.authoring.build import unbuildable
 from superlearner.teaching.authoring.spoilers import give_aways
+from superlearner.teaching.authoring.withheld_predictions import remaining_answers
 from superlearner.teaching.definition.course import added_folder, course_folder
 from superlearner.teaching.definition.lesson import Lesson, all_lessons, find_lessons
 from superlearner.teaching.definition.lesson_files import clashes, files_in, is_ignored, notebook_files
@@ -89,7 +90,8 @@ def _assignment(lesson: Lesson, files: Mapping[str, bytes]) -> tuple[dict[str, b
     with tempfile.TemporaryDirectory(prefix="superlearner-pack-") as work:
         original = _write(files, Path(work) / "original")
         copy = without_solutions(original, Path(work) / "lessons")
-        return _read_folder(copy), list(give_aways([copy], [*all_lessons(), lesson]))
+        warnings = [*give_aways([copy], [*all_lessons(), lesson]), *remaining_answers(original, copy)]
+        return _read_folder(copy), warnings
 
 
 def _write(files: Mapping[str, bytes], folder: Path) -> Lesson:

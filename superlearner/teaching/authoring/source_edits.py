@@ -3,9 +3,45 @@
 from __future__ import annotations
 
 import ast
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import fields
+from typing import Any
 
 from superlearner._util.garbage import parse
+
+_FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.Lambda)
+
+
+def constants_of(tree: ast.Module) -> dict[str, Any]:
+    """Return the values of a module's names that are built only from constants."""
+    constants: dict[str, Any] = {}
+    for statement in tree.body:
+        match statement:
+            case ast.Assign([ast.Name(name)], value) | ast.AnnAssign(ast.Name(name), _, ast.expr() as value):
+                if (constant := constant_value(value, constants)) is not None:
+                    constants[name] = constant
+    return constants
+
+
+def constant_value(node: ast.expr, constants: Mapping[str, Any]) -> Any:
+    """Return the value of an expression that needs only `constants`; None if it needs more."""
+    try:
+        code = compile(ast.Expression(node), "<constant>", "eval")
+        return eval(code, {**constants, "__builtins__": {}})  # noqa: S307 - a lesson's own source
+    except Exception:
+        return None
+
+
+def arguments_of(node: ast.AST, cls: Any, option: str) -> Iterator[ast.expr]:
+    """Yield one option of each call of a dataclass outside functions, where it may be only a parameter."""
+    match node:
+        case ast.Call(ast.Name(name) | ast.Attribute(attr=name), arguments, keywords) if name == cls.__name__:
+            position = [field.name for field in fields(cls)].index(option)
+            yield from arguments[position : position + 1]
+            yield from (keyword.value for keyword in keywords if keyword.arg == option)
+        case _ if not isinstance(node, _FUNCTIONS):
+            for child in ast.iter_child_nodes(node):
+                yield from arguments_of(child, cls, option)
 
 
 def without_unused(

@@ -312,7 +312,7 @@ class Prediction:
     ``happened`` reads the record and returns ``(choice, evidence)``, None when it has not happened yet, or a sentence
     that says why the record does not show it for certain. The newest evidence is the moment from which the result
     could be known. The replay rests on the last piece of evidence, and keeps the others in view.
-    ``why`` is shown after the result.
+    ``why`` is shown after the result. A lesson without solutions has neither ``why`` nor ``repaired``.
     """
 
     id: str

@@ -50,8 +50,7 @@ from superlearner.teaching.definition.lesson_text import Cell, UnreadableOptions
 
 #: Names the folder that holds the lessons, where it is neither above the working directory nor in the package.
 LESSONS_VARIABLE = "SUPERLEARNER_LESSONS"
-#: The file that only a lesson without solutions has. It holds the walkthroughs that needed them, and the
-#: digests of `withheld_choices`.
+#: The file that only a lesson without solutions has. It holds the walkthroughs that needed them.
 RECORDINGS = "without_solutions.json"
 #: A line with a marker, in any comment style. One in quotes is a string or a mention.
 MARKER = re.compile(r"""(?:[^\w"'`]|_)*(BEGIN|END)\s+(SOLUTION|STARTER)(?:[^\w"'`]|_)*$""", re.IGNORECASE)

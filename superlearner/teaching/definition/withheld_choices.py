@@ -1,6 +1,7 @@
-"""A lesson without solutions has a digest in place of each prediction's answer, to notice a changed experiment.
+"""The usual result of a prediction's experiment, by which a notebook notices that the experiment was changed.
 
-A digest cannot be read by accident. It is no secret, since there are only a few choices to try.
+An assignment does not have it: whatever lets the notebook recognise the answer lets a student try each choice. Some
+earlier assignments have a digest of it, which is still read.
 """
 
 from __future__ import annotations
@@ -12,13 +13,8 @@ from superlearner.teaching.definition.check import Prediction
 from superlearner.teaching.definition.lesson import RECORDINGS, Lesson
 
 
-def choice_digests(lesson: Lesson) -> list[str]:
-    """Return the digests of the choices that a solved lesson makes."""
-    return [_digest(id, choice) for id in lesson.questions() if (choice := lesson.usual_choice(id))]
-
-
 def usual_result(lesson: Lesson, prediction: Prediction) -> str | None:
-    """Return the choice in which the unchanged experiment results; None if the lesson's author has stated none."""
+    """Return the choice in which the unchanged experiment results; None if it is not stated, or withheld."""
     stated = lesson.usual_choice(prediction.id)  # packages of version 0.6 and earlier still have it
     if stated or lesson.has_solutions:
         return stated

@@ -249,7 +249,7 @@ def compare(
         why = _REPAIRED
     else:
         why = _CHANGED
-    result = f"{as_sentence(prediction.choices[choice])} {why}"
+    result = f"{as_sentence(prediction.choices[choice])} {why}".rstrip()
     if predicted is None or predicted is ...:
         text = (
             f"What happened: {result} It is not judged without a prediction: "

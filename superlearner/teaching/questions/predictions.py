@@ -139,7 +139,7 @@ def show_comparison(context: LessonContext, prediction: Prediction, seen: Observ
     _mark(context, prediction, {"passed": "true", "wrong": "false"}.get(verdict.outcome))
     results.keep_run(context, seen, verdict)
     notes = [
-        seen.other_nodes if verdict.changed or not verdict.evidence else None,
+        seen.other_nodes if verdict.changed or not verdict.evidence or not verdict.why else None,
         _record(context, prediction, seen, verdict),
     ]
     if certain and verdict.outcome == "wrong":

@@ -21,6 +21,7 @@ from superlearner._util.install_command import install_command
 from superlearner.teaching.authoring.assignment import without_solutions, without_written_solutions
 from superlearner.teaching.authoring.figures import outdated_figures
 from superlearner.teaching.authoring.spoilers import give_aways
+from superlearner.teaching.authoring.withheld_predictions import remaining_answers
 from superlearner.teaching.definition.course import REAL_ONLY, course_folder, needs_real_cluster
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.definition.lesson_files import clashes, notebook_files
@@ -113,6 +114,8 @@ def build_site(
             shared = [without_solutions(lesson, Path(work) / "lessons") for lesson in lessons]
             needed = {name: path for lesson in shared for name, path in notebook_files(lesson).items()}
             warnings += give_aways(shared, lessons)
+            for lesson, copy in zip(lessons, shared, strict=True):
+                warnings += remaining_answers(lesson, copy)
             # The readable pages are recorded with the worked solutions, but must have the assignment's text.
             lessons = [without_written_solutions(lesson, Path(work) / "readable") for lesson in lessons]
             notebooks = {f"{lesson.name}.ipynb": published_notebook(lesson) for lesson in lessons}

@@ -9,6 +9,7 @@ from html import escape
 from urllib.parse import quote, unquote, urlencode
 
 from superlearner.teaching.authoring.spoilers import reveals, solution_lines
+from superlearner.teaching.authoring.withheld_predictions import predictions_of
 from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import ChartQuestion, Exercise, Prediction, Puzzle, Recall
 from superlearner.teaching.definition.course import REAL_ONLY
@@ -40,7 +41,7 @@ class Page:
         self, lesson: Lesson, recorded: Recorded, course: list[Lesson], *, solutions: bool = True
     ) -> None:
         self._lesson = lesson
-        self._solutions = solutions
+        self._solutions = solutions and lesson.has_solutions
         self._recorded = recorded
         self._course = course
         self._parts = parts_of(lesson)
@@ -48,6 +49,8 @@ class Page:
         self._questions = lesson.questions()
         self._walkthroughs = walkthroughs_of(lesson)
         self._secrets = solution_lines(lesson)
+        if not self._solutions:  # any cell may show a prediction's verdict again
+            self._secrets |= {one.why for one in predictions_of(lesson) if one.why}
         self._notebook = escape(f"../{notebook_url(lesson)}")
 
     def markdown(self) -> str:
