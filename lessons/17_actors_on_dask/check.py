@@ -95,6 +95,14 @@ JOB = Exercise(
     },
     mistakes=(
         Mistake(
+            "future",
+            lambda seen: [seen.answers["future"]] if "future" in seen.answers else None,
+            "Your task tests a future, and not the actor's reply: .result() is missing.",
+            "Calling an actor's method returns a future. Whatever the reply is, the future counts as true, and "
+            "equals no other value. `.result()` waits for the reply, and returns it.",
+            {ADD: f"    if not takings.totals():\n    {ADD}"},
+        ),
+        Mistake(
             "volatile",
             wrong("kill"),
             "The totals are wrong after the actor was killed and restored.",
@@ -144,7 +152,8 @@ JOB = Exercise(
             "collision",
             wrong(),
             "The totals are wrong although no worker or actor failed.",
-            "Does a new batch reach the code that counts, and is each of its sales added to the total? If so, can "
+            "Does a new batch reach the code that counts, and is each of its sales added to the total? A call "
+            "returns a future, so does your task take its `.result()` before it uses the reply? If so, can "
             "two different batches or sales look like duplicates? Batch numbers are per kiosk and arrive in any "
             "order, and sales can be equal. Without a separator, 1 and 10 make the same string as 11 and 0.",
             {KEY: "key = batch.number"},

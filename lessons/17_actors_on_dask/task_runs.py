@@ -64,6 +64,7 @@ class Connection:
         self._actor = actor
         self._send = send
         self._unsent = []
+        self._futures = []
         self._lock = threading.RLock()
         self._bytes = 0
 
@@ -77,12 +78,13 @@ class Connection:
         shown = [*map(message_text, args), *(f"{key}={message_text(value)}" for key, value in kwargs.items())]
         sent = cloudpickle.dumps((args, kwargs))  # as they are now
         args, kwargs = cloudpickle.loads(sent)
-        future = Pending(
+        future = ActorFuture(
             self, f"{name}({', '.join(shown)})", partial(getattr(self._actor, name), *args, **kwargs)
         )
         with self._lock:
             self._bytes += len(sent)
             self._unsent.append(future)
+            self._futures.append(future)
         return future
 
     def _flush(self, until=lambda: False):
@@ -98,7 +100,7 @@ class Connection:
                         future.set_exception(error)
 
 
-class Pending(LazyFuture):
+class ActorFuture(LazyFuture):
     """The future of a call, which is sent once the task waits for it in any way, or for a later one."""
 
     def __init__(self, connection, text, method):
@@ -136,6 +138,8 @@ class Job:
         self.runs = 0
         self.calls = 0
         self.bytes = 0
+        #: The learner's first line that took a future for its result.
+        self.mistaken = ""
 
     def note(self, mark, text):
         self.rows.append((self.trial.now(), mark, text))
@@ -186,7 +190,7 @@ class Job:
                 return value
             finally:
                 self.trial.show_call(worker, ACTOR, text, reply, began)
-                self.note("→", f"{name} calls {text} and gets {reply}")
+                self.note("→", f"{name} calls {text}, and the actor replies {reply}")
 
         sales = ", ".join(f"{show} {price}" for show, price in batch.sales)
         self.note("·", f"{name} begins: the task of kiosk {batch.kiosk}, number {batch.number} ({sales})")
@@ -197,6 +201,7 @@ class Job:
         task = cloudpickle.loads(cloudpickle.dumps(self.task))  # as on a new worker, with its own globals
         with suppress(WorkerDied):
             self.trial.run(call_task, task, batch, connection, timeout=PATIENCE, returns=False)
+            self.note_unread(name, connection._futures)
             if step.abrupt and connection._unsent:
                 unsent = ", ".join(future._text for future in connection._unsent)
                 self.note("✕", f"{name} returns, and its worker dies before it has sent {unsent}")
@@ -207,6 +212,13 @@ class Job:
             return True
         self.note("✕", f"{name} dies with its worker, before its next call")
         return False
+
+    def note_unread(self, name, futures):
+        """Note the futures that a finished run has tested in place of their results."""
+        for future in futures:
+            if line := future.mistaken_in(self.task):
+                self.mistaken = self.mistaken or line
+                self.note("✕", f"{name} tests the future of {future._text}, and never asks for its .result()")
 
     def totals(self):
         totals = self.actor.totals().result(PATIENCE)
@@ -225,6 +237,9 @@ class Job:
         # A show without sales may be listed or not.
         if {show: total for show, total in totals.items() if total} != expected:
             self.trial.answers |= {"totals": dict(totals), "expected": expected, "call": call}
+            if self.mistaken:
+                self.trial.line = self.mistaken
+                self.trial.answers["future"] = call
 
     def on_dask(self, batches):
         """Report double counting. Other mistakes show here only by chance, so the simulated runs judge them."""

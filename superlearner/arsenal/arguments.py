@@ -119,6 +119,9 @@ def from_body(operation: Operation, body: bytes) -> dict[str, Any]:
     for name in found:
         if name in operation.in_path:
             raise InvalidParameters(operation.name, ((name, "it is already given in the path"),))
+    if operation.dangerous and "confirm" in found:
+        problem = "it belongs in the query, not in the body: add ?confirm=true to the path"
+        raise InvalidParameters(operation.name, (("confirm", problem),))
     return found
 
 

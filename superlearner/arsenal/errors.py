@@ -51,8 +51,8 @@ class NotConfirmed(SuperlearnerError):
 
     code = "not_confirmed"
     template = "{operation} cannot be undone and was not confirmed; nothing was done."
-    advice = "Add confirm=true to the request, confirm=True in Python, or --confirm to the command."
-    plain_advice = "Add confirm=true to the request, or --confirm to the command."
+    advice = "Add confirm=true to the request's query, confirm=True in Python, or --confirm to the command."
+    plain_advice = "Add confirm=true to the request's query, or --confirm to the command."
 
     #: Its name.
     operation: str = "it"

@@ -112,6 +112,15 @@ def test_confirm_false_does_not_confirm(path):
     cluster.destroy_sandbox.assert_not_called()
 
 
+def test_confirm_in_the_body_is_told_where_it_belongs(path):
+    cluster = mock.AsyncMock()
+    with serving(path, cluster) as running:
+        url = f"{running.url}/api/v1/distributed/nodes/beta/drains"
+        answer = fetch(url, token=TOKEN.secret, method="POST", body={"confirm": True})
+    assert "?confirm=true" in str(answer.body)
+    cluster.drain.assert_not_called()
+
+
 def test_action_is_not_repeated_after_a_lost_connection(path):
     cluster = mock.AsyncMock()
     cluster.restart_sandbox.side_effect = ClusterClosed("It has stopped.")

@@ -39,7 +39,7 @@ def unwrapped(text: str) -> str:
     return " ".join(text.split())
 
 
-@pytest.mark.parametrize("name", ["13", "14", "15", "16", *PART_THREE])  # 17 and 18 give no steps
+@pytest.mark.parametrize("name", ["13", "14", "15", "16", "17", "18", *PART_THREE])
 def test_the_steps_of_every_exercise_are_folded(name):
     *before_exercises, _ = text_of(name).split(":tags: [exercise-")
     assert before_exercises
