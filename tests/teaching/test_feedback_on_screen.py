@@ -92,6 +92,52 @@ def test_the_explanation_is_in_the_window(tmp_path):
         own.locator(".jp-OutputArea", has_text="KeyError: 'mine'").wait_for()
 
 
+MISTAKES = """
+import superlearner as sl
+from superlearner.otp import GenServer
+from superlearner.teaching.content.goodput_chart import simulate
+from superlearner.teaching.content.retry_storm import Scenario
+from superlearner.teaching.content.supervisor_rig import Exits, Start, Worker
+from superlearner.teaching.content.supervisor_timeline import timeline
+
+async def supervise(parent, children):
+    return children.misspelt
+
+class Retrier:
+    def __init__(self, bank):
+        self.bank = bank
+
+    async def pay(self, order):
+        return order.misspelt
+
+class Detector(GenServer):
+    def init(self, me, peers):
+        return peers.misspelt"""
+#: Cells that try those out, each with its picture.
+TRY_IT = {
+    "timeline([Start([Worker(name) for name in 'abc']), Exits('a')], supervise)": ".sl-picture img",
+    "simulate(Scenario(), client=Retrier)": ".sl-plot[data-ready]",
+    "sl.lesson('15').network('detector', Detector).run()": ".sl-debugger",
+}
+
+
+@pytest.mark.full
+def test_a_try_it_cell_has_its_error_and_its_picture_in_the_window(tmp_path):
+    spaced = [cell for source in TRY_IT for cell in (source, "pass", "\n" * 40)]
+    lab.write_notebook(tmp_path / "lesson.ipynb", MISTAKES, *spaced)
+    with lab.jupyterlab(tmp_path) as url, lab.browser_page(1366, 650) as page:
+        page.set_default_timeout(scaled(60_000))
+        lab.open_notebook(page, url, "lesson.ipynb")
+        page.locator(".jp-CodeCell").first.press("Shift+Enter")
+        for number, picture in enumerate(TRY_IT.values()):
+            cell = page.locator(".jp-CodeCell").nth(1 + 3 * number)
+            cell.press("Shift+Enter")
+            cell.locator(".jp-InputPrompt", has_text=f"[{number + 2}]:").wait_for()
+            wait_until_in_view(cell.locator(picture))
+            for text in ("has no attribute 'misspelt'", ".misspelt"):
+                wait_until_in_view(cell.get_by_text(text).locator("visible=true").first)
+
+
 @pytest.mark.full
 def test_feedback_is_readable_in_the_dark_theme_of_vs_code(tmp_path):
     cell = tmp_path / "cell.py"

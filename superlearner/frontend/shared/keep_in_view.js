@@ -9,7 +9,7 @@ const INTERVAL = 50;
 const GRACE = 1500;
 /** Milliseconds after a cell has finished in which its views may still be loading. */
 const LOADING = 15_000;
-const VIEWS = ".sl-viewer, .sl-panel, .sl-board, .sl-chart, .sl-choices, .sl-verdict";
+const VIEWS = ".sl-viewer, .sl-panel, .sl-board, .sl-chart, .sl-picture, .sl-choices, .sl-verdict";
 const JUST_RUN = ".jp-mod-active, :has(+ .jp-mod-active)";
 /** Marks a cell whose reader has moved on since running it. It is in the DOM because several bundles read it. */
 const RELEASED = "data-sl-released";

@@ -9,6 +9,7 @@ from IPython.display import display
 
 from superlearner.cluster.client import sandbox_output
 from superlearner.cluster.client.observer import current_observer
+from superlearner.teaching.content.learner_errors import first_error
 from superlearner.teaching.content.retry_storm import Scenario, shop
 from superlearner.teaching.grading.learner_traceback import blank_line
 from superlearner.teaching.grading.printed import shortened
@@ -18,8 +19,11 @@ from superlearner.views.panels import Band, Chart, Plot, Series
 _COLOURS = {"attempts": 1, "throughput": 7, "goodput": 2}
 
 
-def watch(sandbox: Any) -> None:
-    """Start the scenario of a sandbox that runs `shop`, and chart it until it is over."""
+def watch(sandbox: Any, *solutions: Any) -> None:
+    """Start the scenario of a sandbox that runs `shop`, and chart it until it is over.
+
+    If one of the learner's `solutions` raises, its line is shown.
+    """
     if observer := current_observer.get():
         observer.charting()
     scenario = sandbox.call("shop", "start")
@@ -32,7 +36,7 @@ def watch(sandbox: Any) -> None:
         rates, reason = sandbox.call("shop", "progress", timeout=60)
         chart.show([_plot(scenario, rates, real=real)])
     if reason != "normal":
-        print(f"The run crashed: {reason}")  # noqa: T201 - a plain line under the learner's cell
+        print(first_error(sandbox.events(), *solutions) or f"The run crashed: {reason}")  # noqa: T201
     if output is None:
         chart.close()
     else:
@@ -50,7 +54,7 @@ def simulate(scenario: Scenario, **classes: Any) -> None:
             return
     with sandbox_output.hidden("all"), VirtualCluster(1) as cluster:
         sandbox = cluster.create_sandbox("shop", shop(scenario, **classes))
-        watch(sandbox)
+        watch(sandbox, *classes.values())
         printed = sandbox.logs()
     if printed:
         print(shortened(printed.rstrip()))  # noqa: T201 - the learner's own output

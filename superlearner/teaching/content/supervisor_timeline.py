@@ -13,6 +13,7 @@ from typing import Any
 from superlearner.cluster.client import sandbox_output
 from superlearner.errors import InvalidSpec
 from superlearner.otp import child
+from superlearner.teaching.content.learner_errors import first_error
 from superlearner.teaching.content.supervisor_rig import SUPERVISOR, Exits, Life, Log, Rig, Start
 from superlearner.teaching.grading.learner_traceback import blank_line
 from superlearner.teaching.grading.printed import shortened
@@ -58,10 +59,11 @@ def timeline(steps: Sequence[Start | Exits], supervise: Callable[..., Any] | Non
         sandbox = cluster.create_sandbox("shop", child(Rig, supervise, name="Rig"))
         log = sandbox.call("Rig", (steps, None), timeout=2 * _MAX_SECONDS)
         printed = sandbox.logs()
+        error = first_error(sandbox.events(), supervise)
     if printed:
         print(shortened(printed.rstrip()))  # noqa: T201 - the learner's own output
     who = "The library's supervisor" if supervise is None else f"The supervisor {supervise.__name__}"
-    return Timeline(f"{who}, on a simulated cluster", steps, log)
+    return Timeline(f"{who}, on a simulated cluster", steps, log, error)
 
 
 def _validate(steps: tuple[Start | Exits, ...]) -> None:
@@ -87,6 +89,8 @@ class Timeline:
     title: str
     steps: tuple[Any, ...]
     log: Log
+    #: The exception of the learner's function, with its line.
+    error: str = ""
 
     @property
     def _times(self) -> list[float]:
@@ -123,14 +127,16 @@ class Timeline:
         return picture.canvas.svg(self.title, "\n".join(self.lines()))
 
     def __repr__(self) -> str:
-        return "\n  ".join([self.title, *self.lines()])
+        return "\n  ".join([self.title, *self.lines(), *self.error.splitlines()])
 
     def _repr_html_(self) -> str:
         source = f"data:image/svg+xml;base64,{b64encode(self.svg().encode()).decode()}"
         description = escape(f"{self.title}: a timeline of the starts and exits listed below.")
         items = "".join(f"<li>{escape(line)}</li>" for line in self.lines())
+        style = f"white-space:pre-wrap;border-left:4px solid {RED};padding:.3em .6em;margin:0 0 .5em"
+        error = self.error and f"<pre style='{style}'>{escape(self.error)}</pre>"
         return (
-            "<div style='text-align:left'>"
+            f"<div class='sl-picture' style='text-align:left'>{error}"
             f'<img src="{source}" alt="{description}" style="max-width:100%">'
             f"<ul>{items}</ul></div>"
         )

@@ -145,7 +145,10 @@ def first_line(statement: ast.stmt) -> int:
 
 
 def functions(value: Any) -> list[FunctionType]:
-    """Return a function (also an operation's) or the methods of a class, with their helpers of the same module."""
+    """Return a function (also an operation's) or the methods of a class, with their helpers of the same module.
+
+    `value` may also be a tuple of those.
+    """
     found: dict[int, Any] = {}
 
     def visit(one: Any) -> None:
@@ -162,7 +165,8 @@ def functions(value: Any) -> list[FunctionType]:
                     visit(helper)
 
     # `Operation` is not imported, because a browser lacks its dependencies.
-    visit(value.execute if type(value).__module__ == "superlearner.arsenal.operation" else value)
+    for one in value if isinstance(value, tuple) else (value,):
+        visit(one.execute if type(one).__module__ == "superlearner.arsenal.operation" else one)
     return [one for one in found.values() if isinstance(one, FunctionType)]
 
 
