@@ -70,6 +70,11 @@ def test_a_failed_stage_is_replaced_only_where_the_notebook_does_so(used, failed
     assert one.outcome == outcome
 
 
+def test_a_notebook_that_never_borrows_a_stage_is_graded_as_it_ran(grade):
+    cells = ["def first(): return 0", "def third(): return first() + 1", "q.check('third', third)"]
+    assert grade("third", *cells, failed=["first"]).outcome == "passed"
+
+
 @pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("arguments", "failed", "passes"),

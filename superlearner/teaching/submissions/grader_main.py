@@ -112,6 +112,8 @@ def _with_stand_ins(
     lesson = context.lesson
     for id, earlier in exercises(lesson).items():
         is_replaced = lesson.has_solutions and f'{earlier.defines} = q.use("{id}"' in lesson.text()
+        if selection.check is not None:  # an earlier release's notebook may lack that cell
+            is_replaced &= any(earlier.defines in one.binds and "q" in one.reads for one in selection.program)
         if is_replaced and id in failed and earlier.defines in selection.needed:
             print(f"Your {earlier.defines} has not passed, so the worked solution stands in for it.")  # noqa: T201
             namespace[earlier.defines] = use(context, id)
