@@ -10,7 +10,7 @@
  */
 
 /** @type {(step: Step) => number[]} */
-const lanesOf = ({ marks }) => marks.flatMap(({ lane, to, toward }) => [lane, to, toward ?? lane]);
+export const lanesOf = ({ marks }) => marks.flatMap(({ lane, to, toward }) => [lane, to, toward ?? lane]);
 
 /** @type {(query: Query) => boolean} */
 export const isSearch = ({ text, lane }) => Boolean(text) || lane >= 0;
@@ -45,6 +45,30 @@ export function outline(steps, open, query) {
  */
 export function withoutIdleLanes(lanes, steps) {
   const used = [...new Set(steps.flatMap(lanesOf))].sort((a, b) => a - b);
+  return withLanes(used, lanes, steps);
+}
+
+/**
+ * Order the lanes so that those of a step, and of the steps around it, come first.
+ * @param {string[]} lanes
+ * @param {Step[]} steps
+ * @param {number} index
+ * @param {number} room How many lanes are in view at a time.
+ */
+export function gatheredLanes(lanes, steps, index, room) {
+  const byDistance = [...steps.keys()].sort((a, b) => Math.abs(a - index) - Math.abs(b - index));
+  const nearest = [...new Set(byDistance.flatMap((other) => lanesOf(steps[other])))];
+  const first = nearest.slice(0, room).sort((a, b) => a - b);
+  return [...new Set([...first, ...nearest, ...lanes.keys()])];
+}
+
+/**
+ * Keep these lanes, in this order.
+ * @param {number[]} used
+ * @param {string[]} lanes
+ * @param {Step[]} steps
+ */
+export function withLanes(used, lanes, steps) {
   const rows = new Map(used.map((lane, row) => [lane, row]));
   /** @type {(mark: import("./sequence.js").Mark) => import("./sequence.js").Mark} */
   const moved = (mark) => ({

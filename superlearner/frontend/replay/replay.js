@@ -32,9 +32,9 @@ const HOLD_FAILURE = 900;
 const BACKLOG = 8;
 /** Pixels beyond which a node folds its sandboxes. */
 const STAGE_HEIGHT = 364;
-/** With more lanes, the diagram scrolls within the window's height, less these pixels. */
+/** With more lanes, the stage and the diagram scroll within the window's height, less these pixels. */
 const FEW_LANES = 7;
-const TOOLBARS = 110;
+const TOOLBARS = 135;
 
 /**
  * The last step in which a sandbox or a caller takes part. Later ones only tidy up, as when a killed node rejoins.
@@ -51,6 +51,17 @@ function outcomeOf({ steps, lanes }) {
  */
 export function restingStep(view) {
   return view.opened || (view.follow ? outcomeOf(view) : 0);
+}
+
+/**
+ * Unlike `scrollIntoView`, this never scrolls the page.
+ * @param {Element} pane
+ * @param {Element} element
+ */
+function scrollWithin(pane, element) {
+  const outer = pane.getBoundingClientRect();
+  const inner = element.getBoundingClientRect();
+  pane.scrollTop += Math.min(inner.top - outer.top, Math.max(0, inner.bottom - outer.bottom));
 }
 
 export class Replay {
@@ -71,6 +82,8 @@ export class Replay {
     this.entries = [];
     /** @type {import("./outline.js").Entry | undefined} The last selection, which outlasts a search without matches. */
     this.selected = undefined;
+    /** @type {import("./outline.js").Entry | undefined} The selection to which the stage has last scrolled. */
+    this.revealed = undefined;
     /** @type {State[]} The stage after each unfolded step. */
     this.states = [];
     this.width = 0;
@@ -114,11 +127,11 @@ export class Replay {
       html("div", { class: "controls" }, ...controls),
       this.finder.element,
       this.status,
+      this.transcript,
       this.nodes,
       this.sequence.element,
       this.seats,
       this.note,
-      this.transcript,
     );
     this.root.addEventListener("keydown", (event) => handleKey(event, this.stepper.keys));
     this.observer = new ResizeObserver(() => requestAnimationFrame(() => this.layOut()));
@@ -180,6 +193,7 @@ export class Replay {
         state = merged(state, step);
         return state;
       });
+    this.root.classList.toggle("crowded", view.lanes.length > FEW_LANES);
     this.finder.offer(view.lanes);
     this.list();
     this.index = Math.min(this.index, this.destination);
@@ -257,6 +271,7 @@ export class Replay {
 
   toggleText() {
     this.textButton.setAttribute("aria-expanded", String(!this.transcript.toggleAttribute("hidden")));
+    this.draw();
   }
 
   /** Milliseconds for which the current step stays. */
@@ -292,6 +307,7 @@ export class Replay {
       this.nodes.getBoundingClientRect().bottom - this.root.getBoundingClientRect().top + TOOLBARS;
     this.root.style.setProperty("--above", view.lanes.length > FEW_LANES ? `${above}px` : "");
     this.sequence.select(index);
+    this.revealSelection();
     this.seats.replaceChildren(...seatMaps(step?.seats ?? []));
 
     const elapsed = (step?.at ?? 0) - (view.steps[0]?.at ?? 0);
@@ -309,6 +325,22 @@ export class Replay {
     setText(this.caption, this.caption.title);
     setText(this.origin, `${view.live ? "live" : "replay"}, ${view.real ? "real" : "simulated"}`);
     setText(this.note, view.note);
+  }
+
+  /** Scroll to the selected step's line of text, and to the card of a sandbox that takes part in it. */
+  revealSelection() {
+    const line = this.transcript.children[this.index];
+    this.transcript.querySelector("[aria-current]")?.removeAttribute("aria-current");
+    line?.setAttribute("aria-current", "step");
+    if (line) scrollWithin(this.transcript, line);
+    // Opening a card also redraws, and must leave that card in view.
+    if (this.selected === this.revealed) return;
+    this.revealed = this.selected;
+    const card = this.selected?.step.marks
+      .flatMap(({ kind, lane, to }) => (kind === "reply" ? [lane, to] : [to, lane]))
+      .map((lane) => this.nodes.querySelector(`[data-thing="${CSS.escape(this.view.lanes[lane])}"]`))
+      .find(Boolean);
+    if (card) scrollWithin(this.nodes, card);
   }
 
   /**

@@ -1,6 +1,7 @@
 // The sequence diagram of a replay: a lane for each participant, and steps from left to right.
 import { crossAt, headAt, html, svg, textWidth } from "../shared/elements.js";
 import { copiesOf, GAP, layOut, SLANT, SYMBOL_WIDTH } from "./layout.js";
+import { gatheredLanes, lanesOf, withLanes } from "./outline.js";
 
 /**
  * @typedef {object} Mark An arrow from `lane` to `to`, or an event on `lane`.
@@ -72,6 +73,8 @@ export class Sequence {
     /** @type {{group: SVGElement, left: number, right: number, top: number, bottom: number}[]} */
     this.columns = [];
     this.shown = { lanes: 0, steps: /** @type {Step[]} */ ([]), violation: -1, rest: 0 };
+    /** The lanes in their usual order, with the steps that refer to it. */
+    this.given = { lanes: /** @type {string[]} */ ([]), steps: this.shown.steps };
     /** The first step that is drawn; -1 if none is. */
     this.first = -1;
     this.scroller.addEventListener("scroll", () => this.alignNames());
@@ -93,6 +96,28 @@ export class Sequence {
    * @param {number} rest The step that should be in view together with its causes.
    */
   show(lanes, steps, violation, rest) {
+    this.given = { lanes, steps };
+    this.shown = { ...this.shown, violation, rest };
+    this.arrange(this.given);
+  }
+
+  /** If the lanes of a step are too far apart to be in view together, bring them closer. @param {number} index */
+  gather(index) {
+    const { clientHeight, scrollHeight } = this.scroller;
+    const step = this.shown.steps[index];
+    if (!step || scrollHeight <= clientHeight) return;
+    const room = Math.floor((clientHeight - this.y(0)) / SPACING);
+    const own = lanesOf(step);
+    if (Math.max(...own) - Math.min(...own) < room) return;
+    const { first } = this;
+    const { lanes, steps } = this.given;
+    this.arrange(withLanes(gatheredLanes(lanes, steps, index, room), lanes, steps));
+    this.draw(first);
+    this.scroller.scrollTop = 0;
+  }
+
+  /** @param {{lanes: string[], steps: Step[]}} diagram */
+  arrange({ lanes, steps }) {
     const widest = Math.max(...lanes.flatMap((name) => name.split("/")).map((part) => textWidth(part, 12)));
     const width = Math.max(NAMES_WIDTH, Math.min(widest + 2 * GAP, NAMES_SHARE * this.element.clientWidth));
     this.names.style.flexBasis = `${width}px`;
@@ -105,7 +130,7 @@ export class Sequence {
         ),
       ),
     );
-    this.shown = { lanes: lanes.length, steps, violation, rest };
+    this.shown = { ...this.shown, lanes: lanes.length, steps };
     this.first = -1;
   }
 
@@ -206,6 +231,7 @@ export class Sequence {
     const centred = Math.max(0, Math.min(step - WINDOW / 2, this.shown.steps.length - WINDOW));
     const isNearEdge = Math.abs(step - this.first - WINDOW / 2) > WINDOW / 3;
     if (this.first < 0 || (isNearEdge && centred !== this.first)) this.draw(centred);
+    this.gather(step);
     const current = step - this.first;
     for (const [index, { group }] of this.columns.entries()) {
       group.classList.toggle("current", index === current);
@@ -218,9 +244,9 @@ export class Sequence {
       this.scroller.scrollLeft = Math.min(column.left, column.right + GAP - clientWidth);
     }
     if (column) this.reveal(column.top, column.bottom + GAP);
-    // If an arrow is longer than the diagram is high, its label stays in view.
+    // A fold may have more lanes than fit; its first label stays in view.
     const y = this.y(this.shown.steps[step]?.marks[0]?.lane ?? 0);
-    this.reveal(y - SPACING, y + SPACING);
+    this.reveal(y - this.y(0), y + this.y(0));
   }
 
   /**
