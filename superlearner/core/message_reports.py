@@ -72,6 +72,9 @@ class MessageReport(NamedTuple):
     fields: Sequence[Sequence[str]] = ()
     #: In a task's call: the ids of the recordings during which the task was submitted.
     recordings: Sequence[str] = ()
+    #: In a task's call: what tells this run of the task from its others, and the node on which it runs.
+    run_id: int = 0
+    node: str = ""
 
 
 def message_text(value: Any) -> str:

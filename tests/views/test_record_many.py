@@ -7,6 +7,7 @@ import json
 import random
 import re
 from contextlib import suppress
+from dataclasses import replace
 
 import pytest
 
@@ -18,10 +19,11 @@ from superlearner.examples.hall import Hall
 from superlearner.sandbox.host.state_reports import MAX_STATE, state_fields
 from superlearner.testing import VirtualCluster
 from superlearner.views import Recording
-from superlearner.views.replay import recording, storyboard
+from superlearner.views.replay import folding, recording, storyboard
 from superlearner.views.replay.saved import saved
 from superlearner.views.replay.storyboard import Storyboard, opened_state, transcript, unfolded
 from tests.support.views import lab
+from tests.support.views.replay_invariant import assert_true_in_every_detail
 
 NODES = ("alpha", "beta", "gamma")
 
@@ -46,6 +48,9 @@ class Replica:
     async def bounce(self, me, other):
         await asyncio.sleep(0.5)
         other.bounce(other, me)
+
+    async def nap(self):
+        await asyncio.sleep(1)
 
     def promise(self, other):
         sl.call_later(0, other.put, "x", 1)
@@ -278,6 +283,56 @@ def test_a_call_that_is_still_held_at_the_end_has_no_arrow(cluster):
     assert "The last steps of frozen may be missing" in str(run)
 
 
+def test_a_cancelled_call_is_not_said_to_be_handled(cluster):
+    store = replica(cluster, "store", max_concurrency=1)
+    with cluster.record() as run:
+        store.nap()
+        write = store.put("x", 1)
+        cluster.sleep(0.2)
+        assert write.cancel()
+    assert "The client cancels a call to store before it starts, so put('x', 1) never runs." in str(run)
+    assert "CancelledError" not in str(run)
+
+
+def test_an_exception_keeps_its_end(cluster):
+    store = replica(cluster, "store")
+    with cluster.record() as run:
+        store.get("a long key " * 8 + "that is missing").exception()
+    assert "that is missing')." in str(run)
+
+
+def test_an_overview_shows_a_held_call(cluster, monkeypatch):
+    monkeypatch.setattr(folding, "MAX_CALLS", 10)
+    store = replica(cluster, "store")
+    frozen = replica(cluster, "frozen")
+    with cluster.record() as run, cluster.chaos.pause_sandbox("frozen"):
+        for number in range(24):
+            store.put("x", number).result()
+            if number == 12:
+                frozen.put("y", 1)
+    assert "folded steps" in str(run)
+    assert "put('y', 1). A fault holds the call." in str(run)
+
+
+@pytest.mark.parametrize("kills_node", [False, True])
+def test_an_actor_acts_neither_after_its_kill_nor_before_its_one_restart(cluster, kills_node):
+    store = replica(cluster, "store", node="alpha")
+    with cluster.record() as run:
+        store.put("x", "before").result()
+        if kills_node:
+            cluster.chaos.kill_node("alpha")
+        else:
+            cluster.chaos.kill_sandbox("store")
+        cluster.sleep(2)
+        store.put("x", "after").result()
+    # As on a busy node, which is slow to carry out the kill and to report the restart.
+    shifts = {"fault_injected": -0.5, "sandbox_restarted": 3}
+    run.events = [replace(event, at=event.at + shifts.get(event.kind, 0)) for event in run.events]
+    words = re.findall(r"put\('x', '\w+|sent SIGKILL|store started|store restart", str(run))
+    assert words[:4] == ["put('x', 'before", "sent SIGKILL", "store restart", "put('x', 'after"], str(run)
+    assert_true_in_every_detail(run._storyboard())
+
+
 def test_a_stored_call_is_one_arrow_and_its_repetition_a_duplicate(cluster):
     shop = replica(cluster, "shop", durable=True, node="alpha")
     ledger = replica(cluster, "ledger", durable=True, node="beta")
@@ -359,6 +414,25 @@ def test_tasks_are_named_and_only_those_of_the_block_are_traced(real):
         assert f"booked calls copy with put({number}, 1)" in str(run)
     assert "nother client" not in str(run)
     assert "unrelated" not in repr(later.messages)
+
+
+@pytest.mark.slow
+def test_a_rerun_of_a_task_and_its_held_call_are_named(real):
+    def fail(store):
+        store.put("x", 1).result()
+        store.get("missing").result()
+
+    def ask_briefly(store):
+        with suppress(TimeoutError):
+            store.put("y", 1).result(2)
+
+    store = replica(real, "store", node="alpha")
+    with real.get_client() as client, real.record() as run:
+        client.submit(fail, store, key="fail", retries=1, workers="beta").exception()
+        with real.chaos.cut("alpha", "beta"):
+            client.submit(ask_briefly, store, key="ask", workers="beta").result()
+    assert re.findall(r"Dask runs task (\w+) again", str(run)) == ["fail"]
+    assert "Task ask calls store with put('y', 1). A fault holds the call." in str(run)
 
 
 class Relay:
@@ -452,12 +526,13 @@ def test_the_viewer_unfolds_searches_and_scrolls(cluster):
     with cluster.record() as run:
         for number in range(15):
             first.put(f"key {number}", number).result()
+        replica(cluster, "far").put("x", 1).result()
     with lab.browser_page(1366, 1200) as page:
         page.set_content(saved(view_of(run)))
         position = page.locator(".position")
         page.locator(".step.fold").dispatch_event("click")
         page.get_by_role("button", name="Unfold").click()
-        expect(position).to_contain_text("Step 7 of 345")
+        expect(position).to_contain_text("Step 7 of 347")
         page.keyboard.press("Enter")
         expect(position).to_contain_text("Step 7 of 13")
 
@@ -476,3 +551,10 @@ def test_the_viewer_unfolds_searches_and_scrolls(cluster):
         card.locator("summary").click()
         expect(card.locator(".field.changed")).to_contain_text("'key 0': 0")
         expect(card.get_by_text("backups=[]", exact=True)).to_be_visible()
+
+        page.get_by_role("button", name="Next").press("End")
+        for name in ("the client", "far"):
+            expect(page.locator(".lanes").get_by_text(name)).to_be_in_viewport(ratio=0.9)
+        expect(page.locator(".sl-replay")).to_be_in_viewport(ratio=1)
+        page.get_by_role("button", name="Text").click()
+        expect(page.locator(".transcript li").last).to_be_in_viewport()

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from superlearner.cluster.client.call_reports import SentMessage
 from superlearner.cluster.client.transport import ClusterTransport
+from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT
 from superlearner.core.message_reports import TASK, MessageReport
 from superlearner.errors import SuperlearnerError
 from superlearner.otp.lowlevel import class_copies
@@ -111,10 +112,14 @@ class TaskReports:
 
     def _add(self, task: class_copies.Task, report: MessageReport) -> None:
         key = "-".join(map(str, task.key)) if type(task.key) is tuple else task.key
-        id = f"{self._prefix} {report.id}"
-        self._queue.append(
-            report._replace(id=id, source_name=f"{TASK}{key}", recordings=task.recordings)._asdict()
+        report = report._replace(
+            id=f"{self._prefix} {report.id}",
+            source_name=f"{TASK}{key}",
+            recordings=task.recordings,
+            run_id=task.run_id,
+            node=LOCAL_ENDPOINT.name,
         )
+        self._queue.append(report._asdict())
         if self._uploading is None or self._uploading.done():
             self._uploading = asyncio.create_task(self._upload())
 

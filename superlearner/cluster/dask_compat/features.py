@@ -183,7 +183,7 @@ TASK_INPUTS = Feature(
         "distributed.worker:thread_state",
         *_of("distributed:Worker#", "state data thread_id loop"),
         *_of("distributed.worker_state_machine:WorkerState#", "tasks executing"),
-        *_of("distributed.worker_state_machine:TaskState.", "run_spec dependencies annotations"),
+        *_of("distributed.worker_state_machine:TaskState.", "run_spec run_id dependencies annotations"),
     ),
     "actors' replies get the classes of a worker's latest task, which may be another program's",
 )

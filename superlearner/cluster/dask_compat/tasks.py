@@ -130,7 +130,9 @@ class RunningTask:
     def __init__(self, worker: Worker, key: Any) -> None:
         self._worker = worker
         self.key = key
-        annotations = getattr(worker.state.tasks.get(key), "annotations", None) or {}
+        state = worker.state.tasks.get(key)
+        self.run_id: int = getattr(state, "run_id", 0)
+        annotations = getattr(state, "annotations", None) or {}
         self.recordings: tuple[str, ...] = tuple(annotations.get(_RECORDINGS, ()))
         self._lock = threading.RLock()
         self._classes: set[type] = set()

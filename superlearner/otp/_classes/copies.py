@@ -35,6 +35,8 @@ class Task(Protocol):
     """A running Dask task."""
 
     key: Any
+    #: Differs each time that Dask runs it.
+    run_id: int
     #: The ids of the recordings during which it was submitted.
     recordings: tuple[str, ...]
 

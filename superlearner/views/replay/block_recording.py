@@ -23,6 +23,8 @@ class BlockRecording(TaskRecording):
         #: The sandboxes of the nodes that get a fault.
         self._bystanders: frozenset[str] = frozenset()
         self._live: LiveReplay | None = None
+        #: Kept after the block, since laying out the events again would take most of the time of each text.
+        self._finished: Storyboard | None = None
 
     def __enter__(self) -> Self:
         super().__enter__()
@@ -46,6 +48,7 @@ class BlockRecording(TaskRecording):
         return True
 
     def _finish_display(self) -> None:
+        self._finished = self._storyboard() if self._live is None else self._live.storyboard
         if self._live is not None and self._live.is_shown:
             self._live.finish()
         elif self._live is not None and kernel_shell() is not None:
@@ -53,6 +56,8 @@ class BlockRecording(TaskRecording):
         self._live = None
 
     def _storyboard(self, title: str = "") -> Storyboard:
+        if self._finished is not None and not title:
+            return self._finished
         caller = "the client" if kernel_shell() is None else "your cell"
         return Storyboard(
             self, title=title, caller=caller, only=lambda: self._used | self._senders | self._bystanders

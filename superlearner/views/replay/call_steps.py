@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Container, Iterable, Iterator
 from dataclasses import replace
 
@@ -15,7 +16,11 @@ def call_steps(
 ) -> Iterator[ReplayStep]:
     """Yield the steps of all calls; `traced` has the sandboxes that report every delivery."""
     earlier: dict[tuple[object, ...], Call] = {}
+    runs: defaultdict[str, set[int]] = defaultdict(set)
     for call in calls:
+        if runs[call.source] and call.request.run_id not in runs[call.source]:
+            yield _rerun(call, name)
+        runs[call.source].add(call.request.run_id)
         key = (call.source, call.target, call.request.text, call.request.request_id)
         before = earlier.get(key)
         earlier[key] = call
@@ -39,13 +44,15 @@ def call_steps(
             else:
                 yield request
             reply = attempt.delivery if _is_duplicate(attempt) else attempt.reply
-            if reply is not None and not call.request.stored:
+            if reply is not None and not (call.request.stored or _is_withdrawn(call)):
                 yield from _unreceived_reply(call, attempt, reply, name, is_lost=unanswered)
         if call.timed_out is not None:
             yield _timeout(call, call.timed_out, name)
         # Where the caller is not traced, the reply is the last that is known.
         outcome = call.outcome if call.request.phase == "sent" else call.attempts[-1].reply
-        if outcome is not None and not call.request.stored:
+        if _is_withdrawn(call) and (last := outcome or call.attempts[-1].reply):
+            yield _withdrawal(call, last.order, name)
+        elif outcome is not None and not call.request.stored:
             yield _outcome(call, outcome, name)
 
 
@@ -55,6 +62,33 @@ def _failed(call: Call) -> bool:
 
 def _is_duplicate(attempt: Attempt) -> bool:
     return attempt.delivery is not None and attempt.delivery.report.phase == "duplicate"
+
+
+def _is_withdrawn(call: Call) -> bool:
+    """Return whether a call was cancelled in its callee's mailbox."""
+    return any(one and one.report.result == "cancelled" for one in (call.attempts[-1].reply, call.outcome))
+
+
+def _result(reply: Observation) -> str:
+    """Return the label of a reply. That of an exception is not shortened, since its end often explains it."""
+    return reply.report.text if reply.report.result in RAISED else fmt.shorten(reply.report.text, 60)
+
+
+def _rerun(call: Call, name: Callable[[str], str]) -> ReplayStep:
+    """Return the step before the first call of a task's further run."""
+    order = call.attempts[0].sent
+    summary = f"Dask runs {name(call.source)} again"
+    mark = DiagramMark("event", call.source, "runs again", symbol="↻", summary=summary)
+    return ReplayStep(order, order, f"{summary}, from its beginning.", (mark,), weight="cause")
+
+
+def _withdrawal(call: Call, order: Position, name: Callable[[str], str]) -> ReplayStep:
+    summary = f"{name(call.source)} cancels a call to {name(call.target)}"
+    text = f"{summary} before it starts, so {fmt.shorten(call.request.text, 60)} never runs."
+    mark = DiagramMark(
+        "event", call.source, "cancels", symbol="!", bad=True, call=call.request.id, summary=summary
+    )
+    return ReplayStep(order, order, text, (mark,))
 
 
 def _request(
@@ -145,7 +179,8 @@ def _departure(request: ReplayStep, call: Call, attempt: Attempt, name: Callable
         fate = "It is in transit." if attempt.delivery else "No delivery is recorded."
     summary = f"a {_noun(call)} to {name(call.target)} is pending"
     mark = replace(request.marks[0], to="", toward=call.target, repeated=False, note=note, summary=summary)
-    step = replace(request, text=f"{request.text} {fate}", marks=(mark,))
+    is_stalled = note == "held" or attempt.delivery is None
+    step = replace(request, text=f"{request.text} {fate}", marks=(mark,), is_stalled=is_stalled)
     return replace(step, weight="routine") if note == "sent" and attempt.delivery else step
 
 
@@ -166,21 +201,22 @@ def _unreceived_reply(
     if is_lost:
         yield _lost_reply(call, reply, name)
     elif attempt.is_reply_held or (call.request.phase == "sent" and call.outcome is None):
-        label = "its stored reply" if _is_duplicate(attempt) else fmt.shorten(reply.report.text, 60)
+        label = "its stored reply" if _is_duplicate(attempt) else _result(reply)
         fate = "a fault holds the reply" if attempt.is_reply_held else "no arrival is recorded"
         text = f"{name(call.target)} replies {label} to {name(call.source)}, but {fate}."
         note = "held" if attempt.is_reply_held else "sent"
         mark = DiagramMark("reply", call.target, label, toward=call.source, note=note)
-        yield ReplayStep(reply.order, reply.order, text, (mark,), answers=call.request.id)
+        yield ReplayStep(reply.order, reply.order, text, (mark,), is_stalled=True, answers=call.request.id)
 
 
 def _lost_reply(call: Call, reply: Observation, name: Callable[[str], str]) -> ReplayStep:
     source = name(call.source)
     target = name(call.target)
     stored = reply.report.phase == "duplicate"
-    label = "stored reply" if stored else fmt.shorten(reply.report.text, 60)
+    label = "stored reply" if stored else _result(reply)
     late = call.outcome is not None and call.outcome.order < reply.order
-    did = "repeats its stored reply" if stored else f"handles the call and replies {label}"
+    verb = "refuses" if reply.report.result == "refused" else "handles"
+    did = "repeats its stored reply" if stored else f"{verb} the call and replies {label}"
     fate = f"{source} is no longer waiting" if late else f"the reply never reaches {source}"
     summary = f"a reply from {target} is lost"
     mark = DiagramMark("reply", call.target, label, call.source, bad=True, summary=summary)
@@ -192,7 +228,7 @@ def _lost_reply(call: Call, reply: Observation, name: Callable[[str], str]) -> R
 def _outcome(call: Call, outcome: Observation, name: Callable[[str], str]) -> ReplayStep:
     source = name(call.source)
     target = name(call.target)
-    label = fmt.shorten(outcome.report.text, 60)
+    label = _result(outcome)
     waited = outcome.order.at - call.attempts[0].sent.at
     after = f" after {fmt.seconds(waited)}" if waited >= LONG_WAIT else ""
     if _failed(call):

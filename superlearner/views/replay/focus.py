@@ -17,7 +17,9 @@ def step_of(focus: Event | Operation | None, steps: Sequence[ReplayStep]) -> Rep
     at = focus.at if isinstance(focus, Event) else focus.completed or focus.invoked
     before = [step for step in steps if step.end.at <= at] or steps[:1]
     if isinstance(focus, Event):
-        return ([step for step in before if step.seq == focus.seq] or before)[-1]
+        own = [step for step in before if step.seq == focus.seq]
+        postponed = [step for step in steps if step.is_fault and step.seq == focus.seq > 0]
+        return (own or postponed[:1] or before)[-1]
     outcomes = [step for step in before if _ends_client_call(step)]
     # In simulated time, later calls may end at the same instant.
     reply = message_text(focus.value)

@@ -15,7 +15,7 @@ from superlearner.views.text import numbers as fmt
 #: A replay that still has more calls or steps than this once its repetitions are folded becomes an overview.
 MAX_CALLS = 40
 _MAX_STEPS = 200
-#: The steps that an overview shows at each end, and the most failures and events, other than faults, in between.
+#: The steps that an overview shows at each end, and the most notable steps, other than faults, in between.
 _ENDS = 6
 MAX_NOTABLE = 100
 #: A fold has at least this many repetitions or steps, and a repetition at most this many steps.
@@ -106,8 +106,8 @@ def _fold_repetitions(steps: Sequence[ReplayStep], keys: Sequence[Hashable]) -> 
 
 
 def _overview(steps: Sequence[ReplayStep], keep: ReplayStep | None) -> Iterator[ReplayStep]:
-    """Keep both ends, the faults, and the failures and events with what surrounds them."""
-    notable = [index for index, step in enumerate(steps) if step.seq or step.is_failure]
+    """Keep both ends, the faults, and the notable steps with what surrounds them."""
+    notable = [index for index, step in enumerate(steps) if step.is_notable]
     if len(notable) > MAX_NOTABLE:  # as in a restart storm
         notable = [index for index in notable if steps[index].weight != "routine"]
     shown = {notable[one] for one in most_important(notable, MAX_NOTABLE, lambda one: steps[one].is_failure)}
@@ -141,10 +141,21 @@ def _summary(run: Sequence[ReplayStep], opening: str) -> ReplayStep:
     failures = sum(step.is_failure for step in run)
     if failures > sum(mark.count for mark in merged if mark.bad):
         text += f" They include {fmt.count(failures, 'failure')}."
+    stalled = sum(step.is_stalled for step in run)
+    if stalled:
+        text += f" They include {fmt.count(stalled, 'held or undelivered message')}."
     if replies:
         text += f" The last reply is {replies[-1]}."
     has_raised = any(step.has_raised for step in run)
-    return ReplayStep(run[0].start, run[-1].end, text, tuple(merged), has_raised=has_raised, parts=tuple(run))
+    return ReplayStep(
+        run[0].start,
+        run[-1].end,
+        text,
+        tuple(merged),
+        has_raised=has_raised,
+        is_stalled=stalled > 0,
+        parts=tuple(run),
+    )
 
 
 def _kind(mark: DiagramMark) -> str:

@@ -28,7 +28,7 @@ class LiveReplay:
     """The `storyboard` of a running `recording`, in the cell's output. Does nothing outside a notebook."""
 
     def __init__(self, recording: Recording, storyboard: Storyboard) -> None:
-        self._storyboard = storyboard
+        self.storyboard = storyboard
         self._next_draw = 0.0
         self._widget = None if kernel_shell() is None else replay_widget(self._live_view())
         if self._widget is None:
@@ -48,7 +48,7 @@ class LiveReplay:
         return self._widget is not None
 
     def _live_view(self) -> dict[str, Any]:
-        return self._storyboard.view(live=True) | {"follow": True}
+        return self.storyboard.view(live=True) | {"follow": True}
 
     def _draw(self) -> None:
         assert self._widget is not None
@@ -63,7 +63,7 @@ class LiveReplay:
         """Stop the updates. The replay rests on the last event or call of `evidence`, or else on its outcome."""
         if self._widget is not None:
             self._updater.close()
-            view = self._storyboard.view(evidence[-1] if evidence else None, causes=evidence, felt=True)
+            view = self.storyboard.view(evidence[-1] if evidence else None, causes=evidence, felt=True)
             self._widget.view = view | {"follow": True}
             self._output.update(self._widget)
 

@@ -8,12 +8,12 @@ from math import inf
 
 from superlearner.core.history import Event
 from superlearner.views.replay.calls import Call, sandbox_of
-from superlearner.views.replay.steps import ReplayStep
+from superlearner.views.replay.steps import Position, ReplayStep
 from superlearner.views.text import numbers as fmt
 
 
 def with_lost_calls(
-    steps: Iterable[ReplayStep], events: Iterable[Event], calls: Sequence[Call]
+    steps: Iterable[ReplayStep], events: Iterable[tuple[Position, Event]], calls: Sequence[Call]
 ) -> list[ReplayStep]:
     """Add to each restart the messages that its sandbox handled after the checkpoint that it restores."""
     endings = dict(_endings(events, calls))
@@ -25,11 +25,13 @@ def with_lost_calls(
     ]
 
 
-def _endings(events: Iterable[Event], calls: Sequence[Call]) -> Iterator[tuple[tuple[int, float], str]]:
+def _endings(
+    events: Iterable[tuple[Position, Event]], calls: Sequence[Call]
+) -> Iterator[tuple[tuple[int, float], str]]:
     # A restart is recorded only after the new host has begun to reply, so exits separate the calls of the hosts.
     previous_exit: dict[str | None, float] = {}
     exits: dict[str | None, float] = {}
-    for event in events:
+    for order, event in events:
         if event.kind in {"host_exited", "sandbox_restarting"}:
             exits.setdefault(event.sandbox, event.at)
         elif event.kind == "sandbox_created":
@@ -44,7 +46,7 @@ def _endings(events: Iterable[Event], calls: Sequence[Call]) -> Iterator[tuple[t
                 and _may_have_written(call, since, until)
             ]
             if lost:
-                yield (event.seq, event.at), _ending(lost)
+                yield (event.seq, order.at), _ending(lost)
 
 
 def _may_have_written(call: Call, since: float, until: float) -> bool:

@@ -36,7 +36,7 @@ def fitted(
 
     def rank(moment: Moment) -> int:
         step = moment.step
-        return 3 if step is keep else 2 if step.is_fault else int(step.is_failure or step.seq > 0)
+        return 3 if step is keep else 2 if step.is_fault else int(step.is_notable)
 
     view = build(moments, Counter())
     with_states = len(moments)

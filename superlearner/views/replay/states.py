@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect, insort
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from math import inf
@@ -17,13 +17,13 @@ from typing import Any, NamedTuple, TypeVar
 from superlearner.core import link_faults
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
-from superlearner.core.snapshot.rows import MEASURED
+from superlearner.core.snapshot.rows import MEASURED, EventWithRows, Rows
 from superlearner.errors import MissedEvents
-from superlearner.views.replay.calls import sandbox_of
+from superlearner.views.replay.calls import Call, sandbox_of
 from superlearner.views.replay.steps import CLIENT, Position, ReplayStep
 from superlearner.views.replay.ties import ties_in
 from superlearner.views.stage.aftermath import Aftermath, without
-from superlearner.views.stage.layout import TABLES, RowCache, State, stage
+from superlearner.views.stage.layout import TABLES, RowCache, State, sandbox_tables, stage
 from superlearner.views.stage.playback import difference
 from superlearner.views.stage.recent import RecentEvents, place_of
 
@@ -66,8 +66,11 @@ class States:
         self._faults = [(-inf, first.faults)]
         #: The node of each sandbox, from each time on.
         self._nodes = {id: [(-inf, row.node)] for id, row in first.sandbox_rows.items()}
-        self._state = self._stage()
-        self._take_saved(-inf)
+        #: Likewise for the lane of each Dask task.
+        self._task_nodes: dict[str, list[tuple[float, str | None]]] = {}
+        #: Where the replay shows the events that it has moved, by their number.
+        self._moved: dict[int, Position] = {}
+        self._state = self._stage(-inf)
         self.first = self._with_saved(self._state, -inf)
 
     def follow(self, events: Sequence[Event | ClusterSnapshot], traced: set[str]) -> None:
@@ -81,8 +84,22 @@ class States:
                 self._add(event, number)
         self._count = len(events)
 
+    def locate_tasks(self, calls: Iterable[Call]) -> None:
+        """Note the nodes from which Dask tasks have made these calls."""
+        self._task_nodes = {}
+        for call in calls:
+            if node := call.request.node:
+                nodes = self._task_nodes.setdefault(call.source, [(-inf, node)])
+                if node != nodes[-1][1]:
+                    nodes.append((call.request.at, node))
+
+    def move_events(self, positions: Mapping[Position, Position]) -> None:
+        """Have some events change the stage at other positions than their own."""
+        self._moved = {logged.events: shown for logged, shown in positions.items()}
+
     def _add(self, event: Event, number: int) -> None:
-        self._recent = self._recent.after(event, self._snapshot)
+        recent = self._recent
+        self._recent = recent.after(event, self._snapshot)
         with suppress(MissedEvents):  # a snapshot follows
             self._snapshot = self._snapshot.after(event)
         if self._snapshot.faults != self._faults[-1][1]:
@@ -99,7 +116,8 @@ class States:
             self._updates.append(_Update(Position(at, number), {}, stop=event))
         if event.kind == "node_fenced" or self._snapshot.at - at > _LATE:
             at = self._snapshot.at
-        self._update(Position(at, number), trailing=event.kind == MEASURED)
+        only = _sandboxes_with_values(event) if self._recent is recent else None
+        self._update(Position(at, number), only, trailing=event.kind == MEASURED)
 
     def suspension(self, event: Event) -> Event | None:
         """Return the suspension that preceded a fencing; a node without a lease can report it only afterwards."""
@@ -116,10 +134,14 @@ class States:
                 return None
         return Event("node_suspended", at=at, node=event.node)
 
-    def _update(self, order: Position, *, trailing: bool = False) -> None:
+    def _update(self, order: Position, only: Iterable[str] | None = None, *, trailing: bool = False) -> None:
         before = self._state
-        self._state = self._stage()
-        self._take_saved(order.at)
+        if only is None:
+            self._state = self._stage(order.at)
+        else:  # each call brings several such events, and laying out the whole stage is slow
+            for id in sorted(before["sandboxes"].keys() & only):
+                own = sandbox_tables(id, self._snapshot, self._recent, before["nodes"], self._row_cache)
+                self._state = _with_sandbox(self._state, id, self._adapted(own, order.at))
         if rows := difference(before, self._state):
             self._updates.append(_Update(order, rows, trailing))
         for id, row in rows.get("sandboxes", {}).items():
@@ -133,7 +155,7 @@ class States:
 
     def is_blocked(self, source: str, target: str, at: float) -> bool:
         """Return whether a fault is known to obstruct the messages from one lane to another."""
-        link = [self._endpoint(source, at), self._endpoint(target, at)]
+        link = [self.endpoint(source, at), self.endpoint(target, at)]
         return any(
             (fault.kind != "drop" and link in map(list, fault.detail.get("links", ())))
             or (fault.kind == "pause_node" and fault.detail["node"] in link)
@@ -141,7 +163,10 @@ class States:
             for fault in _as_of(self._faults, at)
         )
 
-    def _endpoint(self, lane: str, at: float) -> str | None:
+    def endpoint(self, lane: str, at: float) -> str | None:
+        """Return where a lane is, as the faults of links name it; None if that is unknown."""
+        if lane in self._task_nodes:
+            return _as_of(self._task_nodes[lane], at)
         if lane == CLIENT:
             return link_faults.CLIENT
         return _as_of(self._nodes.get(sandbox_of(lane), [(-inf, None)]), at)
@@ -152,8 +177,8 @@ class States:
         earlier = bisect(history, (order, True))
         return earlier > 0 and history[earlier - 1][1]
 
-    def _take_saved(self, at: float) -> None:
-        for id, row in self._state["sandboxes"].items():
+    def _take_saved(self, state: State, at: float) -> None:
+        for id, row in state["sandboxes"].items():
             marks = row.pop("saved", [])
             history = self._saved.setdefault(id, [(-inf, [])])
             _, before = history[-1]
@@ -169,20 +194,27 @@ class States:
             sandboxes[id] = row | {"saved": marks} if marks else row
         return state | {"sandboxes": sandboxes}
 
-    def _stage(self) -> State:
+    def _stage(self, at: float) -> State:
         snapshot = self._snapshot
         others = dict.fromkeys(id for id in snapshot.sandbox_rows if not self._wanted(id))
         snapshot = replace(snapshot, sandbox_rows=snapshot.sandbox_rows.after(others))
         state = stage(snapshot, self._recent, known=self._row_cache)
         for id in state["left"].keys() - self._traced:
             state["left"][id]["values"] = []
-        return {name: state[name] for name in (*TABLES, "faults", "reach", "sides", "links")} | {
+        kept = {name: state[name] for name in (*TABLES, "faults", "reach", "sides", "links")}
+        return kept | self._adapted(state, at)
+
+    def _adapted(self, state: State, at: float) -> State:
+        """Return the sandboxes of a stage as a replay has them, and note their checkpoint marks."""
+        self._take_saved(state, at)
+        return {
+            "sandboxes": state["sandboxes"],
             "processes": {key: self._process(key, row) for key, row in state["processes"].items()},
             "ties": [
                 tie
                 for id in state["sandboxes"]
                 if id in self._traced
-                for tie in ties_in(id, snapshot.tree_rows.get(id, {}))
+                for tie in ties_in(id, self._snapshot.tree_rows.get(id, {}))
             ],
         }
 
@@ -198,20 +230,43 @@ class States:
 
     def at(self, steps: Sequence[ReplayStep], until: float) -> Iterator[State]:
         """Yield the stage after each step, ignoring what happened after the time `until`."""
-        waiting = deque(
-            sorted((one for one in self._updates if one.order.at <= until), key=lambda one: one.order)
-        )
+
+        def due(update: _Update) -> Position:
+            return self._moved.get(update.order.events, update.order)
+
+        waiting = deque(sorted((one for one in self._updates if due(one).at <= until), key=due))
         state = self.first
         versions: dict[tuple[str, str], int] = {}
         for step, following in zip(steps, [*steps[1:], None], strict=False):
             state = state | {name: dict(state[name]) for name in TABLES}
             while waiting and (
                 following is None
-                or waiting[0].order <= step.end
+                or due(waiting[0]) <= step.end
                 or (waiting[0].trailing and waiting[0].order.at < following.start.at)
             ):
                 _apply(waiting.popleft(), state, versions)
             yield self._with_saved(state, step.end.at)
+
+
+def _sandboxes_with_values(event: Event) -> set[str] | None:
+    """Return the sandboxes whose processes or checkpoints an event reports; None if it may change anything else."""
+    if not isinstance(event, EventWithRows) or event.kind not in {MEASURED, "checkpoint_stored"}:
+        return None
+    rows = event.rows
+    values = Rows(rows.at, trees=rows.trees, saved=rows.saved, skippable=rows.skippable)
+    return {*rows.trees, *rows.saved} if rows == values else None
+
+
+def _with_sandbox(state: State, id: str, own: State) -> State:
+    """Return a stage in which one sandbox is as on its `own` stage."""
+    prefix = f"{id}/"
+    processes = {key: row for key, row in state["processes"].items() if not key.startswith(prefix)}
+    ties = [tie for tie in state["ties"] if not tie.source.startswith(prefix)]
+    return state | {
+        "sandboxes": state["sandboxes"] | own["sandboxes"],
+        "processes": processes | own["processes"],
+        "ties": sorted(ties + own["ties"], key=lambda tie: sandbox_of(tie.source)),
+    }
 
 
 def _as_of(history: Sequence[tuple[float, T]], at: float) -> T:

@@ -20,6 +20,10 @@ class Position(NamedTuple):
     #: How many message reports had arrived before; an event follows the reports that precede it.
     messages: float = float("inf")
 
+    def just_after(self) -> Position:
+        """Return the position between this report and the next."""
+        return self._replace(messages=self.messages + 0.5)
+
 
 @dataclass(frozen=True)
 class DiagramMark:
@@ -63,6 +67,8 @@ class ReplayStep:
     is_fault: bool = False
     #: Whether a method has raised an exception; its reply is an ordinary arrow.
     has_raised: bool = False
+    #: Whether a fault holds its message, or no arrival is recorded.
+    is_stalled: bool = False
     #: The call of a reply that does not arrive, and so does not end its caller's wait.
     answers: str = ""
     #: The steps that it folds.
@@ -72,6 +78,11 @@ class ReplayStep:
     def is_failure(self) -> bool:
         """Whether something has gone wrong in it."""
         return self.has_raised or any(mark.bad for mark in self.marks)
+
+    @property
+    def is_notable(self) -> bool:
+        """Whether it is more than a message that arrives as it should."""
+        return self.seq > 0 or self.is_failure or self.is_stalled or self.weight == "cause"
 
     @property
     def call(self) -> str:

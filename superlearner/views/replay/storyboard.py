@@ -33,6 +33,7 @@ from superlearner.views.replay.startups import early_starts, shown_starting, wit
 from superlearner.views.replay.states import States
 from superlearner.views.replay.steps import CLIENT, CLUSTER, OUTSIDE, DiagramMark, Position, ReplayStep
 from superlearner.views.replay.ties import with_ties
+from superlearner.views.replay.timing import corrected_positions
 from superlearner.views.replay.transit import note_transits
 from superlearner.views.stage import captions
 from superlearner.views.stage.layout import State
@@ -276,6 +277,11 @@ class Storyboard:
             if self._shown(call.source, call.request.at) and self._shown(call.target, call.request.at)
         ]
         shown = [event for event in events if self._shown(lane_of(event), event.at)]
+        logged = [(orders[id(event)], event) for event in shown]
+        moved = corrected_positions(logged, calls, self._states.endpoint)
+        self._states.move_events(moved)
+        self._states.locate_tasks(calls)
+        orders = {key: moved.get(order, order) for key, order in orders.items()}
         ordered = [(orders[id(event)], event) for event in shown]
         chosen = list(notable(shown, list(early_starts(ordered, calls))))
         lifetimes = Lifetimes([(orders[id(event)], event) for event, _ in chosen], self._states.is_suspended)
@@ -289,7 +295,7 @@ class Storyboard:
         )
         steps = [event_step(event, restart, orders[id(event)], name) for event, restart in chosen]
         drawn = [call for call in calls if call.request.id not in omit]
-        steps = with_lost_calls(steps, shown, drawn)
+        steps = with_lost_calls(steps, ordered, drawn)
         steps += [
             event_step(earlier, None, orders[id(event)]._replace(at=earlier.at), name)
             for event, _ in chosen

@@ -91,6 +91,14 @@ def stage(
     return state | {"glance": glance, "problems": [] if snapshot.ended else problems(facts)}
 
 
+def sandbox_tables(
+    id: str, snapshot: ClusterSnapshot, recent: RecentEvents, nodes: Mapping[str, Any], known: RowCache
+) -> State:
+    """Return only the rows of one sandbox and its processes, for a stage that has these `nodes`."""
+    sandboxes = {id: _sandbox(snapshot.sandbox_rows[id], snapshot, recent, nodes)}
+    return {"sandboxes": sandboxes, "processes": _processes(snapshot, sandboxes, recent, known)}
+
+
 def _waiting(
     shown: Iterable[SandboxInfo], snapshot: ClusterSnapshot, nodes: Mapping[str, Any]
 ) -> Iterator[tuple[str, dict[str, Any]]]:
