@@ -31,7 +31,7 @@ def test_buttons_expose_a_raft_that_commits_without_a_majority(tmp_path):
         live.leader(other_than=old)
         live.press(f"Order at {old}")
         live.wait_for("was committed twice")
-        page.get_by_text("This verdict is about the scripted run").wait_for()
+        page.get_by_text("This verdict is about the scripted run").locator("visible=true").wait_for()
         live.panel.locator(".picture.alarm .marked").first.wait_for()
         page.wait_for_function("document.querySelector('.sl-live')?.offsetHeight < 530")
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import pickle
 import random
+import re
 import subprocess
 import sys
 import threading
@@ -29,6 +30,7 @@ from superlearner.teaching.questions.live_runs import LessonProtocol
 from superlearner.testing import Cell, Network, Register, Row, VirtualCluster
 from superlearner.views.live.base import parts_of
 from superlearner.views.protocol.picture import FOLDED, lay_out
+from tests.support.manual_kit import ROOT, blocks
 from tests.support.teaching.live_kit import (
     FINALES,
     finish,
@@ -316,6 +318,19 @@ def test_a_teachers_finale_neither_passes_nor_blames_by_accident(start, options,
     verdict = finish(run)
     assert (verdict.label or verdict.outcome) == result
     assert text in verdict.message
+
+
+@pytest.mark.slow
+def test_the_finale_in_the_guide_for_authors_fits_the_template(start):
+    template = ROOT / "superlearner/teaching/authoring/protocol_template/lesson.md.txt"
+    [replica] = re.findall(r"class Replica.*?(?=```)", template.read_text("utf-8"), re.DOTALL)
+    [example] = blocks(ROOT / "docs/authoring.md", "py")
+    names = {"__name__": "__main__", "GenServer": GenServer, "cast": cast, "Network": Network, "values": None}
+    exec(replica + example, names)
+    finale = names["FINALE"]
+    run = start(finale.network(names["Replica"]), finale)
+    press(run, "Send as ann", "Kill alpha", "Cut off beta", "Send as bob", pause=0.5)
+    assert finish(run).message.endswith("All replicas hold the same value.")
 
 
 def test_a_button_for_an_unknown_client_is_refused(cluster, start):
