@@ -12,6 +12,7 @@ import threading
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from typing import Any, Protocol
+from weakref import WeakSet
 
 from distributed import Scheduler
 
@@ -55,11 +56,17 @@ class JobStops:
         self._unsaved = FinalCheckpoints()
         #: The addresses of the connected workers whose jobs are being cancelled.
         self.cancelled: set[str] = set()
+        self._cancelled_jobs: WeakSet[object] = WeakSet()
         self._dask_retire = servers.replace_handler(plane.scheduler, "retire_workers", self._retire_workers)
 
     def close(self) -> None:
         """Restore Dask's own handler."""
         servers.replace_handler(self._plane.scheduler, "retire_workers", self._dask_retire)
+
+    def add_worker(self, address: str) -> None:
+        """Record a worker, which may belong to a job that is about to be cancelled."""
+        if (job := self._jobs.of(address)) is not None and job.handle in self._cancelled_jobs:
+            self.cancelled.add(address)
 
     async def _retire_workers(self, **options: Any) -> Any:
         try:
@@ -75,6 +82,7 @@ class JobStops:
         names = {str(job.name) for job in jobs}
         # Idle nodes too, or sandboxes would fail over to them.
         nodes = [node.name for node in plane.state.nodes.values() if closing or node.domain.job in names]
+        self._cancelled_jobs.update(job.handle for job in jobs if job.handle is not None)
         self.cancelled.update(address for job in jobs for address in job.workers)
         for node in nodes:
             plane.alert_monitor.planned.expect(node)
@@ -96,8 +104,10 @@ class JobStops:
 
     # -- Final checkpoints --
 
-    def restore(self, sandboxes: Iterable[SavedSandbox]) -> None:
-        """Record which sandboxes an earlier run has left unsaved."""
+    def restore(self, sandboxes: Collection[SavedSandbox]) -> None:
+        """Record which sandboxes an earlier run has left unsaved, and that waiting for a job is no failure."""
+        if self._jobs.is_queue:
+            self._plane.alert_monitor.planned.sandboxes.update(saved.spec.id for saved in sandboxes)
         unsaved = [saved.spec.id for saved in sandboxes if saved.reason == UNSAVED]
         self._unsaved.restore(unsaved)
         self._store(unsaved)

@@ -166,6 +166,8 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         self._job_stops = JobStops(self, jobs, self._files)
         self._scaling = Scaling(scheduler, self.state, jobs, self._job_stops.cancelled)
         undo.callback(self._scaling.close)
+        if self.is_external:
+            self._scaling.poll()
         connection_args = servers.connection_args(scheduler)
         servers.add_handlers(
             scheduler,
@@ -292,7 +294,9 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
 
     def expected_jobs(self) -> str:
         """Describe the batch jobs that have yet to provide a node."""
-        return self._scaling.expected()
+        workers = self.scheduler.workers.values()
+        failed = {worker.address for worker in workers if self.node_names.of(worker.name) in self.failed}
+        return self._scaling.expected(failed)
 
     def _hosts(self) -> Iterable[str | None]:
         return (record.address for record in self.state.sandboxes.values())
@@ -381,6 +385,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
     def add_worker(self, scheduler: Scheduler, worker: str) -> None:
         """Record a worker's job, even if the worker never becomes a node."""
         self._scaling.add_worker(worker)
+        self._job_stops.add_worker(worker)
 
     def remove_worker(self, scheduler: Scheduler, worker: str, *, stimulus_id: str = "", **_: Any) -> None:
         """Handle a closed worker connection, which does not prove that the worker has exited.

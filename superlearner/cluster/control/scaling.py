@@ -10,6 +10,7 @@ jobs are kept and requested whole. Without a sandbox that runs or waits, Dask sc
 
 from __future__ import annotations
 
+import asyncio
 import math
 from collections import Counter
 from collections.abc import Container, Iterable, Iterator
@@ -27,11 +28,13 @@ from superlearner.cluster.dask_compat.jobs import Job, Jobs
 from superlearner.core.control.machine import ControlState
 from superlearner.core.control.records import NodeRecord, SandboxRecord
 from superlearner.core.history import Event
-from superlearner.core.scheduling.demand import Allocation, Demand, workers_needed
+from superlearner.core.scheduling.demand import Allocation, Demand, settled_workers, workers_needed
 from superlearner.core.spec import SandboxSpec
 
 #: Seconds by which Dask goes first in replacing an exited job, which it does if the job had a single worker.
 _DASK_FIRST = 0.5
+#: Seconds between two runs of `Scaling.poll`.
+_POLL_INTERVAL = 0.5
 
 
 class Scaling:
@@ -57,6 +60,7 @@ class Scaling:
         self._shrunk_at: WeakKeyDictionary[object, float] = WeakKeyDictionary()
         #: Workers with sandboxes that may be closed, during one call of `_workers_to_close`.
         self._offered: set[str] = set()
+        self._timer: asyncio.TimerHandle | None = None
         for address in scheduler.workers:
             self.add_worker(address)
         self._original = servers.replace_method(scheduler, "workers_to_close", self._workers_to_close)
@@ -69,6 +73,16 @@ class Scaling:
         servers.replace_method(self._scheduler, "workers_to_close", self._original)
         servers.replace_method(self._scheduler, "adaptive_target", self._dask_target)
         self._jobs.restore()
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def poll(self) -> None:
+        """Until `close`, keep a scheduler whose sandboxes wait for a worker from timing out, as waiting tasks do."""
+        self._timer = asyncio.get_running_loop().call_later(_POLL_INTERVAL, self.poll)
+        if not self._is_needed():
+            self._jobs.restore()  # adaptive scaling may have stopped asking
+        elif self._creations or not self._state.nodes:
+            servers.postpone_idle_timeout(self._scheduler)
 
     def add_worker(self, address: str) -> str:
         """Record a worker; return the name of its job, or "" if it has none."""
@@ -115,7 +129,7 @@ class Scaling:
         if spec.id in state.sandboxes:
             return False
         nodes = self._nodes()
-        may_grow = len(nodes) < self._jobs.maximum
+        may_grow = self._may_grow()
         is_shrinking = len(nodes) < len(state.nodes)  # at most until their leases expire
         if state.no_quorum is not None:
             return is_shrinking
@@ -125,18 +139,30 @@ class Scaling:
             return chosen not in nodes
         return may_grow and spec.node == "auto" and self._demand.may_fit(spec)
 
-    def expected(self) -> str:
-        """Describe the jobs that have yet to provide a node; "" if there are none."""
-        addresses = {node.address for node in self._state.nodes.values()}
-        jobs = [job for job in self._jobs.all() if addresses.isdisjoint(job.workers)]
-        starting = sum(any(map(self._stays, job.workers)) for job in jobs)
-        queued = sum(not job.workers and job.handle not in self._shrunk_at for job in jobs)
-        counts = {"starting": starting, "queued or about to start": queued}
-        return " and ".join(
-            f"{count} {'job is' if count == 1 else 'jobs are'} {what}"
-            for what, count in counts.items()
-            if count
-        )
+    def _may_grow(self) -> bool:
+        if not (maximum := self._jobs.maximum):
+            return False
+        return settled_workers(self._allocations(self._jobs.all(), self._jobs.size)) < maximum
+
+    def expected(self, failed: Container[str]) -> str:
+        """Describe the jobs without a node, given the addresses of the workers that have `failed` to become one."""
+
+        def status(job: Job) -> str:
+            if not job.workers:
+                return "gone" if job.handle in self._shrunk_at else "queued or about to start"
+            if not any(map(self._stays, job.workers)):
+                return "being cancelled"
+            if all(address in failed for address in job.workers):
+                return "unable to run sandboxes (see alerts())"
+            return "starting"
+
+        nodes = {node.address for node in self._state.nodes.values()}
+        submitted = (job for job in self._jobs.all() if job.handle is not None)
+        counts = Counter(status(job) for job in submitted if nodes.isdisjoint(job.workers))
+        text = " and ".join(f"{n} {'job is' if n == 1 else 'jobs are'} {what}" for what, n in counts.items())
+        if "gone" in counts and not self._jobs.maximum:
+            text += "; call adapt(), which replaces such jobs"
+        return text
 
     def _stays(self, address: str | None) -> bool:
         return address in self._scheduler.workers and address not in self._cancelled
@@ -145,8 +171,12 @@ class Scaling:
         """Return the nodes by name, without those whose workers are gone or about to go."""
         return {name: node for name, node in self._state.nodes.items() if self._stays(node.address)}
 
-    def _active(self) -> list[SandboxRecord]:
-        return [one for one in self._state.sandboxes.values() if one.status not in {"failed", "stopped"}]
+    def _active(self) -> Iterator[SandboxRecord]:
+        return (one for one in self._state.sandboxes.values() if one.status not in {"failed", "stopped"})
+
+    def _is_needed(self) -> bool:
+        """Return whether any sandbox runs or waits."""
+        return bool(self._creations) or any(self._active())
 
     def _waiting(self) -> list[SandboxSpec]:
         # A program that declares an existing sandbox waits for a node, even if that sandbox is down.
@@ -191,7 +221,7 @@ class Scaling:
     # -- How many workers to have --
 
     async def _serve_adaptive_target(self, target_duration: float | None = None) -> int:
-        if self._creations or self._active():
+        if self._is_needed():
             await self._cancel_exited_jobs()
             self._jobs.adapt_by_whole_jobs()
         else:
@@ -200,7 +230,7 @@ class Scaling:
 
     def _adaptive_target(self, target_duration: float | None = None) -> int:
         target: int = self._dask_target(target_duration)
-        if not (self._creations or self._active()):
+        if not self._is_needed():
             return target
         jobs = self._jobs.all()
         # Extra arguments can make a job start more workers than its cluster counts.
@@ -208,7 +238,7 @@ class Scaling:
         if (new := self._new_nodes()) is not None:
             target = max(target, workers_needed(self._allocations(jobs, size), new))
         kept = set(self._kept())
-        if any(len(job.workers) < job.size for job in jobs if kept.intersection(job.workers)):
+        if any(not job.has_arrived for job in jobs if kept.intersection(job.workers)):
             # Any scaling down would begin with the workers that are still missing.
             target = max(target, len(jobs) * size)
         return math.ceil(target / size) * self._jobs.size

@@ -143,7 +143,7 @@ SCHEDULER = Feature(
             "distributed:Scheduler#",
             "handlers stream_handlers stream_comms connection_args listeners preloads",
         ),
-        *_of("distributed:Scheduler#", "restart restart_workers events run_function"),
+        *_of("distributed:Scheduler#", "restart restart_workers events run_function idle_since"),
         *_of("distributed:Scheduler.", "listen identity adaptive_target register_scheduler_plugin"),
     ),
 )

@@ -22,9 +22,9 @@ class Job(NamedTuple):
     """A job that is planned, queued or running; or one that has exited, which the cluster may not notice."""
 
     name: Any
-    #: The number of workers that it is expected to start.
-    size: int
-    #: The addresses of those that are connected.
+    #: Whether all the worker names that Dask expects of it are connected.
+    has_arrived: bool
+    #: The addresses of its connected workers.
     workers: tuple[str, ...]
     #: Distinguishes jobs that reuse a name; None until it is submitted.
     handle: object
@@ -70,10 +70,12 @@ class Jobs:
         groups = {name: group for name, group in groups.items() if _is_job(classes[name])}
 
         workers = self._workers(groups, cluster.workers)
-        return [
-            Job(name, len(group) or self.size, tuple(workers[name]), cluster.workers.get(name))
-            for name, group in groups.items()
-        ]
+        present = {str(worker.name) for worker in self._scheduler.workers.values()}
+        jobs = []
+        for name, group in groups.items():
+            has_arrived = all(f"{name}{suffix}" in present for suffix in group or [""])
+            jobs.append(Job(name, has_arrived, tuple(workers[name]), cluster.workers.get(name)))
+        return jobs
 
     def _workers(
         self, groups: Mapping[Any, Iterable[str]], handles: Mapping[Any, Any]

@@ -136,6 +136,11 @@ def replace_handler(scheduler: Scheduler, op: str, handler: Callable[..., Any]) 
     return previous
 
 
+def postpone_idle_timeout(scheduler: Scheduler) -> None:
+    """Restart the time after which an idle scheduler shuts down."""
+    scheduler.idle_since = None
+
+
 def is_retirement(stimulus_id: str) -> bool:
     """Return whether ``retire_workers`` caused the removal of a worker."""
     return stimulus_id.startswith("retire-workers")

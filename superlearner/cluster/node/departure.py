@@ -60,7 +60,8 @@ class Departure:
         node = self._node
         if not self._lease.holds:  # suspended hosts can neither save nor stop
             self._lease.end(now=True)
-            await node.fence_instances()
+            for sandbox in await node.fence_instances():
+                node.record("checkpoint_failed", sandbox, {"final": True}, "its node's lease had expired")
         node.stop_together()
         left = await asyncio.gather(*map(self._save, list(node.instances.values())))
         self._lease.end()

@@ -11,11 +11,12 @@ from datetime import UTC, datetime
 
 from superlearner.core.history import Event
 
-#: `SavedSandbox.reason` of such a sandbox, which tells the next scheduler.
-UNSAVED = "its job ended without a confirmed final checkpoint"
+#: `SavedSandbox.reason` of such a sandbox, which tells the next scheduler. It is stored, so it must not change.
+UNSAVED = "no final checkpoint"
+_REASON = "its job ended, or its process was killed, without a confirmed final checkpoint"
 _ADVICE = (
-    "Use durable=True, or have workers exit before the time limit with --lifetime. To end jobs yourself, "
-    "use the cluster's scale() or close()."
+    "Use durable=True, or end jobs in a way that saves: with the cluster's scale() or close(), or with "
+    "Dask's --lifetime before a time limit."
 )
 
 
@@ -34,6 +35,8 @@ class FinalCheckpoints:
         self._running: dict[str, str | None] = {}
         #: Those of them that their node has not saved, even if it leaves in an orderly way.
         self._failed: set[str] = set()
+        #: Those whose newest checkpoint is missing from the state directory.
+        self._unwritten: set[str] = set()
         #: The sandboxes whose job has ended, until their next start.
         self._interrupted: set[str] = set()
 
@@ -46,7 +49,7 @@ class FinalCheckpoints:
 
     def left(self, node: str) -> list[str]:
         """Record that a node has stopped its sandboxes and reported all failures; return those that it has saved."""
-        saved = [id for id in self._on(node) if id not in self._failed]
+        saved = [id for id in self._on(node) if id not in self._failed and id not in self._unwritten]
         for id in saved:
             del self._running[id]
         return saved
@@ -57,6 +60,7 @@ class FinalCheckpoints:
         `exposed` is whether the event's sandbox is in a job, and not durable.
         """
         id = str(event.sandbox)
+        is_owner = id in self._running and self._running[id] == event.node
         match event.kind:
             case "sandbox_started" | "sandbox_restarted" | "sandbox_moved":
                 loss = _loss(event) if id in self._interrupted and "restored" in event.detail else None
@@ -64,12 +68,16 @@ class FinalCheckpoints:
                 if exposed:
                     self._running[id] = event.node
                 return loss
-            case "host_exited" if id in self._running and event.reason == "killed (SIGTERM)":
+            case "host_exited" if is_owner and event.reason == "killed (SIGTERM)":
                 self._interrupted.add(id)  # its node may restart it just before it gets the signal too
-            case "host_exited" if id in self._running:
+            case "host_exited" if is_owner:
                 self._failed.add(id)
-            case "checkpoint_failed" if id in self._running and event.detail.get("final"):
+            case "checkpoint_failed" if is_owner and event.detail.get("final"):
                 self._failed.add(id)
+            case "checkpoint_failed" if is_owner and "in" in event.detail:
+                self._unwritten.add(id)
+            case "checkpoint_written":
+                self._unwritten.discard(id)
             case "node_lost":
                 self._interrupted.update(self._on(event.node))
             case "sandbox_exited":
@@ -84,14 +92,17 @@ class FinalCheckpoints:
     def _forget(self, id: str) -> None:
         self._running.pop(id, None)
         self._failed.discard(id)
+        self._unwritten.discard(id)
         self._interrupted.discard(id)
 
 
 def _loss(start: Event) -> Event:
-    reason = UNSAVED
+    reason = _REASON
     if taken := start.detail.get("restored_at"):
-        reason += (
-            f", so any changes after {datetime.fromtimestamp(taken, UTC):%Y-%m-%d %H:%M:%S} UTC are lost"
-        )
+        reason += f", so any changes between {_clock(taken)} and its restart at {_clock(start.at)} are lost"
     detail = {"restored": start.detail["restored"], "certain": False, "advice": _ADVICE}
     return Event("state_lost", at=start.at, sandbox=start.sandbox, reason=reason, detail=detail)
+
+
+def _clock(at: float) -> str:
+    return f"{datetime.fromtimestamp(at, UTC):%Y-%m-%d %H:%M:%S} UTC"

@@ -35,6 +35,11 @@ class Allocation(NamedTuple):
         return self.workers - self.nodes if self.age < START_TIMEOUT else 0
 
 
+def settled_workers(allocations: Iterable[Allocation]) -> int:
+    """Count the nodes, and the workers that will not become one but are kept with the nodes of their job."""
+    return sum(one.workers - one.starting for one in allocations if one.nodes)
+
+
 def workers_needed(allocations: Sequence[Allocation], new: int) -> int:
     """Return the size of a cluster that keeps its nodes and its starting workers, and gets `new` more nodes.
 
@@ -46,10 +51,9 @@ def workers_needed(allocations: Sequence[Allocation], new: int) -> int:
     >>> workers_needed([Allocation(2, nodes=2, age=900), Allocation(2, nodes=0, age=900)], new=1)
     2
     """
-    kept = sum(one.workers - one.starting for one in allocations if one.nodes)
     starting = sum(one.starting for one in allocations)
     failed = sum(one.workers - one.starting for one in allocations if not one.nodes)
-    return kept + max(starting, new - failed)
+    return settled_workers(allocations) + max(starting, new - failed)
 
 
 class Demand:
