@@ -61,6 +61,7 @@ FUNCTIONS = {
         "test_large_acknowledged_state_survives_the_only_worker",
         "test_busy_worker_restarts_lose_no_acknowledged_call",
     ],
+    "cluster/dask_clusters/test_batch_jobs.py": ["test_closing_saves_and_the_next_run_reports_a_killed_job"],
     "cluster/dask_clusters/test_deployments.py": [
         "test_sigterm_saves_sandboxes_whichever_process_of_the_worker_gets_it"
     ],

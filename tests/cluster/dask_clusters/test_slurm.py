@@ -1,4 +1,4 @@
-"""A durable actor under dask-jobqueue, on a real Slurm of one machine that runs in a network namespace of its own.
+"""Actors under dask-jobqueue's default arguments, on a real Slurm whose three hosts are namespaces of this machine.
 
 It needs root, dask-jobqueue, and Debian's ``slurmctld``, ``slurmd`` and ``slurm-client``; their services need not run::
 
@@ -7,70 +7,80 @@ It needs root, dask-jobqueue, and Debian's ``slurmctld``, ``slurmd`` and ``slurm
 
 import os
 import shutil
-import socket
 import subprocess
 import time
 from contextlib import ExitStack
+from importlib.util import find_spec
 
 import pytest
 
 from tests.support.cluster.network_kit import Network, Remote, why_not
+from tests.support.manual_kit import ROOT, blocks
 from tests.support.pace import scaled
 
 pytestmark = [pytest.mark.network, pytest.mark.timeout(900)]
 
+# With proctrack/pgid, all processes of a cancelled job end within milliseconds. Each node has room for one job.
 CONFIG = """
 ClusterName=test
-SlurmctldHost={host}({address})
+SlurmctldHost=login({login})
 SlurmUser=root
 AuthInfo=socket={folder}/munge.socket
-StateSaveLocation={folder}/slurmctld
-SlurmdSpoolDir={folder}/slurmd
-SlurmctldPidFile={folder}/slurmctld.pid
-SlurmdPidFile={folder}/slurmd.pid
-ProctrackType=proctrack/linuxproc
+StateSaveLocation={folder}/login
+SlurmdSpoolDir={folder}/%n
+SlurmctldPidFile={folder}/login.pid
+SlurmdPidFile={folder}/%n.pid
+ProctrackType=proctrack/pgid
 SelectType=select/cons_tres
+SchedulerParameters=sched_interval=2,batch_sched_delay=0
 SlurmdParameters=config_overrides
+MinJobAge=3600
 MailProg=/bin/true
-NodeName={host} NodeAddr={address} CPUs=8 RealMemory=32000
+NodeName=n1 NodeAddr={n1} CPUs=2 RealMemory=16000
+NodeName=n2 NodeAddr={n2} CPUs=2 RealMemory=16000
 PartitionName=all Nodes=ALL Default=YES
 """
-ADD = "cluster.actor('counter').add().result(300)"
+DAEMONS = {"login": "slurmctld", "n1": "slurmd", "n2": "slurmd"}
+#: The audits of the plain and the durable actor's ledger, if nothing was lost, doubled or refused.
+INTACT = [{}, {}]
 
 
 @pytest.fixture
 def remote(tmp_path):
-    """Start Slurm; give a client next to it."""
-    pytest.importorskip("dask_jobqueue")
-    if reason := "Slurm is not installed" if shutil.which("slurmctld") is None else why_not():
+    """Start Slurm; give a client on its login host."""
+    if find_spec("dask_jobqueue") is None or shutil.which("slurmctld") is None:
+        pytest.skip("Slurm or dask-jobqueue is not installed")
+    if reason := why_not():
         pytest.skip(reason)
     with ExitStack() as stack:
-        network, env = Network(), {"SLURM_CONF": str(tmp_path / "slurm.conf")}
+        network = Network()
         stack.callback(network.close)
-        network.open(["slurm"])
-        host = socket.gethostname().partition(".")[0]
-        (tmp_path / "slurm.conf").write_text(
-            CONFIG.format(host=host, address=network.address("slurm"), folder=tmp_path)
-        )
+        network.open(list(DAEMONS))
+        addresses = {host: network.address(host) for host in DAEMONS}
+        (tmp_path / "slurm.conf").write_text(CONFIG.format(folder=tmp_path, **addresses))
         # Unused, but Slurm cannot detect one here.
         (tmp_path / "cgroup.conf").write_text("CgroupPlugin=cgroup/v1")
-        (tmp_path / "slurmd").mkdir()
         (tmp_path / "munge.key").write_bytes(os.urandom(128))
-        munge = [f"--{name}-file={tmp_path}/munge.{name}" for name in ("key", "pid", "seed")]
+        env = {"SLURM_CONF": str(tmp_path / "slurm.conf"), "DASK_TEMPORARY_DIRECTORY": str(tmp_path)}
         log = stack.enter_context((tmp_path / "slurm.log").open("w"))
-        for command in (
-            ["munged", "--foreground", "--force", f"--socket={tmp_path}/munge.socket", *munge],
-            ["slurmctld", "-D"],
-            ["slurmd", "-D"],
-        ):
-            daemon = [*network.within("slurm"), *command]
+
+        def start(host, *command):
+            command = [*network.within(host), *command]
             stack.enter_context(
-                subprocess.Popen(daemon, cwd=tmp_path, env=os.environ | env, stdout=log, stderr=log)
+                subprocess.Popen(command, cwd=tmp_path, env=os.environ | env, stdout=log, stderr=log)
             )
-            stack.callback(network.kill, "slurm")
-            eventually((tmp_path / "munge.socket").exists)
-        eventually(lambda: "slurmd started" in (tmp_path / "slurm.log").read_text("utf-8"), 20)
-        client = Remote(network, "slurm", str(tmp_path), env, script="slurm_client.py")
+            stack.callback(network.kill, host)
+
+        munge = [f"--{name}-file={tmp_path}/munge.{name}" for name in ("key", "pid", "seed")]
+        start("login", "munged", "--foreground", "--force", f"--socket={tmp_path}/munge.socket", *munge)
+        eventually((tmp_path / "munge.socket").exists)
+        for host, daemon in DAEMONS.items():
+            (tmp_path / host).mkdir()
+            # With pids of their own, the scheduler cannot watch the workers' processes. The shell reaps orphans.
+            script = f"hostname {host}; {daemon} -D & wait"
+            start(host, "unshare", "--uts", "--pid", "--fork", "--mount-proc", "bash", "-c", script)
+        eventually(lambda: (tmp_path / "slurm.log").read_text("utf-8").count("slurmd started") == 2, 20)
+        client = Remote(network, "login", str(tmp_path), env, script="slurm_client.py")
         stack.callback(client.close)
         yield client
 
@@ -82,39 +92,113 @@ def eventually(condition, seconds=180):
         time.sleep(1)
 
 
-def test_durable_actor_survives_scaling_scancel_and_time_limit(remote):
-    def jobs(states="PENDING,RUNNING"):
-        return sorted(remote(f"run('squeue --noheader --format=%i --states={states}')"), key=int)
+def jobs(remote, states="PENDING,RUNNING,COMPLETING"):
+    return sorted(map(int, remote(f"run('squeue --noheader --format=%i --states={states}')")))
 
+
+def warnings(remote, text="Sandbox plain resumed from an earlier checkpoint: its job ended"):
+    return sum(text in warning for warning in remote("program.warnings"))
+
+
+def open_with_one_job(remote, **options):
+    remote(f"program.open(**{options})")
+    remote("program.slurm.scale(jobs=1)")
+    remote("program.attach()")
+
+
+def test_the_example_in_the_guide_continues_its_count(remote, tmp_path):
+    (example,) = blocks(ROOT / "docs/dask.md", "py")
+    (tmp_path / "example.py").write_text(example)
+    assert [remote("output_of('example.py')") for _ in range(2)] == ["1\n", "2\n"]
+    eventually(lambda: jobs(remote) == [])
+    assert jobs(remote, "all") == [1, 2]
+
+
+def test_closing_and_scaling_lose_nothing_and_the_next_run_reports_scancel(remote):
+    open_with_one_job(remote)
+    remote("program.write()")
+    remote("program.stack.close()")
+    eventually(lambda: jobs(remote) == [])
+    open_with_one_job(remote)
+    assert remote("program.audit()") == INTACT
+
+    remote("program.keep_writing()")
+    remote("program.slurm.scale(0)")
+    eventually(lambda: jobs(remote) == [])
+    remote("program.slurm.scale(jobs=1)")
+    assert remote("program.audit()") == INTACT
+
+    remote("program.keep_writing()")
+    remote("program.slurm.adapt(maximum_jobs=0)")
+    eventually(lambda: jobs(remote) == [])
+    remote("program.slurm.adapt(maximum_jobs=1)")
+    assert remote("program.audit()") == INTACT
+    assert warnings(remote, "checkpoint") == 0
+
+    remote("program.cluster.sandbox('plain').checkpoint()")
+    remote("program.write()")
+    remote("program.slurm._adaptive.stop()")
+    remote("run('scancel 4')")
+    eventually(lambda: jobs(remote) == [])
+    remote("program.stack.close()")
+    open_with_one_job(remote)
+    plain, durable = remote("program.audit()")
+    assert plain.pop("lost", 0) <= 20
+    assert [plain, durable] == INTACT
+    eventually(lambda: warnings(remote) == 1, 10)
+
+
+def test_adapting_waits_for_the_queue_and_replaces_jobs_after_scancel_and_time_limit(remote):
     # The first job waits in the queue for longer than adaptive scaling does for a surplus worker.
     remote("run('scontrol update PartitionName=all State=DOWN')")
-    remote("bool(slurm.adapt(minimum=0, maximum_jobs=2))")
-    remote(
-        "bool(__import__('threading').Timer(10, run, ['scontrol update PartitionName=all State=UP']).start())"
-    )
-    remote("bool(cluster.actor(Counter, name='counter', durable=True))")
-    assert [remote(ADD) for _ in range(50)][-1] == 50
+    remote("program.open()")
+    remote("program.slurm.adapt(maximum_jobs=2)")
+    remote("__import__('threading').Timer(12, run, ['scontrol update PartitionName=all State=UP']).start()")
+    remote("program.attach()")
+    assert warnings(remote, "no worker is connected; 1 job is queued") > 0
 
     # Tasks bring a second job, which is cancelled once it is idle.
-    remote("bool(tasks := client.map(__import__('time').sleep, [1] * 200, pure=False))")
-    eventually(lambda: len(remote("cluster.nodes()")) == 4)
-    remote("client.cancel(tasks)")
-    eventually(lambda: len(jobs()) == 1)
+    remote("program.keep_writing()")
+    remote("bool(tasks := program.client.map(__import__('time').sleep, [1] * 500, pure=False))")
+    eventually(lambda: remote("len(program.cluster.nodes())") == 4)
+    remote("program.client.cancel(tasks)")
+    eventually(lambda: len(jobs(remote)) == 1)
     time.sleep(10)
-    assert (jobs(), jobs("all"), remote(ADD)) == (["1"], ["1", "2"], 51)
-    assert remote("cluster.sandbox('counter').info().epoch") == 1
+    assert (jobs(remote), jobs(remote, "all")) == ([1], [1, 2])
+    assert remote("program.audit()") == INTACT
+    assert remote("[sandbox.epoch for sandbox in program.cluster.sandboxes()]") == [1, 1]
 
-    remote("run('scancel 1')")
-    eventually(lambda: jobs() == ["3"])
-    assert remote(ADD) == 52
+    for successor, command in {3: "scancel 1", 4: "scontrol update JobId=3 TimeLimit=1"}.items():
+        remote("program.warnings.clear()")
+        remote("program.keep_writing()")
+        remote(f"run({command!r})")
+        eventually(lambda successor=successor: jobs(remote) == [successor])
+        plain, durable = remote("program.audit()")
+        assert durable == {}
+        assert "doubled" not in plain
+        eventually(lambda: warnings(remote) > 0, 10)
+    assert (jobs(remote, "TIMEOUT"), jobs(remote, "all")) == ([3], [1, 2, 3, 4])
 
-    # Calls continue while the job reaches its limit; each takes effect once.
-    remote("run('scontrol update JobId=3 TimeLimit=1')")
-    counts = []
-    eventually(lambda: counts.append(remote(ADD)) or jobs("RUNNING") == ["4"])
-    counts.append(remote(ADD))
-    assert counts == list(range(53, 53 + len(counts)))
-    assert (jobs("TIMEOUT"), jobs("all")) == (["3"], ["1", "2", "3", "4"])
+    remote("[program.cluster.destroy_sandbox(name) for name in ('plain', 'durable')]")
+    eventually(lambda: jobs(remote) == [])
 
-    remote("cluster.destroy_sandbox('counter')")
-    eventually(lambda: jobs() == [])
+
+def test_actors_move_to_the_remaining_job_even_from_renamed_workers(remote):
+    open_with_one_job(remote, worker_extra_args=["--name", "own$SLURM_JOB_ID", "--nworkers", "1"])
+    remote("program.slurm.scale(jobs=2)")
+    eventually(lambda: remote("len(program.cluster.nodes())") == 2)
+    remote("program.keep_writing()")
+    remote("program.slurm.sync(program.slurm.scale_down, ['SLURMCluster-0'])")
+    eventually(lambda: jobs(remote) == [2])
+    assert remote("program.audit()") == INTACT
+    assert warnings(remote, "checkpoint") == 0
+
+
+def test_workers_with_a_lifetime_save_before_their_job_ends(remote):
+    remote(f"program.open(worker_extra_args=['--lifetime', '{scaled(20):.0f}s'])")
+    remote("program.slurm.adapt(maximum_jobs=1)")
+    remote("program.attach()")
+    remote("program.keep_writing()")
+    eventually(lambda: jobs(remote) == [2])
+    assert remote("program.audit()") == INTACT
+    assert warnings(remote, "checkpoint") == 0
