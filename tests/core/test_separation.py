@@ -8,7 +8,7 @@ from superlearner.core.durability.replies import Replication
 from superlearner.core.durability.separation import NO_SEPARATION, OTHER_HOST, OTHER_JOB, Separation
 from superlearner.core.instance import decisions as to_do
 from superlearner.core.instance.checkpoints import OTHER_HOST_TIMEOUT
-from tests.support.core.instance_kit import DURABLE, Node, running
+from tests.support.core.instance_kit import DURABLE, PEERS, Node, running
 
 DISTANCES = st.sampled_from([0, OTHER_JOB, OTHER_HOST])
 NAMES = st.sampled_from(["beta", "gamma", "delta"])
@@ -56,12 +56,16 @@ def test_replies_wait_for_the_peer_that_replaces_a_lost_host():
     node = running(checkpoint=DURABLE)
 
     def replace_peers(_):
-        node.state.checkpoints.peers = (("delta", "tcp://d"),)
+        node.state.checkpoints.peers = (PEERS[0], ("delta", "tcp://d"))
         return True
 
-    node.outcomes = {to_do.ReplicateVersion: [CONFINED] * 3, to_do.Sleep: replace_peers}
+    node.outcomes = {
+        to_do.ReplicateVersion: [CONFINED, CONFINED, Replication(confined=True)],
+        to_do.Sleep: replace_peers,
+    }
     assert "trouble" not in node.run(node.state.checkpoint())
-    assert node.state.checkpoints.stored["nodes"] == ["alpha", "delta"]
+    assert node.state.checkpoints.stored["nodes"] == ["alpha", "beta", "delta"]
+    assert node.of(to_do.ReplicateVersion)[-1].to == (("delta", "tcp://d"),)
     assert troubles(node) == [None]
 
 

@@ -23,7 +23,7 @@ from superlearner.cluster.storage.file_format import damaged
 from superlearner.core.durability.checkpoints import CheckpointVersion, Content
 from superlearner.core.durability.replies import Replication, replica_timeout
 from superlearner.core.durability.segments import SegmentId, checksum_of, size_of, verified
-from superlearner.core.durability.separation import NO_SEPARATION, Separation
+from superlearner.core.durability.separation import NO_SEPARATION, OTHER_HOST, Separation
 from superlearner.sandbox.state_files import StateFile, StateFolder
 
 #: Maximum bytes of a checkpoint that the control plane keeps when no other place has it.
@@ -122,7 +122,9 @@ class Replicator:
 
             if copies.stale:
                 return copies
-            if writer is None:
+            if replies_wait and separation.control_plane < OTHER_HOST and separation.is_confined(copies):
+                copies = replace(copies, confined=True)  # a copy on the control plane would release no reply
+            elif writer is None:
                 copies = await self._spread(version, copies, separation, limit)
             elif copies.is_empty and not written:
                 copies = await writer.write(version, policy)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any
 
 from superlearner.core.control.instructions import Addresses, StartInstance
@@ -180,13 +181,8 @@ class InstanceCheckpoints:
             to = self.peers
         replication: Replication = yield ReplicateVersion(version, to, replies_wait, written)
         if replication.confined and replies_wait and self.awaits_other_host:
-            deadline = (yield ReadClock()) + OTHER_HOST_TIMEOUT
-            while (
-                replication.confined and (yield ReadClock()) < deadline and (yield Sleep(_OTHER_HOST_RETRY))
-            ):
-                to = self.peers  # if that host is lost, the control plane replaces its peers
-                peers += [node for node, _ in to if node not in peers]
-                replication = yield ReplicateVersion(version, to, replies_wait, written)
+            to, replication = yield from self._await_other_host(version, to, replication)
+            peers = [node for node, _ in to]
         if version.large:
             yield EndCheckpoint()
         nodes = [*(holders or [self._node]), *replication.nodes]
@@ -212,6 +208,26 @@ class InstanceCheckpoints:
         if trouble is None:
             self._relied_on = version.seq
         return nodes, trouble
+
+    def _await_other_host(
+        self, version: CheckpointVersion, first: Addresses, replication: Replication
+    ) -> Steps[tuple[Addresses, Replication]]:
+        """Retry until a copy has left this host; return all peers that were asked, and the combined outcome."""
+        asked = dict(first)
+        deadline = (yield ReadClock()) + OTHER_HOST_TIMEOUT
+        while replication.confined and (yield ReadClock()) < deadline and (yield Sleep(_OTHER_HOST_RETRY)):
+            # The peers change meanwhile if the control plane replaces those of a lost host.
+            holders = [node for node in replication.nodes if (node, asked[node]) in self.peers]
+            lacking = tuple(peer for peer in self.peers if peer[0] not in holders)
+            asked.update(lacking)
+            retried: Replication = yield ReplicateVersion(version, lacking, replies_wait=True)
+            on_control_plane = (
+                replication.on_control_plane if retried.on_control_plane is None else retried.on_control_plane
+            )
+            replication = replace(
+                retried, nodes=(*holders, *retried.nodes), on_control_plane=on_control_plane
+            )
+        return tuple(asked.items()), replication
 
     # -- Reports
 
