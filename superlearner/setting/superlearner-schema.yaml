@@ -13,7 +13,7 @@ properties:
       start-timeout:
         type: [number, string]
         exclusiveMinimum: 0
-        description: Seconds to wait for a local cluster to become ready, or for superlearner to start on a Dask cluster, besides the wait for old leases.
+        description: Seconds to wait for a local cluster to become ready, or for superlearner to start on a Dask cluster, in addition to the wait for old leases.
       connect-timeout:
         type: [number, string]
         exclusiveMinimum: 0

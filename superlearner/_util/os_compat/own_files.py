@@ -18,8 +18,19 @@ _samples: dict[int, os.stat_result] = {}
 
 
 def open_own(path: str, flags: int) -> int:
-    """Open a file as `open_private` does; raise OSError if it is a link, or `why_foreign` has a reason."""
-    handle = open_private(path, flags | NO_FOLLOW)
+    """Open a file as `open_private` does; raise OSError if `why_foreign` has a reason.
+
+    A link is followed only in a private folder of this user, where nobody else can have created it.
+    """
+    try:
+        handle = open_private(path, flags | NO_FOLLOW)
+    except OSError as error:
+        if error.errno != errno.ELOOP:
+            raise
+        folder = Path(path).parent.stat()
+        if not (is_own(folder) and is_private(folder)):
+            raise PermissionError(errno.EACCES, "The file is a symbolic link", path) from None
+        handle = open_private(path, flags)
     if (why := why_foreign(path, os.fstat(handle))) is not None:
         os.close(handle)
         raise PermissionError(errno.EACCES, f"The file {why}", path)

@@ -31,7 +31,7 @@ from superlearner.sandbox.pickling.parcel import Deferred
 
 logger = logging.getLogger(__name__)
 _EXAMPLE = 'pass an address such as "tls://host:8786", or a Dask client'
-#: Seconds between two questions about a control plane that is starting.
+#: Seconds between polls of a control plane that is starting.
 _READY_POLL = 0.5
 #: By scheduler: held while a client starts its control plane.
 _start_locks: WeakKeyDictionary[Any, asyncio.Lock] = WeakKeyDictionary()

@@ -178,6 +178,10 @@ class NodePlugin(NodeAgent, WorkerPlugin):
         elif self.state is not None:
             if why := await probe.why_not_shared(self.state, self._fingerprint, worker):
                 raise Unsupported(f"The state directory {self.state} {why} on this worker. {probe.ADVICE}")
+            if probe.has_other_user(self.state):
+                raise Unsupported(
+                    f"The state in {self.state} is private to the scheduler's user. Run this worker as that user."
+                )
             self.writer = CheckpointWriter(self, CheckpointFiles(self.state, self.states), self.interval)
         elif worker.nanny is not None and self.states is not None:
             try:

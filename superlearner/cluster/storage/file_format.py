@@ -19,7 +19,7 @@ from typing import Any, BinaryIO
 import msgpack
 
 from superlearner._util.os_compat.file_io import sync_folder, sync_handle, when_free
-from superlearner._util.os_compat.own_files import open_own
+from superlearner._util.os_compat.own_files import NO_FOLLOW, open_own
 from superlearner.core.durability.checkpoints import (
     CheckpointVersion,
     Content,
@@ -63,6 +63,15 @@ def read_file(path: Path) -> bytes:
     body = data[_SEALED:]
     _check(path, seal, zlib.crc32(body))
     return body
+
+
+def has_format(path: Path) -> bool | None:
+    """Return whether a file begins as ours do; None if it is too short or blank to tell, as after a power cut."""
+    with open(path, "rb", opener=lambda name, flags: os.open(name, flags | NO_FOLLOW)) as file:
+        start = file.read(len(_MAGIC)).rstrip(b"\0")
+    if start == _MAGIC:
+        return True
+    return None if _MAGIC.startswith(start) else False
 
 
 def sealed(body: bytes) -> bytes:

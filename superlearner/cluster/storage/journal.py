@@ -51,6 +51,8 @@ class Journal:
 
     def __init__(self, path: str | Path) -> None:
         os.close(open_own(str(path), os.O_CREAT | os.O_RDWR))
+        file = Path(path).resolve()
+        _refuse_foreign_files(file)
         self._path = path
         self._identity = _identity(path)
         #: How many routine records of each kind were appended since the file was opened.
@@ -62,7 +64,7 @@ class Journal:
             self._database.execute(_SCHEMA)
             self._database.execute(_SAMPLES)
             self._database.execute(_ROUTINE)
-            _refuse_foreign_files(path)
+            _refuse_foreign_files(file)  # again, as another user may have created one before SQLite did
         except BaseException:  # a damaged schema can also raise UnicodeDecodeError
             self._database.close()
             raise
@@ -130,9 +132,9 @@ class Journal:
 
 
 def _refuse_foreign_files(path: str | Path) -> None:
-    """Check the files that SQLite has opened by name, before any event is read or written."""
+    """Check the files that SQLite opens by name."""
     for file in (f"{path}{suffix}" for suffix in ("", "-wal", "-shm")):
-        with suppress(FileNotFoundError):  # this file system supports no write-ahead log
+        with suppress(FileNotFoundError):
             if (why := why_foreign(file, os.lstat(file))) is not None:
                 raise PermissionError(f"{file} {why}")
 

@@ -6,6 +6,7 @@ refuses whatever another user has put under one of our names. `open_own` repeats
 
 from __future__ import annotations
 
+import itertools
 import os
 import re
 import stat
@@ -14,6 +15,7 @@ from pathlib import Path
 
 from superlearner._util.os_compat.files import is_own, is_private
 from superlearner._util.os_compat.own_files import NO_FOLLOW, why_foreign
+from superlearner.cluster.storage.file_format import has_format
 from superlearner.errors import InvalidSpec
 
 SANDBOXES = "sandboxes"
@@ -28,8 +30,8 @@ _OUR_NAME = re.compile(
     """,
     re.VERBOSE,
 )
-#: Those of our names that a user may well have chosen too.
-_COMMON_NAMES = frozenset({GROUPS, "lock", "running"})
+#: Those of our names that a user may have chosen too. The journal is last: see `_make_private`.
+_COMMON_NAMES = ("cluster-id", "running", SANDBOXES, GROUPS, "set-aside", "lock", "journal.sqlite")
 
 
 def is_our_name(name: str) -> bool:
@@ -50,14 +52,14 @@ def prepare_directory(root: Path) -> None:
     status = root.stat()
     names = {entry.name for entry in root.iterdir()}
     ours = set(filter(is_our_name, names))
-    if ours != names and SANDBOXES not in names and (taken := names & _COMMON_NAMES):
+    is_shared = ours != names or not is_own(status)
+    is_exposed = not (is_own(status) and is_private(status))
+    if (is_shared or is_exposed) and (taken := _name_in_other_use(root)):
         raise InvalidSpec(
-            f"state_dir={str(root)!r} already has {min(taken)!r}, a name that superlearner needs; nothing was "
+            f"state_dir={str(root)!r} already has {taken!r}, a name that superlearner needs; nothing was "
             f"changed. Move it away, or use a new directory, such as {str(root / 'superlearner')!r}."
         )
 
-    is_shared = ours != names or not is_own(status)
-    is_exposed = not (is_own(status) and is_private(status))
     # Before the check, so that no other user can take these names after it.
     for name in (SANDBOXES, GROUPS):
         with suppress(FileExistsError):
@@ -69,6 +71,21 @@ def prepare_directory(root: Path) -> None:
     # Last, or a start that was refused would trust the directory when it is repeated.
     if is_exposed and not is_shared:
         root.chmod(0o700)
+
+
+def _name_in_other_use(root: Path) -> str | None:
+    """Return one of our names that has other content, unless a file of ours shows that we have used `root` before."""
+    taken = None
+    for name in _COMMON_NAMES:
+        below = (Path(folder, file) for folder, _, files in os.walk(root / name) for file in files)
+        for path in itertools.chain([root / name], () if (root / name).is_symlink() else below):
+            with suppress(OSError):  # missing or a folder; or foreign, which is refused later
+                found = has_format(path) if path.is_file() else None
+                if found:
+                    return None
+                if found is False:
+                    taken = taken or name
+    return taken
 
 
 def _make_private(root: Path, path: Path, *, is_exposed: bool, any_mode: bool) -> None:
@@ -83,8 +100,8 @@ def _make_private(root: Path, path: Path, *, is_exposed: bool, any_mode: bool) -
         return
 
     if why is not None:
-        # In a private directory, a link to a folder is its owner's choice, and a bad file affects only its sandbox.
-        if not is_exposed and (path.parent != root or (path.is_symlink() and path.is_dir())):
+        # In a private directory, a link is its owner's choice, and a bad file affects only its sandbox.
+        if not is_exposed and (path.parent != root or path.is_symlink()):
             return
         raise InvalidSpec(
             f"state_dir={str(root)!r} cannot be used: {path} {why}. No sandbox was started, and nothing was deleted. "

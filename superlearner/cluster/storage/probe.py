@@ -9,8 +9,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from superlearner._util.os_compat.files import is_private
+from superlearner._util.os_compat.own_files import why_foreign
 from superlearner.cluster.dask_compat.remote import run_on_scheduler
 from superlearner.cluster.storage.file_format import TEMPORARY
+from superlearner.cluster.storage.privacy import SANDBOXES
 from superlearner.cluster.wire.processes import machine_id
 
 if TYPE_CHECKING:
@@ -45,6 +48,18 @@ async def why_not_shared(path: str, expected: str | None, dask_worker: Worker) -
     finally:
         probe.unlink(missing_ok=True)  # noqa: ASYNC240 - once, before the node serves anything
     return None if seen else "is not shared: the scheduler does not see files created"
+
+
+def has_other_user(path: str) -> bool:
+    """Return whether the scheduler runs as a user with whom this worker cannot share private files.
+
+    Root can write them, but the next start accepts root's files only in a private directory.
+    """
+    sandboxes = Path(path, SANDBOXES)
+    try:
+        return not is_private(Path(path).stat()) and why_foreign(sandboxes, sandboxes.stat()) is not None
+    except FileNotFoundError:  # a network file system may not show it yet
+        return False
 
 
 def _create(probe: Path) -> str | None:

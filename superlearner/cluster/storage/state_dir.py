@@ -74,6 +74,8 @@ class StateDirectory:
         self._groups = self.path / GROUPS
         self._set_aside = self.path / "set-aside"
         self._lock: FileLock | None = None
+        #: Whether ``sandboxes`` was a link at the start, which only a private directory allows.
+        self._is_linked = False
         self._epochs: dict[str, int] = {}
         self._files = StagedFiles()
         #: Whether this machine went down during the last run, so that unsynced writes may be missing.
@@ -111,6 +113,7 @@ class StateDirectory:
                 "twice. Close the other manager, or choose another directory."
             )
         self._lock = lock
+        self._is_linked = self._sandboxes.is_symlink()
         for folder in (self.path, self._groups, *self.folders()):
             with contextlib.suppress(OSError):  # readers find staged files, too
                 recover(folder, is_our_name if folder == self.path else None)
@@ -285,6 +288,8 @@ class StateDirectory:
 
     def forget(self, sandbox: str, epoch: int | None) -> None:
         """Delete all files of a sandbox, unless an epoch later than `epoch` has begun."""
+        if self._sandboxes.is_symlink() and not self._is_linked:
+            return  # another user has replaced the folder: the files there are not the sandbox's
         if epoch is None or self._epochs.get(sandbox, 0) <= epoch:
             self._epochs.pop(sandbox, None)
             for name in (SPEC, _MOVING):  # first, as the thread that syncs them may be renaming them

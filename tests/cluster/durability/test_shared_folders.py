@@ -9,6 +9,7 @@ import pytest
 
 import superlearner as sl
 from superlearner._util.os_compat import own_files
+from superlearner.cluster.storage import probe
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.cluster.storage.journal import Journal
 from superlearner.cluster.storage.privacy import is_our_name
@@ -77,11 +78,43 @@ def test_files_that_resemble_unfinished_writes_are_kept(team, name):
     assert mode(team) == 0o2775
 
 
-def test_a_teams_file_with_one_of_our_names_is_not_taken_over(team):
-    (team / "lock").write_text("theirs")
-    with pytest.raises(sl.InvalidSpec, match="already has 'lock'"):
+@pytest.mark.parametrize("is_alone", [False, True])
+@pytest.mark.parametrize("name", ["lock", "journal.sqlite", "groups/a.csv", "sandboxes/ann/.new-idea"])
+def test_a_teams_file_with_one_of_our_names_is_not_taken_over(team, name, is_alone):
+    (team / "sandboxes").mkdir()
+    (team / name).parent.mkdir(exist_ok=True)
+    shutil.copy(team / "notes", team / name)
+    if is_alone:
+        (team / "notes").unlink()
+    with pytest.raises(sl.InvalidSpec, match=f"already has '{name.partition('/')[0]}'"):
         store(team)
-    assert (team / "lock").read_text() == "theirs"
+    assert (team / name).read_text() == "theirs"
+    assert (mode(team), mode(team / name)) == (0o2775, 0o664)
+
+
+@pytest.mark.parametrize("use", [store, restored])
+def test_a_cleared_directory_can_be_used_again(team, use):
+    use(team)
+    StateDirectory(team).clear()
+    assert restored(team) == []
+
+
+def test_nothing_is_deleted_through_a_link_that_appears_after_the_start(team, tmp_path):
+    (tmp_path / "shop").mkdir()
+    with closing(StateDirectory(team)) as directory:
+        directory.lock()
+        (team / "sandboxes").rmdir()
+        (team / "sandboxes").symlink_to(tmp_path)
+        directory.forget("shop", None)
+    assert (tmp_path / "shop").exists()
+
+
+@as_root
+def test_a_worker_notices_that_the_scheduler_is_another_user(team):
+    store(team)
+    assert not probe.has_other_user(str(team))
+    os.chown(team / "sandboxes", STRANGER, -1)
+    assert probe.has_other_user(str(team))
 
 
 @as_root
@@ -130,6 +163,7 @@ def test_a_checkpoint_that_is_replaced_after_the_start_is_not_loaded(team, tmp_p
     store(team)
     path = team / CHECKPOINT
     if kind == "link":
+        path.parent.chmod(0o775)
         path.symlink_to(path.rename(tmp_path / "target"))
     elif kind == "pipe":
         path.unlink()
@@ -148,10 +182,12 @@ def test_a_mount_that_shows_another_owner_for_every_file_is_usable(team, monkeyp
     assert restored(team) == ["shop"]
 
 
-def test_links_to_a_private_directory_and_from_it_to_a_folder_are_followed(tmp_path):
+@pytest.mark.parametrize("name", ["sandboxes", "lock", "journal.sqlite", "sandboxes/shop/spec"])
+def test_links_to_and_in_a_private_directory_are_followed(tmp_path, name):
     store(tmp_path / "state")
-    sandboxes = tmp_path / "state" / "sandboxes"
-    sandboxes.symlink_to(sandboxes.rename(tmp_path / "large disk"))
+    entry = tmp_path / "state" / name
+    entry.symlink_to(entry.rename(tmp_path / "another disk"))
+    Journal(tmp_path / "state" / "journal.sqlite").close()
     (tmp_path / "link").symlink_to(tmp_path / "state")
     assert restored(tmp_path / "link") == ["shop"]
 

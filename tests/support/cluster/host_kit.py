@@ -35,7 +35,7 @@ async def wait_for(listing, count):
 
 
 class Tunnel:
-    """A forwarded port, as of ``ssh -L``."""
+    """A forwarded port, as with ``ssh -L``."""
 
     def __init__(self, port):
         self.port = port
