@@ -365,7 +365,7 @@ def reports_follow_from_updates(run):
             listed = run.ask(name, "value")
             for guest in sorted(listed ^ set(standing_adds(known)), key=str):
                 problem = (
-                    f"lists {guest!r}, although its removes have cancelled every add of that guest"
+                    f"lists {guest!r}, although it has no uncancelled add of that guest"
                     if guest in listed
                     else f"does not list {guest!r}, although it has an add that no remove had seen"
                 )

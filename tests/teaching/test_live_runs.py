@@ -304,6 +304,7 @@ def test_random_buttons_do_not_break_a_worked_solution(lesson, about):
     [
         ({}, NOTHING_BROKE, "2 of 2 requests were answered (the judge sent 1 of the 2)."),
         ({"verdict": lambda _: False}, "wrong", "returned False"),
+        ({"verdict": lambda _: set()}, "wrong", "returned set()"),
         ({"always": [lambda _: True, lambda _: False]}, "wrong", "returned False"),
         ({"always": lambda run: "value" in run.states["alpha"]}, NOTHING_BROKE, "Open."),
         ({"always": lambda run: run.states["alpha"]["vaule"]}, NOT_JUDGED, "test_live_runs.py, line"),
@@ -348,6 +349,7 @@ def test_a_button_for_an_unknown_client_is_refused(cluster, start):
         ('GenServer."""', 'GenServer."""\n    PATIENCE = 2', "Your"),
         ('GenServer."""', 'GenServer."""\n    def record(self): pass', "Your"),
         ('GenServer."""', 'GenServer."""\nBoxOffice.record = lambda *_: None', "Your"),
+        ('GenServer."""', 'GenServer."""\nBoxOffice.PATIENCE = 2', "Your"),
         ("(BoxOffice)", "(GenServer)", "Your"),
     ],
 )

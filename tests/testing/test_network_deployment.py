@@ -265,7 +265,7 @@ def test_a_crash_is_shown_with_its_line_and_is_silence_for_peers(cluster, caplog
 
 
 @pytest.mark.slow
-def test_the_violation_is_the_earliest_crash_and_names_its_step(cluster):
+def test_the_violation_is_the_earliest_crash_and_names_its_step(cluster, monkeypatch):
     with PROBES.deploy(cluster) as live:
         for name in ("beta", "alpha"):
             with pytest.raises(sl.ProcessDied):
@@ -276,6 +276,10 @@ def test_the_violation_is_the_earliest_crash_and_names_its_step(cluster):
     assert frame.member == "beta"
     assert "error" in [effect.kind for effect in frame.effects]
     assert f"This happened in step {trace.violation.step}." in transcript(trace)
+
+    monkeypatch.setattr("superlearner.testing.network.deployment.step_log.MAX_STEPS", 1)
+    assert live.trace.violation.step == 0
+    assert "This happened in" not in transcript(live.trace)
 
 
 @pytest.mark.slow

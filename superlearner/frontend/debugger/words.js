@@ -63,8 +63,7 @@ export function verdictLines(run, link) {
       "span",
       { class: "soft" },
       html("code", {}, violation.property),
-      " at ",
-      link(run.failed),
+      ...(violation.step === 0 ? [" before the first recorded step"] : [" at ", link(run.failed)]),
       ".",
       ...earlier,
     );

@@ -22,14 +22,18 @@ def is_starter_class(given: object, starters: Iterable[str]) -> bool:
 
 
 def _is_unedited(cls: type, originals: Mapping[str, ast.stmt]) -> bool:
+    original = originals[cls.__name__]
+    names = {getattr(part, "name", None) or getattr(part, "id", None) for part in ast.walk(original)}
+    if any(name not in names and not name.startswith("__") for name in vars(cls)):
+        return False
+
     if methods := functions(cls):
         known = set(map(ast.dump, originals.values()))
         return all(ast.dump(statement_of(method.__code__)) in known for method in methods)
 
     # Only a method leads to the source of a class, so one without any must be empty, as in the starter.
-    match originals[cls.__name__]:
+    match original:
         case ast.ClassDef(bases=bases, body=[ast.Expr() | ast.Pass()]):
-            is_empty = all(name.startswith("__") for name in vars(cls))
-            return is_empty and list(map(ast.unparse, bases)) == [base.__name__ for base in cls.__bases__]
+            return list(map(ast.unparse, bases)) == [base.__name__ for base in cls.__bases__]
         case _:
             return False

@@ -116,7 +116,7 @@ class Camera:
         run.memo = self._memo
         for index, rule in enumerate(self._rules):
             try:
-                require(rule, run)
+                require(rule, rule(run))
             except NotReported as missing:
                 if index in self._unchecked:
                     self._unchecked[index] = str(missing)

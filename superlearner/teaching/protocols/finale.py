@@ -41,7 +41,7 @@ class Finale:
     #: Returns the member that the next fault strikes. By default the members take turns.
     victim: Callable[[Deployment], str] | None = None
     seconds: Seconds = 10.0
-    #: Properties, as those of a `Network`, of the members' latest reports. They must hold for reports of any age.
+    #: Properties to check on the members' latest reports. They must hold for reports of any age.
     always: Property | Sequence[Property] | None = None
     #: The panel's request buttons, by label: a client, and a function of the deployment and a rising number that
     #: returns its request. By default, each client has a button that draws from the workload.

@@ -25,6 +25,7 @@ from superlearner.teaching.definition.check import Verdict
 from superlearner.teaching.housekeeping.forgotten_faults import forgotten_faults
 from superlearner.teaching.protocols.finale_evidence import MachineLoad, evidence
 from superlearner.teaching.protocols.live_run import FAULTS, LiveRun, Stopped
+from superlearner.testing.network.simulation.violations import require
 
 NOTHING_BROKE = "nothing broke in this run"
 NOT_JUDGED = "not judged"
@@ -116,8 +117,10 @@ def _what_held(run: LiveRun) -> str:
     if run.plan.finale is None:
         return "No member crashed."
     held: object = run.plan.finale.verdict(run.live)
-    assert held is not False, "The finale's verdict function returned False."
-    return held if isinstance(held, str) else ""
+    if isinstance(held, str):
+        return held
+    require(run.plan.finale.verdict, held)
+    return ""
 
 
 def _await_replies(run: LiveRun) -> None:
@@ -219,7 +222,7 @@ def _excused(verdict: Verdict, excuse: str) -> Verdict:
 def _lesson_failed(about: str, error: Exception) -> Verdict:
     advice = "Does every reply have the form that the lesson asks for?"
     return _not_judged(
-        about, f"The lesson's code raised {_problem(error)} That was {_place(error)}. {advice}"
+        about, f"The lesson's code raised {_problem(error)} It was raised {_place(error)}. {advice}"
     )
 
 

@@ -138,17 +138,15 @@ def _require(one: Property, world: World) -> None:
     """Raise `AssertionError` unless a property holds."""
     if world.recorder is not None:
         world.recorder.earlier = None
-    require(one, world)
+    require(one, one(world))
 
 
-def require(one: Property, run: Any) -> Any:
-    """Return the result of a property; raise `AssertionError` if it is false, and not None."""
-    result = one(run)
+def require(one: Property, result: object) -> None:
+    """Raise `AssertionError` unless the result of a property is true or None."""
     if isinstance(result, GeneratorType):
         raise TypeError(f"{name_of(one)} returned a generator, which is always true. Is all() missing?")
     if result is not None and not result:
         raise AssertionError(f"{name_of(one)} returned {result!r}")
-    return result
 
 
 def linearizable(history: Sequence[Operation], model: linearizability.Model, message: str = "") -> bool:
