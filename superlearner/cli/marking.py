@@ -86,6 +86,7 @@ def _mark(
                 *(gradebook.own_files if gradebook else ()),
             ],
             knows=lambda student: gradebook is not None and gradebook.table.knows(student),
+            has_roster=roster is not None,
         )
         submissions = collector.whole_class(paths)
         for warning in collector.warnings:
@@ -171,13 +172,27 @@ def _open_gradebook(scheme: Scheme, roster: Roster | None, outputs: Outputs) -> 
     warn_unless_csv(path)
     if roster is None or outputs.roster is None:
         return TableFile(path, OwnTable(scheme, read_table(path)), _announce)
-    if (maximum := roster.maximum()) not in (None, scheme.most):
-        _announce(
-            f"{outputs.roster} allows {maximum:g} points, but the exercises add up to {scheme.most:g}. "
-            "Marks are not scaled: set them with --points."
-        )
+    for caution in _compare_maximum(scheme, roster):
+        _announce(caution)
     table = RosterTable(scheme, roster, in_place=path.resolve() == outputs.roster.resolve())
     return TableFile(path, table, _announce)
+
+
+def _compare_maximum(scheme: Scheme, roster: Roster) -> Iterator[str]:
+    """Yield a caution if the points do not add up to the assignment's maximum."""
+    maximum = roster.maximum()
+    if maximum is None or maximum == scheme.most:
+        return
+    advice = "Set them with --points."
+    if scheme.most < maximum:
+        advice = (
+            f"If another lesson gives the remaining {maximum - scheme.most:g}, change nothing; "
+            "otherwise set them with --points."
+        )
+    yield (
+        f"The assignment allows {maximum:g} points, and this lesson's exercises add up to {scheme.most:g}. "
+        f"Marks are not scaled. {advice}"
+    )
 
 
 def _refuse_other_points(
@@ -208,10 +223,12 @@ def _explain_moodle(
 ) -> None:
     steps: list[str] = []
     if roster and roster.worksheet and gradebook:
-        for caution in moodle_steps.cautions(roster.worksheet, scheme.most):
+        for caution in (*moodle_steps.cautions(roster.worksheet), *_compare_maximum(scheme, roster)):
             _announce(f"\n{caution}")
         if gradebook.refused:
-            steps.append("Settle the marks that are waiting for your decision, above.")
+            steps.append(
+                "Settle the marks that are waiting for your decision, above, and run this command again."
+            )
         steps += moodle_steps.upload_steps(roster.worksheet, gradebook.path, gradebook.to_upload)
     if archive:
         steps.append(moodle_steps.feedback_step(archive))

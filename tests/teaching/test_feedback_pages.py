@@ -87,6 +87,9 @@ def test_only_totals_that_are_not_the_mark_are_withdrawn(overruled, declined, sh
     pages = write_pages(tmp_path, marked(Student("Ann", attempt=1), 1), marked(BOB, 0))
     pages.withdraw_totals(overruled, declined)
     assert totals(tmp_path) == [*shown, "0"]
+    for path in tmp_path.glob("*.html"):
+        page = path.read_text("utf-8")
+        assert bool(re.search(r"<td>\d of \d", page)) != ("in the gradebook" in page)
 
 
 @pytest.mark.parametrize("outline", [Outline(), Outline(is_solution=True, other_lesson="02")])

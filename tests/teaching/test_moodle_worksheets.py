@@ -8,7 +8,17 @@ from pathlib import Path
 import pytest
 
 from superlearner.teaching.marking.moodle_languages import LANGUAGES
-from tests.support.teaching.table_kit import FORMS, RIGHT, WRONG, column, mark, replace_checks, save
+from tests.support.teaching.table_kit import (
+    FORMS,
+    MOODLE,
+    RIGHT,
+    WRONG,
+    column,
+    edit,
+    mark,
+    replace_checks,
+    save,
+)
 
 checked = pytest.fixture(replace_checks, autouse=True, name="checked")
 
@@ -100,6 +110,47 @@ def test_a_mark_that_moodle_would_skip_is_not_entered(cells, reason):
     assert column(3) == ["10"]
 
 
+@pytest.mark.slow_after(1)
+@pytest.mark.parametrize(
+    ("typed", "cells", "reason"),
+    [
+        ("14", {}, "maximum of 10"),
+        ("-1", {}, "negative"),
+        ("6+4", {}, "needs a number"),
+        ("7", {"grade": "10.00", "open": "No"}, "lock"),
+    ],
+)
+def test_a_typed_mark_that_moodle_would_skip_is_kept_and_fails_the_run(typed, cells, reason):
+    run(**cells)
+    edit(1, {3: typed})
+    report = run(exit_code=1, **cells)
+    assert reason in report["refused"][0]
+    assert "Marks first" not in report["said"]
+    assert column(3) == [typed]
+    edit(1, {3: "10"})
+    assert run(**cells)["refused"] == []
+
+
+def test_a_typed_mark_is_checked_for_a_student_without_a_submission():
+    save(MOODLE, name="roster.csv")
+    files = {"Ann Lee_17_assignsubmission_file/work.py": RIGHT}
+    options = ("--roster", "roster.csv", "--column", "Bewertung")
+    mark(files, *options)
+    edit(3, {4: "3"})
+    report = mark(files, *options, exit_code=1)
+    assert report["refused"][0].startswith("Teilnehmer/in19: the table has 3,")
+    assert "Marks to look for afterwards: 1." in report["said"]
+
+
+def test_an_exported_locked_grade_is_accepted_in_place():
+    assert run(RIGHT, "en", "--gradebook", "roster.csv", grade="7.00", open="No")["refused"] == []
+
+
+def test_only_a_higher_maximum_may_be_shared_with_another_lesson():
+    assert "If another lesson gives the remaining 4, change nothing" in run(WRONG, maximum="14.00")["said"]
+    assert "not scaled. Set them with --points" in run(WRONG, maximum="5.00")["said"]
+
+
 def test_a_locked_grade_that_is_right_needs_no_upload():
     assert "has no new mark" in run(grade="10.00", open="No")["said"]
 
@@ -178,15 +229,15 @@ def test_a_regrade_needs_the_option_unless_its_dates_are_english(language, needs
 
 def test_a_run_ends_with_the_steps_in_their_order():
     said = run(RIGHT, "workflow", "--html", "pages", maximum="100.00")["said"]
-    steps = ["out of 100", "Marks first", "Allow updating", "also overwrites", "Released", "feedback files"]
+    steps = ["allows 100", "Marks first", "Allow updating", "also overwrites", "Released", "feedback files"]
     assert sorted(steps, key=said.index) == steps
 
 
 @pytest.mark.parametrize("form", FORMS[:3])
 def test_a_resaved_worksheet_is_read_and_pointed_out(form):
     said = run(form=form, maximum="100.00")["said"]
-    assert "out of 100" in said
-    assert ("saved in another form" in said) == (form != FORMS[0])
+    assert "allows 100" in said
+    assert ("saved in a different format" in said) == (form != FORMS[0])
 
 
 def test_another_column_than_the_grade_is_pointed_out():

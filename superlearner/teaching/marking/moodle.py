@@ -125,8 +125,10 @@ class Worksheet:
         if self.maximum is not None and total > self.maximum:
             return (
                 f"Moodle skips a mark above its maximum of {self.maximum:g}. "
-                "Lower --points, or raise the maximum and export again"
+                "Lower the mark or --points, or raise the maximum and export again"
             )
+        if total < 0 and self.takes_grades:
+            return "Moodle skips a negative mark. Enter 0 instead"
         return None
 
 

@@ -15,8 +15,8 @@ from superlearner.teaching.marking.moodle_languages import ENGLISH
 _OPTION = '"Allow updating records that have been modified more recently in Moodle than in the spreadsheet"'
 
 
-def cautions(worksheet: Worksheet, most: float) -> Iterator[str]:
-    """Yield what to check before an upload. `most` is the highest total of the exercises."""
+def cautions(worksheet: Worksheet) -> Iterator[str]:
+    """Yield what to check before an upload."""
     if worksheet.language is None:
         yield (
             "The worksheet's language is unknown, so it was not checked for late work, drafts, new attempts, "
@@ -27,11 +27,12 @@ def cautions(worksheet: Worksheet, most: float) -> Iterator[str]:
     elif not worksheet.has_status:
         yield "The worksheet has no status column, so it was not checked for late work, drafts or new attempts."
     if not worksheet.has_exported_form:
-        yield "The export was saved in another form. Moodle expects UTF-8, commas, and the headings in the first line."
+        yield (
+            "The export was saved in a different format. "
+            "Moodle expects UTF-8, commas, and the headings in the first line."
+        )
     if worksheet.maximum is None:
         yield "The marks were not checked against the assignment's maximum or scale."
-    elif worksheet.maximum != most:
-        yield f"Moodle shows these marks out of {worksheet.maximum:g}, but the exercises add up to {most:g}."
 
 
 def upload_steps(worksheet: Worksheet, table: Path, changed: Sequence[Participant]) -> Iterator[str]:
@@ -39,7 +40,7 @@ def upload_steps(worksheet: Worksheet, table: Path, changed: Sequence[Participan
     if not changed:
         yield f"{table.name} has no new mark to upload. If you type one in, run this command again for the steps."
         return
-    yield f'Marks first: give {table} to "Upload grading worksheet", with Moodle in the language of the export.'
+    yield f'Marks first: upload {table} with "Upload grading worksheet", with Moodle in the language of the export.'
     if worksheet.language is not ENGLISH and any(one.has_record for one in changed):
         yield f"Tick {_OPTION}. Moodle reads only English dates, and would silently skip marks in this file."
     else:
@@ -58,4 +59,6 @@ def upload_steps(worksheet: Worksheet, table: Path, changed: Sequence[Participan
 
 def feedback_step(archive: Path) -> str:
     """Return how to upload the feedback pages."""
-    return f'Only once the marks are in Moodle, give {archive} to "Upload multiple feedback files in a zip".'
+    return (
+        f'Only once the marks are in Moodle, upload {archive} with "Upload multiple feedback files in a zip".'
+    )

@@ -27,6 +27,7 @@ _RECORD = re.compile(rb"<!-- student (?P<owner>\w+) attempt (?P<attempt>\d+) tot
 _LESSON = re.compile(rb"</html><!-- lesson (\w+) -->")
 #: The paragraph after the student's name.
 _RESULT = re.compile(rb"(</h1><p>[^<]*</p><p>)[^<]*")
+_POINTS = re.compile(rb'<table class="points">.*?</table>', re.DOTALL)
 #: Replaces a total that may not be the mark. It has no number, since the members of a group share a page.
 _NO_TOTAL = "Your mark is in the gradebook. This page has only the results of the automatic checks."
 
@@ -63,7 +64,7 @@ class Pages:
         return path.name
 
     def withdraw_totals(self, overruled: Iterable[str], declined: Iterable[str]) -> None:
-        """Remove the total from all pages of the `overruled` students, and from the new pages of the `declined`."""
+        """Remove the points from all pages of the `overruled` students, and from the new pages of the `declined`."""
         on_old_pages = set(map(_digest, overruled))
         on_new_pages = on_old_pages | set(map(_digest, declined))
         for path in filter(Path.is_file, [*self._folder.glob("*.html"), *self._moodle.glob("*.html")]):
@@ -71,6 +72,7 @@ class Pages:
             page = path.read_bytes() if owners else b""
             record = _RECORD.search(page)
             if record and record["owner"].decode() in owners and self._is_for_lesson(page):
+                page = _POINTS.sub(b"", page, count=1)
                 new_files.replace(path, _RESULT.sub(rb"\1" + _NO_TOTAL.encode(), page, count=1))
 
     def pack_for_moodle(self) -> Path | None:

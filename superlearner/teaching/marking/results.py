@@ -19,8 +19,9 @@ _HEADINGS = {
     "kept": "Marks that were kept (to replace one, overwrite it in the table, or clear it there and mark again):",
     "missing": "Earlier marks that the export lacks (to restore one, type it in; if you forgot to upload, mark again):",
     "unmatched": "Not entered (name the file after the student's id, or pass --id-column):",
-    "refused": "Not entered, and waiting for your decision:",
+    "refused": "Marks that will not reach the platform, and are waiting for your decision:",
     "review": "To review, since missing points may not be the student's fault:",
+    "doubts": "Check whose files are whose:",
 }
 
 
@@ -84,7 +85,7 @@ class Results:
         lines = ["", f"Files: {', '.join(counts)}."]
         if self._gradebook is not None and not self._gradebook.entered:
             lines.append(f"No mark was entered into {self._gradebook.path.name}.")
-        for name, items in self._lists().items():
+        for name, items in {**self._lists(), "doubts": self._collector.doubts}.items():
             if items:
                 lines += ["", _HEADINGS[name], *(f"  {item}" for item in items)]
         return "\n".join("".join(char if char.isprintable() else " " for char in line) for line in lines)

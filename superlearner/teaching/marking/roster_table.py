@@ -125,17 +125,41 @@ class RosterTable:
             others = [sum(one.points.values()) for one in given.values() if one.lesson != self._scheme.lesson]
             possible[at] = sheet.format(max([self._scheme.most, *others]))
         self._report(self._cells(sheet), known, update)
-        update.to_upload = [
-            one for key, one in self._participants.items() if key in rows and self._is_new(key, rows[key][at])
-        ]
+        self._check_upload(sheet, given, update)
         update.content = sheet.encode()
         update.record = known.model_dump_json(exclude_none=True).encode()
         return update
 
+    def _check_upload(self, sheet: Sheet, given: Mapping[str, Given], update: Update) -> None:
+        """Sort the new cells, including those that the teacher has typed, by whether Moodle would take them."""
+        worksheet = self._roster.worksheet
+        if worksheet is None:
+            return
+        marks_at = sheet.column(self._marks_name)
+        key_at = sheet.column(self._key_name)
+        for key, row in self._rows(sheet).items():
+            cell = row[marks_at].strip()
+            if key not in self._participants or not self._is_new(key, cell):
+                continue
+            participant = self._participants[key]
+            if self._in_place:  # the mark in a locked row may be the one that Moodle has exported
+                participant = replace(participant, is_locked=False)
+            who = given[key].student if key in given else row[key_at]
+            total = number(cell)
+            if total is None:
+                if worksheet.takes_grades:
+                    update.skipped[who] = (
+                        f"the table has {cell!r}, but Moodle needs a number. Type one, or clear the cell."
+                    )
+            elif reason := worksheet.why_skipped(participant, total):
+                update.skipped[who] = f"the table has {cell}, but {reason}."
+            else:
+                update.to_upload.append(participant)
+
     def _is_new(self, key: str, cell: str) -> bool:
         """Return whether a cell has a mark that the platform lacks. In place, there is no export to compare with."""
         exported = "" if self._in_place else self._export[key].get(self._column, "")
-        return number(cell) is not None and not same_mark(cell, exported)
+        return bool(cell) and not same_mark(cell, exported)
 
     def _give(self, mark: Mark, key: str, cell: str, known: Record, update: Update) -> float | None:
         """Record a mark, and return its total if that replaces the `cell`."""

@@ -71,6 +71,7 @@ class TableFile:
         self._pending: list[Mark] = []
         self._written = b""
         self._reasons: dict[str, str] = {}
+        self._refused: dict[str, str] = {}
         self._dropped: list[Lacking] = []
         self._latest = self._update(read_table(self.path))
         self.changes = [self._latest.start] if self._latest.start else []
@@ -78,8 +79,6 @@ class TableFile:
         self.entered = 0
         #: The `Mark.identity` of the students whose new mark was not entered, because another is kept.
         self.declined: set[str] = set()
-        #: Why a mark cannot be entered until the teacher acts, by student.
-        self.refused: dict[str, str] = {}
         #: Why marks are still to be written, as the rest of a sentence that starts with the file's name.
         self.problem = ""
 
@@ -95,6 +94,11 @@ class TableFile:
             who: f"{entry.label} is kept, because {entry.edit}." for who, entry in self._latest.edited.items()
         }
         return [f"{who}: {reason}" for who, reason in sorted((edited | self._reasons).items())]
+
+    @property
+    def refused(self) -> dict[str, str]:
+        """Why a mark cannot be entered or uploaded until the teacher acts, by student."""
+        return self._latest.skipped | self._refused
 
     @property
     def overruled(self) -> set[str]:
@@ -164,6 +168,6 @@ class TableFile:
         self._dropped += update.dropped
         self.entered += update.entered
         self.declined |= update.declined
-        self.refused |= update.refused
+        self._refused |= update.refused
         self._latest = update
         self._pending.clear()

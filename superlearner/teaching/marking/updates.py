@@ -148,6 +148,8 @@ class Update:
     refused: dict[str, str] = field(default_factory=dict)
     #: The rows of Moodle's worksheet whose mark is still to be uploaded.
     to_upload: list[Participant] = field(default_factory=list)
+    #: Why Moodle would not take a cell that is in the table, by student, whether or not this run has graded them.
+    skipped: dict[str, str] = field(default_factory=dict)
     #: How many marks were entered.
     entered: int = 0
     #: A sentence that says whether the earlier table or the export is the starting point.

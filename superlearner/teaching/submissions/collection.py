@@ -35,7 +35,8 @@ class Collector:
     """Copies submissions into `spool`, one file at a time.
 
     `ignored` are the command's own outputs. `knows` returns whether the table of marks has a student, which settles a
-    name that can be read in two ways.
+    name that can be read in two ways. Unless it `has_roster`, that table may only repeat an earlier guess, so a
+    doubtful folder is still reported.
     """
 
     def __init__(
@@ -44,11 +45,14 @@ class Collector:
         handout: Handout,
         ignored: Collection[Path] = (),
         knows: Callable[[Student], bool] = lambda _: False,
+        *,
+        has_roster: bool = False,
     ) -> None:
         self._spool = spool
         self._handout = handout
         self._ignored = [path.resolve() for path in ignored]
         self._knows = knows
+        self._has_roster = has_roster
         self._reader = InputReader(DOWNLOAD_LIMIT, {GRADESCOPE_ROSTER: only_submitters})
         self._numbers = count()
         self._roster: dict[str, Student] = {}
@@ -57,8 +61,12 @@ class Collector:
         #: The origin and the fate of each file, by its copy.
         self._origins: dict[Path, str] = {}
         self._fates: dict[Path, Fate] = {}
-        #: Sentences about files that belong to no student.
+        #: The folders that count as one student, but may hold a class.
+        self._possible_classes: list[str] = []
+        #: Sentences about files that belong to no student, followed by the `doubts`.
         self.warnings: list[str] = []
+        #: Sentences about layouts that can be read in two ways, each with a remedy.
+        self.doubts: list[str] = []
 
     def files(self) -> dict[Fate, list[str]]:
         """Return the name of every file that was found, by what has become of it."""
@@ -101,10 +109,16 @@ class Collector:
             else:
                 groups += self._only_path(path, unnamed)
         if doubtful := [student.name for student, _ in groups if canvas_name(student.name)]:
-            self.warnings.append(
+            self.doubts.append(
                 f"Names such as {doubtful[0]} may not be Canvas's, so each file counts as one student. "
                 "If several are one student's, put them into a folder."
             )
+        if folders := ", ".join(self._possible_classes):
+            self.doubts.append(
+                f"These folders have several solutions, but count as one student each: {folders}. "
+                "If one holds a class, mark that folder alone, and delete any row that is named after it."
+            )
+        self.warnings += self.doubts
         groups += self._named.values()
         submissions = [self._submission(student, files) for student, files in groups]
         return sorted(submissions, key=lambda one: (one.student.name.casefold(), one.student.id, one.origin))
@@ -153,19 +167,20 @@ class Collector:
         A wrapper may itself be the only submission, unless it holds the solutions of a class.
         """
         *wrapped, innermost = _unwrappings(files)
-        innermost = self._beside_strays(innermost)
+        innermost, doubts = self._beside_strays(innermost)
+        self.doubts += doubts
         named = [level for level in wrapped if self._listing(level)]
         is_one_student = named and not _has_several_authors(innermost)
         return self._assign_by_listing(named[0] if is_one_student else innermost)
 
-    def _beside_strays(self, files: list[File]) -> list[File]:
-        """Unwrap the folder that holds a class, although something else lies beside it, such as a class list.
+    def _beside_strays(self, files: list[File]) -> tuple[list[File], list[str]]:
+        """Unwrap the folder that holds a class, although something else lies beside it. Return the doubts too.
 
-        A folder with several solutions may also be one student's. It is the class if there is no work outside it, if
-        its name is nobody's, or if the table of marks knows its entries.
+        A folder with several solutions may also be one student's. It is the class if nothing beside it may be a
+        classmate's, if its name is generic, or if a platform or the table of marks knows its entries.
         """
         if _is_from_site(files):
-            return files
+            return files, []
         named = self._listing(files)
         classes = []
         for name, inside in _folders([file for file in files if file.entry not in named]).items():
@@ -173,18 +188,38 @@ class Collector:
             if sum(file.outline.is_solution for file in inside) <= 1 or self._knows(owner):
                 continue
             *_, entries = _unwrappings(inside)
-            entries = self._beside_strays(entries)
+            entries, doubts = self._beside_strays(entries)
             outside = [file for file in files if file.parts[0] != name]
-            is_alone = not any(file.outline.is_solution and not file.outline.is_untouched for file in outside)
-            known = sum(self._knows(Student(_stem(entry.rstrip("/")))) for entry in _solutions(entries))
-            would_merge = _solutions(entries) & _solutions(outside)
-            if (
-                _has_several_authors(entries)
-                and not would_merge
-                and (is_alone or owner.is_generic or known > 1)
+            is_alone = not any(map(self._may_be_classmates, outside))
+            is_known = sum(self._knows(Student(author)) for author in _authors(entries)) > 1
+            is_download = self._is_download(entries)
+            if not _has_several_authors(entries) or not (
+                is_alone or owner.is_generic or is_known or is_download
             ):
-                classes.append([*entries, *outside])
-        return classes[0] if len(classes) == 1 else files
+                continue
+            if not (doubts or is_download or (is_known and self._has_roster)):
+                doubts.append(
+                    f"{name} counts as a class, so each solution in it is marked separately. If it is one student's "
+                    "folder, leave only the solution to grade in it, mark again, and delete any surplus rows."
+                )
+            if twice := sorted(_authors(entries) & _authors(outside)):
+                doubts.append(
+                    f"These names occur both in {name} and beside it: {', '.join(twice)}. "
+                    "Remove the work that does not count, or rename a namesake's, and mark again."
+                )
+            classes.append(([*entries, *outside], doubts))
+        return classes[0] if len(classes) == 1 else (files, [])
+
+    def _may_be_classmates(self, file: File) -> bool:
+        """Return whether a file is a solution, or is filed under what may be a student's name."""
+        student = Student(_stem(file.parts[0]))
+        is_work = file.outline.is_solution and not file.outline.is_untouched
+        has_own_folder = len(file.parts) > 1 and not student.is_generic
+        return is_work or has_own_folder or self._knows(student)
+
+    def _is_download(self, files: list[File]) -> bool:
+        """Return whether a platform has named the top-level entries after several students."""
+        return len({student.id for student, _ in self._listing(files).values()}) > 1
 
     def _assign_by_listing(self, files: list[File]) -> list[File]:
         """Assign the files of the top-level entries that a platform has named, and return the others."""
@@ -251,15 +286,11 @@ class Collector:
                 self.warnings.append(f"{file.origin} was left out: it is not a Python file or a notebook.")
         groups = []
         for name, inside in _folders(files).items():
-            named = self._listing(inside)
-            is_download = len({student.id for student, _ in named.values()}) > 1
-            if rest := self._assign_by_listing(inside) if is_download else inside:
-                groups.append((Student(_stem(name)), rest))
-            if len({file.parts[:-1] for file in rest if file.outline.is_solution}) > 1:
-                self.warnings.append(
-                    f"{name} has solutions in several folders, and counts as one student. "
-                    "If it holds a class, pass that folder alone."
-                )
+            student = Student(_stem(name))
+            if rest := self._assign_by_listing(inside) if self._is_download(inside) else inside:
+                groups.append((student, rest))
+            if _may_hold_class(rest) and not (self._has_roster and self._knows(student)):
+                self._possible_classes.append(name)
         imported = {name for file in loose for name in file.outline.imports}
         helpers = [file for file in loose if file.stem in imported and not file.outline.is_solution]
         return groups + [(Student(file.stem), [file, *helpers]) for file in loose if file not in helpers]
@@ -284,6 +315,22 @@ def _folders(files: list[File]) -> dict[str, list[File]]:
 def _solutions(files: list[File]) -> set[str]:
     """Return the top-level entries that hold a solution."""
     return {file.entry for file in files if file.outline.is_solution}
+
+
+def _authors(files: list[File]) -> set[str]:
+    """Return the students' names, if each top-level entry with a solution is a student's."""
+    return {_stem(entry.rstrip("/")) for entry in _solutions(files)}
+
+
+def _may_hold_class(files: list[File]) -> bool:
+    """Return whether a folder has several solutions for this lesson, and is not one learner's archive from the site."""
+    *_, entries = _unwrappings(files)
+    attempts = {
+        file.parts
+        for file in entries
+        if file.outline.is_solution and not (file.outline.is_untouched or file.outline.other_lesson)
+    }
+    return len(attempts) > 1 and not _is_from_site(entries)
 
 
 def _is_from_site(files: list[File]) -> bool:
