@@ -124,10 +124,14 @@ class Job:
         self.trial = trial
         self.cluster = trial.cluster
         self.name = trial.sandbox(ACTOR).id
+        existing = {info.id for info in self.cluster.sandboxes()}
         prepared = trial.run(trial.given, self.cluster, self.name, timeout=PATIENCE)
         if not isinstance(prepared, tuple | list) or len(prepared) != 2 or not callable(prepared[1]):
             raise CheckAborted("prepare must return a pair: the actor and the task function.")
         if self.name not in [info.id for info in self.cluster.sandboxes()]:
+            actor = prepared[0]
+            if hasattr(type(actor), "__sandbox__") and actor.__sandbox__().id not in existing:
+                self.cluster.destroy_sandbox(actor)  # or the next check would find its name taken
             raise CheckAborted(
                 "prepare must create the actor with cluster.actor, under the name that it is given."
             )

@@ -106,6 +106,13 @@ def _schemas(model: type[BaseModel]) -> tuple[Schema, Schema]:
     return schema.get("properties", {}), schema.get("$defs", {})
 
 
+def refuse_query(operation: Operation, query: Mapping[str, Sequence[str]]) -> None:
+    """Refuse a query for an operation that takes its parameters in the body."""
+    if operation.takes_body and query:
+        problem = "there is no such query parameter; this operation's parameters belong in the JSON body"
+        raise InvalidParameters(operation.name, ((min(query), problem),))
+
+
 def from_body(operation: Operation, body: bytes) -> dict[str, Any]:
     """Return the parameters in a JSON body; an empty body means ``{}``."""
     if not body.strip():

@@ -194,6 +194,8 @@ def pack_lesson(lesson: str, output: Path | None, *, without_solutions: bool, as
     path = local_path(output or f"{found.name}.zip", "--output")
     for warning in pack(found, path, solutions=not without_solutions):
         echo(warning, err=True)
+    if found.has_solutions and not without_solutions:
+        echo("This package has the solutions. For an assignment, pass --without-solutions.", err=True)
     report([str(path)], as_json=as_json, key="written")
 
 

@@ -112,11 +112,15 @@ def test_confirm_false_does_not_confirm(path):
     cluster.destroy_sandbox.assert_not_called()
 
 
-def test_confirm_in_the_body_is_told_where_it_belongs(path):
+def test_a_misplaced_parameter_is_told_where_it_belongs(path):
     cluster = mock.AsyncMock()
     with serving(path, cluster) as running:
         url = f"{running.url}/api/v1/distributed/nodes/beta/drains"
         answer = fetch(url, token=TOKEN.secret, method="POST", body={"confirm": True})
+        misplaced = fetch(
+            f"{running.url}/api/v1/distributed/nodes?name=delta", token=TOKEN.secret, method="POST"
+        )
+    assert "belong in the JSON body" in str(misplaced.body)
     assert "?confirm=true" in str(answer.body)
     cluster.drain.assert_not_called()
 

@@ -7,6 +7,7 @@ from functools import cache
 from itertools import takewhile
 from pathlib import Path
 from textwrap import dedent, indent
+from time import sleep
 
 import pytest
 
@@ -100,7 +101,7 @@ def test_a_naive_attack_or_shortcut_fails_with_a_reason_and_its_replay(number, b
 def test_the_simulation_decides_if_the_real_run_differs(check, fails_if, outcome):
     shown = check("02", attack_on("02", f"if {fails_if}: return\n{dedent(OTHER['02'])}"))
     assert shown.outcome == outcome
-    assert "On your real cluster this attack had another result" in shown.text
+    assert "On your real cluster this attack had a different result" in shown.text
 
 
 @pytest.mark.slow
@@ -109,15 +110,15 @@ def test_the_verdict_does_not_depend_on_what_else_the_cluster_runs(check, cluste
 
     def attack(limited, box):
         homes.append(box.info().node)
-        if homes[-1] == homes[0]:
+        if homes[-1] == "alpha":
             attack_on("02")(limited, box)
 
     alone = check("02", attack)
-    other = cluster.create_sandbox("other", Hall, node=homes[0])
+    other = cluster.create_sandbox("other", Hall, node="alpha")
     crowded = check("02", attack)
     cluster.destroy_sandbox(other)
     assert len(set(homes)) > 1
-    assert crowded.outcome == alone.outcome
+    assert crowded.outcome == alone.outcome == "passed"
 
 
 @pytest.mark.slow
@@ -127,7 +128,8 @@ def test_a_simulated_attack_has_virtual_time_and_repeatable_random_numbers(check
     def attack(cluster, box):
         if not cluster.real:
             began = cluster.time()
-            time.sleep(4)
+            time.sleep(2)
+            sleep(2)
             end = time.monotonic() + 1
             while time.monotonic() < end:
                 pass

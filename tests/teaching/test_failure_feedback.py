@@ -255,3 +255,10 @@ def test_a_task_may_wait_with_as_completed(notebook):
     call = "takings.add(key, batch.sales)"
     waits = f"from concurrent.futures import as_completed; list(as_completed([{call}]))"
     assert notebook("17", "job").check({f"{call}.result()": waits}).outcome == "passed"
+
+
+@pytest.mark.slow
+def test_an_actor_with_the_wrong_name_does_not_outlive_its_check(notebook):
+    cell = notebook("17", "job")
+    for _ in range(2):
+        assert "under the name that it is given" in cell.check({"name=name": "name='mine'"}).text

@@ -20,7 +20,7 @@ from tests.support.plugins.nbval_plugin import private_cluster
 from tests.support.teaching.judge_solution import LESSONS
 
 COURSE = [lesson for lesson in find_lessons(LESSONS) if "[exercise-" in lesson.text()]
-INSTRUCTION = re.compile(r"(?:In a new kernel|When you return), run (.*?)\.\*")
+INSTRUCTION = re.compile(r"(?:In a new kernel|When you return), run ([^.;]*)")
 SITTINGS = [
     pytest.param(lesson, found, id=f"{lesson.name}-{number}")
     for lesson in COURSE
@@ -54,6 +54,7 @@ def sitting(lesson, instruction):
     stage_one = [cell for cell in above if cell.line > line_of(lesson, text.find(". Stage one"))]
     meanings = {
         "the cells above again": above,
+        "the first code cell again": above[:1],
         "the lesson's first code cell again": above[:1],
         "the lesson's first two code cells again, and your cells from both stages": above[:2] + exercises,
         "the lesson's first two code cells again, and your cell with `Retrier`": above[:2] + exercises,

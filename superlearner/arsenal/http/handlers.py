@@ -15,7 +15,7 @@ from tornado.web import RequestHandler, stream_request_body
 
 from superlearner.arsenal import errors as r
 from superlearner.arsenal.access import Caller, RateLimit
-from superlearner.arsenal.arguments import from_body, from_texts
+from superlearner.arsenal.arguments import from_body, from_texts, refuse_query
 from superlearner.arsenal.error_responses import FailureBody, known_error, retry_after, status_of, to_failure
 from superlearner.arsenal.http.context import CLOSED_ERRORS, ServerContext, etag
 from superlearner.arsenal.json_output import to_json
@@ -325,8 +325,7 @@ class Operations(BaseHandler):
             if word not in (["true"], ["false"]):
                 raise r.InvalidParameters(operation.name, (("confirm", "it must be true or false"),))
             confirm = word == ["true"]
-        if operation.takes_body and query:
-            raise r.InvalidParameters(operation.name, ((min(query), "there is no such query parameter"),))
+        refuse_query(operation, query)
         given = from_texts(operation, self._values, query)
         return (given | from_body(operation, bytes(self._body)) if operation.takes_body else given), confirm
 

@@ -13,9 +13,9 @@ from typing import Any
 from urllib.parse import parse_qs, urlencode
 
 from superlearner.arsenal import Access, Caller, Registry, shared
-from superlearner.arsenal.arguments import as_words, from_body, from_texts
+from superlearner.arsenal.arguments import as_words, from_body, from_texts, refuse_query
 from superlearner.arsenal.error_responses import known_error, status_of, to_failure
-from superlearner.arsenal.errors import InvalidParameters, MethodNotAllowed, NoRoute, RemoteFailure
+from superlearner.arsenal.errors import MethodNotAllowed, NoRoute, RemoteFailure
 from superlearner.arsenal.http.tokens import read
 from superlearner.arsenal.json_output import to_json
 from superlearner.arsenal.pipeline import run_operation
@@ -125,11 +125,8 @@ def _send_in_process(
     if operation is None:
         raise _response(MethodNotAllowed(method, match.allowed) if match.allowed else NoRoute())
     confirm = operation.dangerous and query.pop("confirm", None) == ["true"]
-    if operation.takes_body and query:
-        raise _response(
-            InvalidParameters(operation.name, ((min(query), "there is no such query parameter"),))
-        )
     try:
+        refuse_query(operation, query)
         given = from_texts(operation, match.values, query)
         if operation.takes_body:
             given |= from_body(operation, body or b"")

@@ -43,7 +43,7 @@ _OF_SANDBOX = (
 )
 #: Why an attack cannot use these variables of a notebook.
 NOTEBOOK_ONLY = {
-    "q": "An attack cannot use q.start, or anything else of q. The check has already started the system, and "
+    "q": "An attack cannot use q.start, or any other method of q. The check has already started the system, and "
     "passes its sandboxes to your function: attack those.",
     "seen": "An attack cannot use seen.wait or seen.fate: seen records only the block of its own experiment. "
     "To wait, use cluster.sleep(seconds), or give your next call a long timeout.",

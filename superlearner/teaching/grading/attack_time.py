@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from time import monotonic as wall_clock
 from typing import Any
 
@@ -13,17 +13,27 @@ from superlearner.cluster.client.observer import Observer, current_observer, obs
 from superlearner.teaching.grading.attack_moves import Referee
 from superlearner.teaching.grading.recorder import cluster_time
 from superlearner.testing.exploration.progress import ProgressLine
-from superlearner.testing.virtual.environment import SimulatedEnvironment, entered
+from superlearner.testing.virtual.environment import SimulatedEnvironment, entered, stand_in
 from superlearner.testing.virtual.host_loop import FREE_READINGS
 
 #: Virtual seconds that pass when an attack keeps reading the clock, so that a busy-wait ends.
 _POLL_TIME = 0.01
 
 
-def simulated_time(cluster: Any, referee: Referee) -> AbstractContextManager[None]:
-    """Return a block in which `time` follows a simulated cluster, and `random` always draws the same numbers."""
+@contextmanager
+def simulated_time(cluster: Any, referee: Referee, attack: Any) -> Iterator[None]:
+    """Make `time` follow a simulated cluster during the block, and `random` always draw the same numbers."""
     began = cluster_time(cluster) - cluster.clock()
-    return entered(SimulatedEnvironment(sys.stdout, _Clock(cluster, referee), began, "attack"))
+    with (
+        entered(SimulatedEnvironment(sys.stdout, _Clock(cluster, referee), began, "attack")),
+        ExitStack() as undo,
+    ):
+        namespace = getattr(attack, "__globals__", {})
+        for name, value in list(namespace.items()):
+            if stand_in(value) is not value:  # as after `from time import sleep`
+                undo.callback(namespace.update, {name: value})
+                namespace[name] = stand_in(value)
+        yield
 
 
 class _Clock:
@@ -39,7 +49,7 @@ class _Clock:
         if self._readings > FREE_READINGS and running_loop() is self._outer:
             self._readings = 0
             self.block(_POLL_TIME)
-        self._read_at = self._cluster.clock()
+        self._read_at = float(self._cluster.clock())
         return self._read_at
 
     def block(self, seconds: float) -> None:

@@ -89,7 +89,7 @@ def _script(challenge: Challenge, system: Any, referee: Referee, trial: Trial) -
     started = system(partial(trial.start, start_timeout=_PATIENCE))
     sandboxes = started if isinstance(started, tuple | list) else [started]
 
-    with referee.watching(), nullcontext() if cluster.real else simulated_time(cluster, referee):
+    with referee.watching(), nullcontext() if cluster.real else simulated_time(cluster, referee, trial.given):
         attack = _attack(challenge, trial, referee.handles(sandboxes))
 
     for fault in cluster.chaos.faults():

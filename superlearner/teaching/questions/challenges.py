@@ -19,7 +19,7 @@ from superlearner.teaching.ui.feedback import Shown, show_note
 #: The most calls that are listed of the run on the repaired system.
 _CALLS = 8
 _DIFFERS = (
-    "On your real cluster this attack had another result, so it depends on timing or on where the sandboxes run. "
+    "On your real cluster this attack had a different result, so it depends on timing or placement. "
     "The verdict is from this simulated run, which is the same every time."
 )
 
