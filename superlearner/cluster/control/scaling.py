@@ -157,7 +157,9 @@ class Scaling:
             return "starting"
 
         nodes = {node.address for node in self._state.nodes.values()}
-        submitted = (job for job in self._jobs.all() if job.handle is not None)
+        submitted = [job for job in self._jobs.all() if job.handle is not None]
+        if self._jobs.is_queue and not submitted and not self._jobs.maximum:
+            return "no job is submitted, so call scale() or adapt()"
         counts = Counter(status(job) for job in submitted if nodes.isdisjoint(job.workers))
         text = " and ".join(f"{n} {'job is' if n == 1 else 'jobs are'} {what}" for what, n in counts.items())
         if "gone" in counts and not self._jobs.maximum:

@@ -193,6 +193,7 @@ def test_state_survives_zero_jobs_without_a_state_directory(run_program, caplog,
         else:
             jobs.scale(0)
         wait_until(lambda: not jobs.workers)
+        assert cluster.sandbox("counter").info().reason.endswith("call scale() or adapt()")
         jobs.worker_spec["next"] = jobs.new_spec  # Dask closes a slow job that has a lost worker's name
         jobs.scale(1)
         assert list(map(add, counters)) == [2, 2]
