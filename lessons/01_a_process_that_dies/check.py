@@ -112,6 +112,7 @@ COUNTER = Exercise(
     title="A counter that counts",
     script=count_and_kill,
     defines="Counter",
+    flags_copies=False,  # the natural answer is one line, the same as ours
     passed=counts,
     mismatches=mismatches,
     praise="It counts, it replies with the new number, and after a kill its supervisor started a fresh one.",

@@ -378,7 +378,7 @@ def test_a_class_gets_marks_and_pages_and_leaves_the_progress_alone():
         ["cy", "", "", ""],
     ]
     assert done.exit_code == 1
-    assert [row[4] for row in read_gradebook()[1:3]] == ["", "Same as the worked solution: counter."]
+    assert [row[4] for row in read_gradebook()[1:3]] == ["", ""]  # honest answers equal this worked solution
     assert "worked solution" not in Path("pages/1_1.html").read_text("utf-8")
     assert "cy.zip is not a valid zip archive" in done.stdout
     assert "<p>&lt;b&gt;bob</p><p>0 of 2.5 points." in Path("pages/b_bob.html").read_text("utf-8")

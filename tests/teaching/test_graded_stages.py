@@ -104,6 +104,20 @@ def test_a_copy_is_noted_unless_every_right_answer_is_the_same(id, body, is_copy
     assert (one.outcome, one.equals_worked) == ("passed", is_copy)
 
 
+@pytest.mark.parametrize(
+    ("above", "below", "is_noted"),
+    [
+        ("def first(): return ...", "def first():\n    return 1", True),
+        ("pass", "first = lambda: 1", True),
+        ("def first(): return 1", "def first(): return 2", False),
+        ("def first(): return 2", "first = q.use('first', first)", False),
+    ],
+)
+def test_a_failure_points_out_a_definition_below_the_check(above, below, is_noted, grade):
+    one = grade("first", above, "q.check('first', first)", below)
+    assert ("Cell 3, line 1 defines first below its check" in one.doubt) == is_noted
+
+
 @pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("code", "outcome", "doubt"),

@@ -346,7 +346,11 @@ class Term:
         """A mark is in each upload or listed with its backup, until its cell has it or changes on Canvas."""
         for cell, total in list(self.waiting.items()):
             lab, id = cell
-            if after[cell] != total:
+            earlier = f"The earlier mark was {float(total):g}."
+            is_overruled = cell in self.edited and any(
+                f"({id}): " in line and earlier in line for line in report["kept"]
+            )
+            if after[cell] != total and not is_overruled:
                 item = f"({id}): {float(total):g}"
                 lines = [line for line in report["missing"] if f"lab {lab + 1}" in line and item in line]
                 assert lines, "a mark is lost silently"

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from superlearner.teaching.marking.moodle_languages import LANGUAGES
+from tests.support.teaching.marking_kit import grade
 from tests.support.teaching.table_kit import (
     FORMS,
     MOODLE,
@@ -139,7 +140,7 @@ def test_a_typed_mark_is_checked_for_a_student_without_a_submission():
     edit(3, {4: "3"})
     report = mark(files, *options, exit_code=1)
     assert report["refused"][0].startswith("Teilnehmer/in19: the table has 3,")
-    assert "Marks to look for afterwards: 1." in report["said"]
+    assert "a new mark for Ann Lee (17)." in report["said"]
 
 
 def test_an_exported_locked_grade_is_accepted_in_place():
@@ -149,6 +150,17 @@ def test_an_exported_locked_grade_is_accepted_in_place():
 def test_only_a_higher_maximum_may_be_shared_with_another_lesson():
     assert "If another lesson gives the remaining 4, change nothing" in run(WRONG, maximum="14.00")["said"]
     assert "not scaled. Set them with --points" in run(WRONG, maximum="5.00")["said"]
+
+
+def test_a_penalty_from_moodle_is_listed_once_and_noted_in_the_printed_table():
+    run()
+    report = run(grade="7.00", graded=LATER)
+    assert report["missing"] == []
+    assert report["kept"][0].endswith("The earlier mark was 10.")
+    done = grade(
+        "01", "download.zip", "--roster", "roster.csv", "--column", "Grade", "--gradebook", "marks.csv"
+    )
+    assert "See the summary for the mark that counts." in done.stdout
 
 
 def test_a_locked_grade_that_is_right_needs_no_upload():

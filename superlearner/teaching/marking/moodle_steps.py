@@ -6,12 +6,14 @@ a date that is not in English counts as older than any record.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from superlearner.teaching.marking.moodle import Participant, Worksheet
 from superlearner.teaching.marking.moodle_languages import ENGLISH
 
+#: The most students that a step names.
+_NAMED = 5
 _OPTION = '"Allow updating records that have been modified more recently in Moodle than in the spreadsheet"'
 
 
@@ -35,13 +37,13 @@ def cautions(worksheet: Worksheet) -> Iterator[str]:
         yield "The marks were not checked against the assignment's maximum or scale."
 
 
-def upload_steps(worksheet: Worksheet, table: Path, changed: Sequence[Participant]) -> Iterator[str]:
-    """Yield how to upload a `table` that has new marks for the `changed` rows."""
+def upload_steps(worksheet: Worksheet, table: Path, changed: Mapping[str, Participant]) -> Iterator[str]:
+    """Yield how to upload a `table` that has new marks for the `changed` rows, by student."""
     if not changed:
         yield f"{table.name} has no new mark to upload. If you type one in, run this command again for the steps."
         return
     yield f'Marks first: upload {table} with "Upload grading worksheet", with Moodle in the language of the export.'
-    if worksheet.language is not ENGLISH and any(one.has_record for one in changed):
+    if worksheet.language is not ENGLISH and any(one.has_record for one in changed.values()):
         yield f"Tick {_OPTION}. Moodle reads only English dates, and would silently skip marks in this file."
     else:
         yield (
@@ -52,7 +54,8 @@ def upload_steps(worksheet: Worksheet, table: Path, changed: Sequence[Participan
         "That option also overwrites grades and comments that were edited in Moodle since the export. "
         "If there are any, export and mark again instead."
     )
-    yield f"Check the preview, and confirm. Marks to look for afterwards: {len(changed)}."
+    students = "; ".join(changed) if len(changed) <= _NAMED else f"{len(changed)} students"
+    yield f"Check the preview, and confirm. Moodle should then show a new mark for {students}."
     if worksheet.has_workflow:
         yield 'Set the marking workflow state to "Released". Until then, students see neither marks nor feedback.'
 

@@ -76,7 +76,10 @@ class Results:
         rows = []
         for mark in self.marks:
             scores = [f"{points:g}" for points in mark.scores] or [""] * len(columns)
-            rows.append((mark.student.name, mark.student.id, *scores, " ".join(mark.notes)))
+            notes = mark.notes
+            if self._gradebook and mark.identity in self._gradebook.declined:
+                notes = ["See the summary for the mark that counts.", *notes]
+            rows.append((mark.student.name, mark.student.id, *scores, " ".join(notes)))
         return fmt.table(("student", "id", *columns, "notes"), rows)
 
     def summary(self) -> str:

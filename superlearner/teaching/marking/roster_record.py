@@ -123,7 +123,9 @@ class Record(BaseModel):
                 given.state = "missing"
             elif given.state != "settled" or (is_in_table and not now):
                 given.state = "settled"
-                lacking.append(Lacking(column, given.student, f"{given.total:g}", given.backup))
+                lacking.append(
+                    Lacking(column, given.student, f"{given.total:g}", given.backup, is_overruled=bool(now))
+                )
         return lacking
 
     def _lost_edits(self, export: Cells, table: Cells, backup: str) -> Iterator[Lacking]:

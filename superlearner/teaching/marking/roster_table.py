@@ -108,7 +108,7 @@ class RosterTable:
 
     def update(self, content: bytes, record: bytes, marks: Sequence[Mark], backup: str) -> Update:
         """Enter marks into the export, or into the earlier table if that was made from the same export."""
-        update = Update()
+        update = Update(column=self._column)
         known = Record.read(record)
         sheet = self._start(content, known, update, backup)
         at = sheet.column(self._marks_name)
@@ -154,7 +154,7 @@ class RosterTable:
             elif reason := worksheet.why_skipped(participant, total):
                 update.skipped[who] = f"the table has {cell}, but {reason}."
             else:
-                update.to_upload.append(participant)
+                update.to_upload[who] = participant
 
     def _is_new(self, key: str, cell: str) -> bool:
         """Return whether a cell has a mark that the platform lacks. In place, there is no export to compare with."""
@@ -314,9 +314,7 @@ class RosterTable:
             self._note_cleared(known, names)
             update.dropped = known.compare(self._export, table, backup)
             if earlier is not None:
-                update.start = (
-                    "The earlier table does not match this export, so this starts from the export alone."
-                )
+                update.start = "This run starts from the export, which replaces the earlier table."
         self._follow_attempts(known, update)
         known.roster = self._export
         known.headings = self._headings

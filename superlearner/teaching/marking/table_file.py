@@ -6,7 +6,7 @@ import glob
 import hashlib
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from itertools import chain, count
+from itertools import chain, count, filterfalse
 from pathlib import Path
 
 from superlearner._util import new_files
@@ -93,7 +93,15 @@ class TableFile:
         edited = {
             who: f"{entry.label} is kept, because {entry.edit}." for who, entry in self._latest.edited.items()
         }
-        return [f"{who}: {reason}" for who, reason in sorted((edited | self._reasons).items())]
+        reasons = edited | self._reasons
+        for one in filter(self._is_replaced_by_edit, self._dropped):
+            reasons[one.student] += f" The earlier mark was {one.mark}."
+        return [f"{who}: {reason}" for who, reason in sorted(reasons.items())]
+
+    def _is_replaced_by_edit(self, earlier: Lacking) -> bool:
+        """Return whether the teacher has set another mark in its place, so that there is nothing to restore."""
+        is_kept = earlier.column == self._latest.column and earlier.student in self._latest.edited
+        return earlier.is_overruled and is_kept
 
     @property
     def refused(self) -> dict[str, str]:
@@ -106,15 +114,15 @@ class TableFile:
         return self._latest.overruled
 
     @property
-    def to_upload(self) -> list[Participant]:
-        """The rows of Moodle's worksheet whose mark is still to be uploaded."""
+    def to_upload(self) -> dict[str, Participant]:
+        """The rows of Moodle's worksheet whose mark is still to be uploaded, by student."""
         return self._latest.to_upload
 
     @property
     def missing(self) -> list[str]:
         """The earlier marks that the export lacks, in a sentence for each column and backup."""
         places: dict[str, list[str]] = {}
-        for one in (*self._dropped, *self._latest.missing):
+        for one in (*filterfalse(self._is_replaced_by_edit, self._dropped), *self._latest.missing):
             is_saved = one.backup and (self.path.parent / one.backup).exists()
             place = f"{one.column}, saved in {one.backup}" if is_saved else one.column
             places.setdefault(place, []).append(f"{one.student}: {one.mark}")

@@ -82,6 +82,8 @@ class Lacking:
     mark: str
     #: The name of the file that has it, if there is one.
     backup: str
+    #: Whether its cell has since been given another mark on the platform.
+    is_overruled: bool = False
 
 
 def mark_in(cell: str) -> str:
@@ -134,6 +136,8 @@ class Update:
     content: bytes = b""
     #: The new content of the file that records what was written, for a table that has no room for that.
     record: bytes = b""
+    #: The roster's column that takes the marks, as `Lacking` names it.
+    column: str = ""
     #: A sentence for each mark that changes, and for anything else that happens to the table.
     changes: list[str] = field(default_factory=list)
     #: Why a mark stays, by student.
@@ -146,8 +150,8 @@ class Update:
     declined: set[str] = field(default_factory=set)
     #: Why a mark cannot be entered until the teacher acts, by student. These make the run fail.
     refused: dict[str, str] = field(default_factory=dict)
-    #: The rows of Moodle's worksheet whose mark is still to be uploaded.
-    to_upload: list[Participant] = field(default_factory=list)
+    #: The rows of Moodle's worksheet whose mark is still to be uploaded, by student.
+    to_upload: dict[str, Participant] = field(default_factory=dict)
     #: Why Moodle would not take a cell that is in the table, by student, whether or not this run has graded them.
     skipped: dict[str, str] = field(default_factory=dict)
     #: How many marks were entered.

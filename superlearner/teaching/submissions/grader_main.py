@@ -29,7 +29,7 @@ from superlearner.teaching.grading.verdicts import CHECK_FAILED
 from superlearner.teaching.learner.progress import Progress
 from superlearner.teaching.loader.loading import Loader, NotAvailable, NotLoaded
 from superlearner.teaching.loader.selection import Selection, select
-from superlearner.teaching.loader.source import Unreadable, read_cells, statements
+from superlearner.teaching.loader.source import Statement, Unreadable, read_cells, statements
 from superlearner.teaching.questions.context import LessonContext
 from superlearner.teaching.questions.exercises import check as check_exercise
 from superlearner.teaching.questions.exercises import use
@@ -92,6 +92,25 @@ def _judged_cells(selection: Selection, exercise: Exercise) -> list[str]:
     return []
 
 
+def _defined_below_check(
+    program: list[Statement], selection: Selection, lesson: Lesson, exercise: Exercise
+) -> str:
+    """Return a note for the teacher if the student has defined the exercise's name after its last check."""
+    if selection.check is None:
+        return ""
+    for one in program[program.index(selection.check) + 1 :]:
+        is_definition = exercise.defines in one.binds and (one.is_definition or "q" not in one.reads)
+        if is_definition and not _is_given(one, lesson):
+            return (
+                f"{one.place} defines {exercise.defines} below its check, so that definition was not judged."
+            )
+    return ""
+
+
+def _is_given(statement: Statement, lesson: Lesson) -> bool:
+    return any(statement.source.strip() in lesson.cut(cell, solution=False) for cell in lesson.cells())
+
+
 def _use(
     context: LessonContext, exercise: Exercise, failed: Collection[str], about: str, given: Any = None
 ) -> Any:
@@ -124,9 +143,11 @@ def _with_stand_ins(
 def check(lesson: Lesson, exercise: Exercise, file: Path, timeout: float, failed: Collection[str]) -> Grade:
     """Load `file`, and judge one exercise. `failed` are the earlier exercises that have not passed."""
     try:
-        selection = select(statements(read_cells(file)), exercise)
+        program = statements(read_cells(file))
     except Unreadable as error:
         return Grade.unchecked(exercise, "not tried", str(error))
+    selection = select(program, exercise)
+    unjudged = _defined_below_check(program, selection, lesson, exercise)
     context = LessonContext(lesson, Progress(), None)
     main = ModuleType("__main__")
     sys.modules["__main__"] = main
@@ -146,7 +167,9 @@ def check(lesson: Lesson, exercise: Exercise, file: Path, timeout: float, failed
         given = loader.solution(exercise, file.name, partial(_use, context, exercise, failed))
     except NotLoaded as error:
         missing = f"The file does not define {exercise.defines}." if error.outcome == "not tried" else ""
-        return _with_failed_import(replace(unchecked(error.outcome, str(error)), doubt=missing), loader)
+        return _with_failed_import(
+            replace(unchecked(error.outcome, str(error)), doubt=unjudged or missing), loader
+        )
     finally:
         for text in loader.errors.values():
             print(text)  # noqa: T201 - shown below the verdict
@@ -160,6 +183,8 @@ def check(lesson: Lesson, exercise: Exercise, file: Path, timeout: float, failed
     one = Grade.of(exercise, shown)
     if one.message.startswith(CHECK_FAILED):
         return replace(one, judged=False, doubt="Not judged: the lesson's check has failed.")
+    if one.outcome != "passed":
+        one = replace(one, doubt=unjudged)
     is_copy = equals_worked_solution(lesson, exercise, selection.definitions.values())
     return _with_failed_import(replace(one, equals_worked=is_copy), loader)
 
