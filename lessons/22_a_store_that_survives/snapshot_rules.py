@@ -18,11 +18,14 @@ def snapshot_never_changes(run: Any) -> None:
     if node is None:
         return
     snapshot = node.snapshot
-    content = content_of(snapshot)
-    known, step, original = run.memo.get(("snapshot", name), (None, 0, None))
+    known, step, original, last_glance = run.memo.get(("snapshot", name), (None, 0, None, None))
+    # Comparing the content is slow, so that waits until an entry is applied or the text differs.
+    glance = node.commit, repr(snapshot)
     if snapshot is not known:
-        run.memo["snapshot", name] = snapshot, len(run.steps), content
-    elif content != original:
+        run.memo["snapshot", name] = snapshot, len(run.steps), content_of(snapshot), glance
+    elif glance == last_glance or content_of(snapshot) == original:
+        run.memo["snapshot", name] = snapshot, step, original, glance
+    else:
         raise Contradiction(
             f"{name}'s snapshot up to index {snapshot.index} has changed, at commit index {node.commit}. "
             f"It is now {text_of(snapshot)}.",
