@@ -13,7 +13,7 @@ __tracebackhide__ = True
 
 def snapshot_never_changes(run: Any) -> None:
     """Require that a snapshot never changes once it is taken."""
-    name = run.steps[-1].member if run.steps else None
+    name = run.steps[-1].member if run.steps else ""
     node = run.states.get(name)
     if node is None:
         return
@@ -36,7 +36,7 @@ def snapshot_never_changes(run: Any) -> None:
 
 def entries_keep_their_index(run: Any) -> None:
     """Require that no entry moves, and a committed index keeps its entry until a snapshot covers it."""
-    name = run.steps[-1].member if run.steps else None
+    name = run.steps[-1].member if run.steps else ""
     node = run.states.get(name)
     if node is None:
         return
