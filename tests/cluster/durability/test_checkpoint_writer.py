@@ -157,7 +157,7 @@ def departure_of(node, save, epoch=1):
         fence=fence,
         stop=mock.AsyncMock(),
     )
-    node.message_router = mock.AsyncMock()
+    node.message_router = mock.AsyncMock(orphaned_calls=dict)
     node.message_router.close.return_value = {}
     return Departure(node, node.lease, mock.AsyncMock())
 
