@@ -9,9 +9,17 @@ from superlearner.core.health.deadlocks import Call, Deadlocks, WaitingMethod, W
 
 tickets = st.sampled_from("12345")
 calls = st.builds(Call, st.sampled_from("abcde"), st.just("get"), tickets)
-methods = st.builds(WaitingMethod, st.just("run"), tickets, st.lists(calls, min_size=1, max_size=2))
+methods = st.builds(
+    WaitingMethod,
+    st.just("run"),
+    tickets,
+    st.lists(calls, min_size=1, max_size=2),
+    st.lists(tickets, max_size=1),
+)
 # A ticket identifies one call, so no two running methods share one.
 running = st.lists(methods, min_size=1, max_size=2, unique_by=lambda method: method.ticket)
+# A call waits for one thread, which runs one method.
+running = running.filter(lambda some: len(some) == 1 or set(some[0].blocks).isdisjoint(some[1].blocks))
 reports = st.builds(Waits, st.just(0.0), running, st.booleans())
 
 
@@ -23,6 +31,8 @@ def never_finishing(waits):
         returned = [method for method in before if method not in left[call.actor]]
         if any(method.ticket == call.ticket for method in before):
             return any(method.ticket == call.ticket for method in returned)
+        if any(call.ticket in method.blocks for method in left[call.actor]):
+            return False
         return bool(returned) or not waits[call.actor].is_full
 
     left = {actor: report.methods for actor, report in waits.items()}
