@@ -131,16 +131,19 @@ _STALLED = pytest.StashKey[tuple[float, dict[str, float]]]()
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """Record the stall times before the test."""
-    item.stash[_STALLED] = time.monotonic(), stalled()
+    """Record the stall times before the test. Quick tests share a reading, which takes longer than most of them."""
+    stash = item.session.stash
+    now = time.monotonic()
+    if _STALLED not in stash or now - stash[_STALLED][0] > 0.2:
+        stash[_STALLED] = now, stalled()
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     """Add the machine's stall times to the report of a failed test."""
     report = yield
-    if report.failed and _STALLED in item.stash:
-        began, before = item.stash[_STALLED]
+    if report.failed and _STALLED in item.session.stash:
+        began, before = item.session.stash[_STALLED]
         stalls = (f"{name} {now - before.get(name, 0.0):.1f} s" for name, now in sorted(stalled().items()))
         summary = f"stalls during {time.monotonic() - began:.1f} s: {', '.join(stalls)}"
         report.sections.append(("Machine load", summary))
@@ -218,12 +221,11 @@ def our_processes() -> list[psutil.Process]:
     mine = psutil.Process()
     below = {p.pid: p for p in mine.children(recursive=True)}
     marker = os.fsencode(SESSION_DIR)
-    for entry in Path("/proc").glob("[0-9]*/environ"):
-        pid = int(entry.parent.name)
+    for pid in psutil.pids() if psutil.LINUX else ():
         if pid in below or pid == mine.pid:
             continue
         try:
-            if marker in entry.read_bytes():
+            if marker in Path(f"/proc/{pid}/environ").read_bytes():
                 below[pid] = psutil.Process(pid)
         except (OSError, psutil.NoSuchProcess):
             continue  # another user's process, or it has exited

@@ -80,6 +80,7 @@ def test_the_table_is_complete():
     assert allowed(BUTTONS, "admin") == set(get_args(ActionName)) - {"connect"}
 
 
+@pytest.mark.slow_after(2)
 @pytest.mark.parametrize("level", [None, *EVERYONE])
 def test_rest(server, admitted, level):
     for operation in shared():
@@ -90,6 +91,7 @@ def test_rest(server, admitted, level):
     assert admitted == allowed(OPERATIONS, level)
 
 
+@pytest.mark.slow_after(2)
 @pytest.mark.parametrize("level", [None, *EVERYONE])
 def test_documents_and_streams(server, level):
     headers = {"Authorization": f"Bearer {server.tokens[level]}"} if level else {}
@@ -113,6 +115,7 @@ def test_commands(server, admitted, level, tmp_path):
     assert admitted == allowed(COMMANDS, level)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("level", EVERYONE)
 def test_buttons(server, level, monkeypatch):
     offered = [Action(name, "Cluster", name, "", name, name) for name in sorted(allowed(BUTTONS, "admin"))]
@@ -142,6 +145,7 @@ def test_buttons(server, level, monkeypatch):
     assert executed == {(level, name) for name in allowed(BUTTONS, level)}
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("level", EVERYONE)
 def test_panel(server, world, level):
     sandbox = world.sandbox()

@@ -79,6 +79,7 @@ def test_every_interface_matches_openapi(operation, world, server):
         example.check(world, body, given)
 
 
+@pytest.mark.slow_after(5)
 @each_operation
 def test_unknown_parameter_is_rejected(operation, server):
     given = {**dict.fromkeys(operation.in_path, "nobody"), "no_such_parameter": 1}

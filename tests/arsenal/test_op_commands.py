@@ -52,6 +52,7 @@ def test_op_explains_each_operation(run):
     assert run("op", "migrate-sandbox", "--help").exit_code == 0
 
 
+@pytest.mark.slow_after(3)
 @pytest.mark.parametrize(
     ("words", "expected"),
     [

@@ -51,6 +51,7 @@ def sandbox(world) -> sl.Sandbox:
 
 
 class TestList:
+    @pytest.mark.slow_after(1)
     @pytest.mark.parametrize("sort", ["pid", "mailbox", "messages", "restarts"])
     def test_pages_list_each_process_once_in_order(self, cluster, sandbox, sort):
         sandbox.suspend("ann")

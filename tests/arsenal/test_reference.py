@@ -164,6 +164,7 @@ def of_python(text, one):
     return given, given.pop("confirm", False)
 
 
+@pytest.mark.slow_after(5)
 @each_operation
 def test_three_examples_are_valid_and_equivalent(one):
     given = examples.example(one)

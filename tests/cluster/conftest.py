@@ -39,6 +39,7 @@ SHARING = {
     "test_offers.py",
     "test_prometheus.py",
     "test_sandboxes.py",
+    "test_script_output.py",
     "test_shared_contract.py",
     "test_stored_calls.py",
     "test_timer_checkpoints.py",

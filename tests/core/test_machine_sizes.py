@@ -59,6 +59,7 @@ class Machines:
         return [load.sandboxes for load in self.loads.values()]
 
 
+@pytest.mark.slow_after(4)
 @sizes
 @pytest.mark.parametrize("burst", [1, 30])
 @pytest.mark.parametrize("used", [(0.2, 0.2, 0.2), (0.07, 0.11, 0.13), (0.47, 0.48, 0.52)])

@@ -164,13 +164,15 @@ def dependencies(path: Path) -> list[tuple[str, int]]:
     ]
 
 
-@pytest.mark.parametrize("path", MODULES, ids=lambda p: str(p.relative_to(PACKAGE)))
-def test_imports_point_down_only(path: Path):
-    if path == PACKAGE / "__init__.py":
-        pytest.skip("the top-level package lazily exports names from every layer")
-    here = dotted(path)
-    upward = [f"line {line}: {name}" for name, line in dependencies(path) if is_above(name, here)]
-    assert not upward, f"{dotted(path)} imports from a higher layer: {upward}"
+def test_imports_point_down_only():
+    upward = [
+        f"{dotted(path)}:{line} imports {name}"
+        for path in MODULES
+        if path != PACKAGE / "__init__.py"  # it lazily exports names from every layer
+        for name, line in dependencies(path)
+        if is_above(name, dotted(path))
+    ]
+    assert not upward, f"imports from a higher layer: {upward}"
 
 
 @pytest.mark.parametrize("package", ["superlearner.teaching", "superlearner.testing.network"])
@@ -238,16 +240,23 @@ def test_private_otp_modules_are_imported_only_via_lowlevel():
     assert not private, f"use superlearner.otp.lowlevel: {private}"
 
 
-@pytest.mark.parametrize("path", sorted((PACKAGE / "testing").rglob("*.py")), ids=lambda p: p.stem)
-def test_testing_imports_neither_arsenal_nor_views(path: Path):
-    for name, line in dependencies(path):
-        assert not name.startswith(("superlearner.arsenal", "superlearner.views")), (
-            f"testing/{path.name}:{line} imports {name}: the test kit must work without operations and views"
-        )
+def modules_in(package: str) -> list[Path]:
+    paths = sorted((PACKAGE / package).rglob("*.py"))
+    assert paths, f"{package} has moved"
+    return paths
 
 
-@pytest.mark.parametrize("path", sorted((PACKAGE / "core").rglob("*.py")), ids=lambda p: p.stem)
-def test_core_imports_only_the_standard_library_and_itself(path: Path):
+def test_testing_imports_neither_arsenal_nor_views():
+    forbidden = [
+        f"{dotted(path)}:{line} imports {name}"
+        for path in modules_in("testing")
+        for name, line in dependencies(path)
+        if name.startswith(("superlearner.arsenal", "superlearner.views"))
+    ]
+    assert not forbidden, f"the test kit must work without operations and views: {forbidden}"
+
+
+def test_core_imports_only_the_standard_library_and_itself():
     effects = {
         "asyncio",
         "threading",
@@ -258,12 +267,15 @@ def test_core_imports_only_the_standard_library_and_itself(path: Path):
         "multiprocessing",
         "concurrent",
     }
-    for name, line in imported(path):
-        top = name.split(".")[0]
-        allowed = top in sys.stdlib_module_names - effects or name.startswith(
-            ("superlearner.core", "superlearner.errors", *PURE_UTILITIES)
-        )
-        assert allowed, f"core/{path.name}:{line} imports {name}: core must be free of side effects"
+    standard = sys.stdlib_module_names - effects
+    own = ("superlearner.core", "superlearner.errors", *PURE_UTILITIES)
+    forbidden = [
+        f"{dotted(path)}:{line} imports {name}"
+        for path in modules_in("core")
+        for name, line in imported(path)
+        if name.split(".")[0] not in standard and not name.startswith(own)
+    ]
+    assert not forbidden, f"core must be free of side effects: {forbidden}"
 
 
 def loaded_by(statement: str) -> set[str]:

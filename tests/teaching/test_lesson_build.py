@@ -33,6 +33,7 @@ def test_every_lesson_passes_validation():
     assert build.check(LESSONS) == []
 
 
+@pytest.mark.slow_after(3)
 @pytest.mark.parametrize("lesson", ALL, ids=lambda lesson: lesson.name)
 def test_a_notebook_is_valid_and_carries_neither_outputs_nor_solutions(lesson):
     text = render(lesson)
@@ -47,6 +48,7 @@ def test_a_notebook_is_valid_and_carries_neither_outputs_nor_solutions(lesson):
     )
 
 
+@pytest.mark.slow_after(3)
 @pytest.mark.parametrize("lesson", ALL, ids=lambda lesson: lesson.name)
 def test_no_result_can_be_read_before_its_experiment_was_run(lesson):
     cells = notebook(lesson)["cells"]

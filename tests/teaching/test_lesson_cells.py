@@ -53,6 +53,7 @@ def parses(source: str) -> bool:
     return True
 
 
+@pytest.mark.slow_after(3)
 @pytest.mark.parametrize("lesson", LESSONS, ids=lambda lesson: lesson.name)
 def test_commented_code_runs_when_uncommented(lesson):
     for cell in cells_of(lesson, solution=False):

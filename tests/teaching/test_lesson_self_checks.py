@@ -45,12 +45,14 @@ def test_solution_gets_expected_verdict(case, manager):
     assert case.complaint(judge(case.exercise, case.observe(manager))) is None
 
 
+@pytest.mark.slow_after(3)
 @pytest.mark.parametrize("lesson", find_lessons(LESSONS), ids=lambda lesson: lesson.name)
 def test_an_exercise_knows_wrong_answers(lesson):
     for question in lesson.questions().values():
         assert not isinstance(question, Exercise) or question.mistakes, question.id
 
 
+@pytest.mark.slow_after(3)
 @pytest.mark.parametrize("lesson", find_lessons(LESSONS), ids=lambda lesson: lesson.name)
 def test_solution_options_are_named_in_the_lesson_or_hints(lesson):
     text = "\n".join(lesson.cut(cell, solution=False) for cell in lesson.cells())
@@ -95,6 +97,7 @@ def each_lesson_of(*parts):
     return pytest.mark.parametrize("lesson", lessons, ids=[lesson.name for lesson in lessons])
 
 
+@pytest.mark.slow_after(3)
 @each_lesson_of(1, 2)
 def test_a_lesson_asks_its_recall_questions(lesson):
     assert any(isinstance(question, Recall) for question in lesson.questions().values())

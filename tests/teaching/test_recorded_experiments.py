@@ -35,6 +35,7 @@ def test_every_experiment_of_a_lesson_is_recorded():
         assert seen.keys() == wanted, "run tests/support/teaching/record_experiments.py"
 
 
+@pytest.mark.slow_after(3)
 @each_experiment
 def test_only_the_observed_choice_passes(lesson, about):
     prediction, seen = lesson.questions()[about], RECORDED[lesson][about]

@@ -24,6 +24,7 @@ def test_solved_lesson_produces_the_expected_output(name, tmp_path):
     assert done.returncode == 0, done.stdout
 
 
+@pytest.mark.slow_after(3)
 @pytest.mark.parametrize("name", COURSE)
 def test_expected_output_passes_every_question(name):
     cells = [(cell.source, cell.outputs[0].text) for _, cell in labelled_cells(with_expected_output(name))]

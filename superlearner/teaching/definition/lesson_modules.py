@@ -38,6 +38,8 @@ class _FolderFinder:
 
     def imported(self) -> list[str]:
         """Return the names of the modules that were imported from the folder, with their submodules."""
+        if not self._found:
+            return []
         return [name for name in list(sys.modules) if name.partition(".")[0] in self._found]
 
 

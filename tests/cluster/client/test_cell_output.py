@@ -112,6 +112,7 @@ def test_a_cell_shows_what_an_actor_prints_and_logs(notebook):
     assert notebook.shown("talker.run(lambda: logging.getLogger('app').warning('low'))") == "[talker] low\n"
 
 
+@pytest.mark.slow_after(1)
 def test_a_constructors_output_is_shown_once(notebook):
     assert notebook.run("new = cluster.actor(Talker, 'hello', name='new')", until="\n") == "[new] hello\n"
     assert notebook.run("new.say('again').result()", until="\n") == "[new] again\n"
@@ -222,6 +223,7 @@ def test_an_unread_exception_appears_with_its_line(notebook, code):
     assert 'return {}["id"]' in shown
 
 
+@pytest.mark.slow_after(1)
 def test_prompts_say_what_to_do_instead(notebook):
     shown = notebook.shown("print(repr(talker.run(lambda: input()).exception()))")
     assert shown == f"{EOFError(INPUT_ADVICE)!r}\n"

@@ -16,7 +16,12 @@ SPREAD = ("cluster", "dual in a cluster", "simulated", "virtual")
 ALL = (*SUBJECTS, "simulated")
 
 
-@pytest.fixture(scope="module", params=ALL)
+def cases(subjects):
+    """A dual manager delegates to a cluster or a local manager, so its cases repeat theirs."""
+    return [pytest.param(name, marks=pytest.mark.slow) if "dual" in name else name for name in subjects]
+
+
+@pytest.fixture(scope="module", params=cases(ALL))
 def manager(request):
     if request.param == "simulated":
         yield SimulatedManager()
@@ -27,7 +32,7 @@ def manager(request):
 
 def spread(*subjects):
     """Restrict a test to some of the managers."""
-    return pytest.mark.parametrize("manager", subjects, indirect=True)
+    return pytest.mark.parametrize("manager", cases(subjects), indirect=True)
 
 
 def create(manager, id, **options):

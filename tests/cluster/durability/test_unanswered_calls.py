@@ -215,6 +215,7 @@ ENDS = {
 }
 
 
+@pytest.mark.slow_after(2)
 @pytest.mark.parametrize("end", ENDS)
 def test_the_abandoned_call_of_a_consumer_is_counted(cluster, end, caplog):
     jobs = cluster.actor(Jobs, name="jobs", max_concurrency=100, node="beta")
@@ -262,6 +263,7 @@ AFTERWARDS = {
 }
 
 
+@pytest.mark.slow_after(3)
 @pytest.mark.parametrize("then", AFTERWARDS)
 def test_an_idle_actor_migrates_immediately_and_its_calls_take_effect_once_in_order(cluster, then):
     shop, ledger = deploy(cluster, ledger_on="alpha")

@@ -13,7 +13,6 @@ import pytest
 EXPECTED = (
     # The test does not apply to this case.
     r"all tests skipped by \+SKIP option",
-    r"the top-level package lazily exports names",
     r"needs the start method fork",
     r"subshells need ipykernel 7",
     r"uvloop does not list its timers",
