@@ -1,4 +1,4 @@
-"""Recognises an attribute lookup by a Tab completer."""
+"""Recognises an attribute lookup by a Tab completer, or for its tooltip."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ from types import FrameType
 
 #: They evaluate attributes to learn their types, and an object has no way to opt out.
 _COMPLETERS = ("jedi.", "rlcompleter.", "IPython.core.completer.", "IPython.core.guarded_eval.")
+#: Answers a front end's request for a tooltip, as on Shift-Tab. A cell with ``name?`` does not go through it.
+_TOOLTIP = "object_inspect_mime"
 
 
 def is_called_by_completer(frame: FrameType | None) -> bool:
@@ -13,4 +15,16 @@ def is_called_by_completer(frame: FrameType | None) -> bool:
     caller = frame and frame.f_back
     if caller is not None and (caller.f_code.co_filename, caller.f_code.co_name) == ("<string>", "<module>"):
         caller = caller.f_back
-    return caller is not None and f"{caller.f_globals.get('__name__')}.".startswith(_COMPLETERS)
+    return _is_in(caller, *_COMPLETERS) or _is_for_tooltip(caller)
+
+
+def _is_for_tooltip(frame: FrameType | None) -> bool:
+    while frame is not None and _is_in(frame, "IPython."):
+        if frame.f_code.co_name == _TOOLTIP:
+            return True
+        frame = frame.f_back
+    return False
+
+
+def _is_in(frame: FrameType | None, *modules: str) -> bool:
+    return frame is not None and f"{frame.f_globals.get('__name__')}.".startswith(modules)

@@ -1,9 +1,12 @@
 """Tab completion never calls an actor."""
 
 import rlcompleter
+import sys
 
 import pytest
 from IPython.core.completer import IPCompleter, provisionalcompleter
+from IPython.core.interactiveshell import InteractiveShell
+from traitlets.config import Config
 
 from superlearner.testing import VirtualCluster
 
@@ -47,3 +50,20 @@ def test_completion_lists_names_without_reading_them(complete, monkeypatch, tmp_
         assert tickets.reads == 0
         assert eval("tickets.report") == "sold out"
         assert tickets.reads == 1
+
+
+def test_a_tooltip_asks_the_actor_nothing_but_a_cell_does(monkeypatch, tmp_path):
+    monkeypatch.setitem(sys.modules, "__main__", sys.modules["__main__"])  # the shell replaces it
+    shell = InteractiveShell(ipython_dir=str(tmp_path), config=Config(HistoryManager={"enabled": False}))
+    with VirtualCluster() as cluster:
+        tickets = shell.user_ns["tickets"] = cluster.actor(Tickets)
+        with cluster.chaos.pause_node(cluster.whereis(tickets).node):
+            before = cluster.snapshot().at
+            assert "A proxy" in shell.object_inspect_text("tickets")
+            assert "sell()" in shell.object_inspect_text("tickets.sell")
+            with pytest.raises(KeyError):
+                shell.object_inspect_text("tickets.report")
+            assert cluster.snapshot().at - before < 1
+        assert tickets.reads == 0
+        shell.run_cell("tickets.report?").raise_error()
+        assert tickets.reads > 0
