@@ -11,6 +11,8 @@ from packaging.requirements import Requirement
 from pygments.styles import STYLE_MAP
 
 from superlearner.cli import doctor
+from superlearner.cluster.local.guardian import checking_dependencies
+from superlearner.cluster.local.launch import REFUSED
 from superlearner.cluster.wire.tls import make_unused_defaults
 from superlearner.errors import Unsupported
 
@@ -61,4 +63,7 @@ def test_a_failure_names_a_dependency_only_if_it_is_too_old(tmp_path, monkeypatc
     (tmp_path / "tornado-6.5.dist-info/METADATA").write_text("Name: tornado\nVersion: 6.5\n")
     monkeypatch.syspath_prepend(tmp_path)
     with pytest.raises(Unsupported, match=r"requires tornado>=6\.6, but 6\.5 is installed.*pip install"):
+        make_unused_defaults()
+    # A local cluster's daemon reports that without a traceback.
+    with pytest.raises(SystemExit, match=rf"^{REFUSED}.*requires tornado"), checking_dependencies():
         make_unused_defaults()

@@ -24,12 +24,13 @@ import socket
 import sys
 import time
 import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from multiprocessing import get_context
 from multiprocessing.process import BaseProcess
 from pathlib import Path
 from typing import Any
 
+from superlearner._util.dependencies import naming_old_dependencies
 from superlearner.cluster.dask_compat import features
 from superlearner.cluster.local.base_guardian import STOP_TIMEOUT, BaseGuardian, read_report
 from superlearner.cluster.wire.keys import new_keys
@@ -157,10 +158,10 @@ def main() -> None:
         sys.exit(SpawningGuardian(settings).run())
 
     receive_keys = _make_keys()
-    check_dask()
-    from superlearner.cluster.local import daemon
+    with checking_dependencies():
+        from superlearner.cluster.local import daemon
 
-    daemon.import_all()
+        daemon.import_all()
     # Forked processes share existing objects as long as the garbage collector does not write to them.
     gc.freeze()
     gc.enable()
@@ -171,10 +172,13 @@ def main() -> None:
     sys.exit(Guardian(settings, daemon.main).run())
 
 
-def check_dask() -> None:
-    """Exit if Dask lacks an internal that a local cluster needs."""
+@contextlib.contextmanager
+def checking_dependencies() -> Iterator[None]:
+    """Exit with the reason if Dask lacks a needed internal, or if the block fails on an old package."""
     try:
-        features.require(*features.FEATURES)
+        with naming_old_dependencies():
+            features.require(*features.FEATURES)
+            yield
     except Unsupported as error:
         from superlearner.cluster.local.launch import REFUSED
 

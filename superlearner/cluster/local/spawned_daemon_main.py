@@ -7,7 +7,7 @@ import json
 import os
 import warnings
 
-from superlearner.cluster.local.guardian import check_dask, listen_for_pages, listen_for_scheduler
+from superlearner.cluster.local.guardian import checking_dependencies, listen_for_pages, listen_for_scheduler
 from superlearner.sandbox.spawn.environment import restore_python_path
 from superlearner.sandbox.spawn.limits import raise_open_file_limit
 from superlearner.sandbox.spawn.parent_pipe import read_settings, take_descriptor
@@ -19,8 +19,11 @@ def main() -> None:
     ready = take_descriptor(1)
     raise_open_file_limit()
     gc.disable()  # collecting during imports adds 10% and finds little
-    check_dask()
-    from superlearner.cluster.local import daemon
+    with checking_dependencies():
+        from superlearner.cluster.local import daemon
+        from superlearner.cluster.wire.tls import make_unused_defaults
+
+        make_unused_defaults()
 
     gc.freeze()
     gc.enable()
