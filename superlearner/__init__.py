@@ -148,7 +148,7 @@ __all__ = [
 ]
 
 
-def __getattr__(name: str) -> Any:
+def _load(name: str) -> Any:
     if name not in _WHERE:
         message = f"module 'superlearner' has no attribute {name!r}"
         # Not imported here, because `from superlearner import submodule` also asks for a missing attribute.
@@ -156,6 +156,10 @@ def __getattr__(name: str) -> Any:
             message += f". Write: from superlearner.otp import {name}"
         raise AttributeError(message)
     return getattr(importlib.import_module(f"superlearner.{_WHERE[name]}"), name)
+
+
+if not TYPE_CHECKING:  # or else type checkers would accept any name
+    __getattr__ = _load
 
 
 def __dir__() -> list[str]:

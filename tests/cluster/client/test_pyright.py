@@ -37,6 +37,7 @@ cluster.actor(dict, 1, name="shop", durable=True, seats=12, workers=4)
 cluster.actor(dict, durable="yes")  # mistake
 cluster.create_sandbox("shop", Counter, restart="permanant")  # mistake
 print(cluster.status().quorom)  # mistake
+sl.conect()  # mistake
 sl.Cluster().chaos.kill_node()  # mistake
 print(sl.connect(asynchronous=True).status().quorum)  # mistake
 """
