@@ -40,6 +40,21 @@ def test_pages_share_one_subscription_and_release_it(server, world):
     assert not picture._watchers
 
 
+@pytest.mark.full
+def test_an_idle_dashboard_needs_little_bandwidth(server, world):
+    for _ in range(9):
+        world.sandbox()
+
+    async def bytes_per_second():
+        async with page(server.url, server.tokens["operate"]) as opened:
+            began = (await opened.until(lambda _: opened.records))["view"]["now"]
+            opened.received.clear()
+            ended = (await opened.until(lambda traits: traits["view"]["now"] > began + 10))["view"]["now"]
+            return len("".join(opened.received).encode()) / (ended - began)
+
+    assert asyncio.run(bytes_per_second()) < 30_000
+
+
 def test_button_respects_token_and_is_audited(server, world):
     sandbox = world.sandbox()
     before = sandbox.info().pid

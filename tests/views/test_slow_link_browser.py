@@ -104,10 +104,16 @@ def test_both_views_of_a_chart_survive_an_outage_a_lost_message_and_a_reload(tmp
         count.write_text("55")
         wait_for_squares(page, 55)
 
+        with link.outage(disconnect=True):  # no later update reveals that these are lost
+            count.write_text("60")
+            until((tmp_path / "shown-60").exists, 30)
+            time.sleep(scaled(1))
+        wait_for_squares(page, 60)
+
         count.write_text("0")
         page.evaluate("jupyterapp.commands.execute('docmanager:save').then(() => {})")
         page.reload()
-        wait_for_squares(page, 55)
+        wait_for_squares(page, 60)
 
 
 @pytest.mark.full

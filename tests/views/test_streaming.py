@@ -131,6 +131,18 @@ def test_queued_requests_share_one_keyframe_and_a_later_one_is_answered(monkeypa
         assert len(page.sizes) == 2
 
 
+def test_a_page_that_reconnects_gets_a_keyframe_only_if_it_has_missed_a_frame():
+    with closing(Chart(noise(0, 50))) as chart:
+        page = Page(chart)
+        request = {"keyframe": page.frame["number"] + 1}
+        chart._handle_custom_msg(request, [])
+        assert page.sizes == []
+        chart.show(noise(0, 51))
+        chart._handle_custom_msg(request, [])
+        delta, keyframe = page.sizes
+        assert delta < keyframe
+
+
 def test_a_value_that_json_lacks_does_not_spoil_the_frame():
     with closing(Chart()) as chart:
         chart.content = [math.inf, 1.5]

@@ -75,6 +75,16 @@ class Receiver {
     request(this.model, { keyframe: number });
   }
 
+  /**
+   * Ask for the frame after ours on reconnecting: if the last deltas were lost, no gap would reveal that.
+   * @param {unknown} _kernel
+   * @param {string} status
+   */
+  onConnection(_kernel, status) {
+    if (status === "connected" && this.model.comm_live)
+      request(this.model, { keyframe: this.frame.number + 1 });
+  }
+
   /** @param {object} state */
   publish(state) {
     // Not inside the kernel's own update, or ipywidgets would take that for the user's change, and send it back.
@@ -89,4 +99,7 @@ export async function initialize({ model: proxy }) {
   const receiver = new Receiver(await proxy.widget_manager.get_model(proxy.get("_keyframe").model));
   proxy.on("change", () => receiver.receive());
   receiver.receive();
+  const connection = proxy.widget_manager.kernel?.connectionStatusChanged;
+  connection?.connect(receiver.onConnection, receiver);
+  return () => connection?.disconnect(receiver.onConnection, receiver);
 }

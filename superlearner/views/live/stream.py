@@ -87,10 +87,12 @@ class StreamedWidget(anywidget.AnyWidget):  # type: ignore[misc]
                 self._send_update({f"_delta{self._frame_number % SLOTS}": self._frame(delta=delta)})
 
     def _resend(self, _widget: Any, message: Any, _buffers: Any) -> None:
-        """Answer a page that cannot decode a frame. Requests that have queued up share one keyframe."""
+        """Answer a page that lacks a frame. Requests that have queued up share one keyframe."""
         with self._sending:
             is_due = time.monotonic() - self._resent_at >= _RESEND_INTERVAL
             match message:
+                case {"keyframe": int(number)} if number > self._frame_number:
+                    pass  # the page has reconnected, and has missed nothing
                 case {"keyframe": int(number)} if is_due or number > self._resent_number:
                     self._resent_at = time.monotonic()
                     self._resent_number = self._frame_number
