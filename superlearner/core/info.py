@@ -9,6 +9,7 @@ from typing import Any, Literal, NamedTuple
 from superlearner._util.fast_dataclass import quick_to_send
 from superlearner._util.immutable import immutable
 from superlearner.core.childspec import Strategy
+from superlearner.core.health.alerts import Alert
 from superlearner.core.health.findings import Finding
 
 SandboxStatus = Literal[
@@ -323,11 +324,15 @@ class ClusterStatus:
     #: Seconds without a heartbeat after which a node is replaced; None: only an observed exit counts.
     lease: float | None = None
     #: The sandboxes that are stalled, fall behind, or fail many calls. They do not affect `cluster_health`.
-    findings: tuple[Finding, ...] = ()
+    findings: tuple[Finding, ...] = field(default=(), repr=False)
+    #: The alerts that are firing, such as for a lost node or a sandbox that keeps crashing.
+    alerts: tuple[Alert, ...] = field(default=(), repr=False)
 
     def __str__(self) -> str:
-        # Findings come first, since the nodes are usually healthy while a sandbox is not.
-        return "\n".join([*(f"{one.summary} {one.advice}" for one in self.findings), repr(self)])
+        # Problems come first, since the nodes are usually healthy while a sandbox is not.
+        findings = [f"{one.summary} {one.advice}" for one in self.findings]
+        alerts = [alert.summary for alert in self.alerts]
+        return "\n".join([*findings, *alerts, repr(self)])
 
     def _repr_pretty_(self, printer: Any, cycle: object) -> None:
         printer.text(str(self))

@@ -193,7 +193,7 @@ class Manager(HasMode[Mode]):
 
     @awaitable_if_async
     def status(self) -> ClusterStatus:
-        """Return a summary: nodes, health, quorum."""
+        """Return a summary: nodes, health, quorum, findings and firing alerts. Print it to see what is wrong."""
         return self._session.ask("status")
 
     @awaitable_if_async

@@ -327,4 +327,5 @@ def _status(local: ClusterStatus, remote: ClusterStatus | None = None) -> Cluste
         reachable_nodes=remote.reachable_nodes + local.reachable_nodes,
         sandboxes=remote.sandboxes + local.sandboxes,
         findings=remote.findings + local.findings,
+        alerts=remote.alerts + local.alerts,
     )

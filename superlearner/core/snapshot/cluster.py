@@ -181,7 +181,8 @@ class ClusterSnapshot:
         quorum = can_decide(row.reachable, row.known) and not self.ended
         failed = sum(info.status in {"failed", "lost"} for info in self.sandbox_rows.values())
         health = cluster_health([node.health for node in nodes], failed) if quorum else "critical"
-        if any((alert.state, alert.severity) == ("firing", "critical") for alert in self.alerts):
+        firing = tuple(alert for alert in self.alerts if alert.state == "firing")
+        if any(alert.severity == "critical" for alert in firing):
             health = "degraded" if health == "healthy" else health
         return ClusterStatus(
             nodes=tuple(node.name for node in nodes),
@@ -196,6 +197,7 @@ class ClusterSnapshot:
             partition=row.partition,
             lease=row.lease,
             findings=tuple(self.findings()),
+            alerts=firing,
         )
 
     def nodes(self, now: float | None = None) -> list[NodeInfo]:

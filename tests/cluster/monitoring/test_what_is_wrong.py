@@ -26,6 +26,20 @@ def test_the_status_leads_with_failing_calls_and_keeps_its_health():
     assert status.cluster_health == "healthy"
 
 
+def test_the_status_names_a_crash_loop_and_a_lost_node_once():
+    with VirtualCluster(nodes=3) as cluster:
+        shop = cluster.actor(Shop, name="checkout", durable=True, node="alpha", max_restarts=10)
+        for _ in range(4):
+            cluster.chaos.kill_sandbox("checkout")
+            shop.sell().result()
+        cluster.chaos.pause_node("gamma")
+        cluster.sleep(20)
+        status = cluster.status()
+        assert set(status.alerts) == set(cluster.alerts("firing"))
+    assert {alert.about for alert in status.alerts} == {"checkout", "gamma"}
+    assert all(str(status).count(alert.summary) == 1 for alert in status.alerts)
+
+
 def test_a_printed_story_folds_only_the_checkpoints():
     with VirtualCluster(nodes=1) as cluster:
         shop = cluster.actor(Shop, name="shop", durable=True)
