@@ -21,7 +21,7 @@ from superlearner.teaching.site.links import notebook_url
 from superlearner.teaching.ui.course_map import CourseMap
 from tests.support.pace import scaled
 from tests.support.teaching.work_archives import MANIFEST, download_work, import_work, read_dialog, zipped
-from tests.support.views.lab import FLAGS, browser_page, chromium
+from tests.support.views.lab import FLAGS, browser_page, chromium, jupyterlab, open_notebook
 from tests.support.views.static import served
 
 pytestmark = [
@@ -84,6 +84,31 @@ def write_in_cell(page, text: str) -> None:
     page.locator(".jp-CodeCell .cm-content").first.click()
     page.keyboard.press("Control+a")
     page.keyboard.insert_text(text)
+
+
+@pytest.mark.full
+def test_work_from_binder_continues_on_the_site(site, tmp_path, monkeypatch):
+    monkeypatch.setenv("BINDER_LAUNCH_HOST", "https://binder.invalid/")
+    monkeypatch.setenv("SUPERLEARNER_WORK_DIR", str(tmp_path))
+    monkeypatch.setenv("SUPERLEARNER_PROGRESS", str(tmp_path / ".progress.json"))
+    Progress().checked(SIXTH.name, "pay", "passed")
+    shutil.copy(LESSONS.parent / "notebooks" / NOTEBOOK, tmp_path)
+    with jupyterlab(tmp_path) as url, browser_page() as page:
+        page.set_default_timeout(scaled(PATIENCE))
+        open_notebook(page, url, NOTEBOOK)
+        write_in_cell(
+            page,
+            f"from superlearner.teaching import Progress\nProgress().entry({SIXTH.name!r}, 'pay').outcome",
+        )
+        files = download_work(page)
+
+    with visiting(site, python=True) as open_tab:
+        page = open_tab(notebook_url(SIXTH))
+        page.wait_for_selector(".jp-CodeCell")
+        assert import_work(page, zipped(files)).startswith("Imported 1 file.")
+        page.locator(".jp-CodeCell .cm-content", has_text="Progress().entry").click()
+        page.keyboard.press("Control+Enter")
+        assert page.locator(".jp-OutputArea-executeResult pre").inner_text() == "'passed'"
 
 
 def test_an_import_keeps_both_copies_and_can_be_repeated(site):
