@@ -134,13 +134,14 @@ def test_queued_requests_share_one_keyframe_and_a_later_one_is_answered(monkeypa
 def test_a_page_that_reconnects_gets_a_keyframe_only_if_it_has_missed_a_frame():
     with closing(Chart(noise(0, 50))) as chart:
         page = Page(chart)
-        request = {"keyframe": page.frame["number"] + 1}
+        request = {"reconnected": page.frame["number"]}
         chart._handle_custom_msg(request, [])
         assert page.sizes == []
         chart.show(noise(0, 51))
-        chart._handle_custom_msg(request, [])
-        delta, keyframe = page.sizes
-        assert delta < keyframe
+        for _ in range(2):  # the first answer may be lost too
+            chart._handle_custom_msg(request, [])
+        delta, first, second = page.sizes
+        assert delta < min(first, second)
 
 
 def test_a_value_that_json_lacks_does_not_spoil_the_frame():

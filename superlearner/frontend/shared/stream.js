@@ -76,13 +76,13 @@ class Receiver {
   }
 
   /**
-   * Ask for the frame after ours on reconnecting: if the last deltas were lost, no gap would reveal that.
+   * On reconnecting, tell the kernel which frame we have: if the last deltas were lost, no gap would reveal that.
    * @param {unknown} _kernel
    * @param {string} status
    */
   onConnection(_kernel, status) {
     if (status === "connected" && this.model.comm_live)
-      request(this.model, { keyframe: this.frame.number + 1 });
+      request(this.model, { reconnected: this.frame.number });
   }
 
   /** @param {object} state */

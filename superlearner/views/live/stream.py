@@ -91,8 +91,8 @@ class StreamedWidget(anywidget.AnyWidget):  # type: ignore[misc]
         with self._sending:
             is_due = time.monotonic() - self._resent_at >= _RESEND_INTERVAL
             match message:
-                case {"keyframe": int(number)} if number > self._frame_number:
-                    pass  # the page has reconnected, and has missed nothing
+                case {"reconnected": int(number)} if number < self._frame_number:  # it does not ask again
+                    self._send_update(self._keyframe())
                 case {"keyframe": int(number)} if is_due or number > self._resent_number:
                     self._resent_at = time.monotonic()
                     self._resent_number = self._frame_number
