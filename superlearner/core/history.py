@@ -11,6 +11,7 @@ from operator import attrgetter
 from typing import Any
 
 from superlearner._util.immutable import immutable
+from superlearner._util.terminal_text import printable
 
 
 @immutable
@@ -160,7 +161,7 @@ class Story(list[Event]):
     """
 
     def __str__(self) -> str:
-        return "\n".join(self._lines()) or "No events have been recorded for it."
+        return printable("\n".join(self._lines())) or "No events have been recorded for it."
 
     def _lines(self) -> Iterator[str]:
         for (kind, *_), events in groupby(self, attrgetter("kind", "node", "epoch", "reason")):

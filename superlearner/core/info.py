@@ -8,8 +8,9 @@ from typing import Any, Literal, NamedTuple
 
 from superlearner._util.fast_dataclass import quick_to_send
 from superlearner._util.immutable import immutable
+from superlearner._util.terminal_text import printable
 from superlearner.core.childspec import Strategy
-from superlearner.core.health.alerts import Alert
+from superlearner.core.health.alerts import Alert, by_cause
 from superlearner.core.health.findings import Finding
 
 SandboxStatus = Literal[
@@ -331,8 +332,11 @@ class ClusterStatus:
     def __str__(self) -> str:
         # Problems come first, since the nodes are usually healthy while a sandbox is not.
         findings = [f"{one.summary} {one.advice}" for one in self.findings]
-        alerts = [alert.summary for alert in self.alerts]
-        return "\n".join([*findings, *alerts, repr(self)])
+        alerts = [
+            f"{cause.summary} (and {len(related):,} related, in .alerts)" if related else cause.summary
+            for cause, *related in by_cause(self.alerts)
+        ]
+        return printable("\n".join([*findings, *alerts, repr(self)]))
 
     def _repr_pretty_(self, printer: Any, cycle: object) -> None:
         printer.text(str(self))

@@ -77,7 +77,15 @@ UNLAYERED = {"superlearner.core", "superlearner.sandbox"}
 #: The helpers that `core` may use.
 PURE_UTILITIES = tuple(
     f"superlearner._util.{name}"
-    for name in ("durations", "fast_dataclass", "immutable", "signatures", "stderr_tail", "value_text")
+    for name in (
+        "durations",
+        "fast_dataclass",
+        "immutable",
+        "signatures",
+        "stderr_tail",
+        "terminal_text",
+        "value_text",
+    )
 )
 
 MODULES = sorted(PACKAGE.rglob("*.py"))
