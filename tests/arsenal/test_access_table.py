@@ -115,7 +115,7 @@ def test_commands(server, admitted, level, tmp_path):
     assert admitted == allowed(COMMANDS, level)
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow_after(2)
 @pytest.mark.parametrize("level", EVERYONE)
 def test_buttons(server, level, monkeypatch):
     offered = [Action(name, "Cluster", name, "", name, name) for name in sorted(allowed(BUTTONS, "admin"))]

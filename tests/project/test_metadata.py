@@ -3,6 +3,8 @@
 import re
 import runpy
 import ssl
+import subprocess
+import sys
 import tomllib
 from pathlib import Path
 
@@ -11,8 +13,6 @@ from packaging.requirements import Requirement
 from pygments.styles import STYLE_MAP
 
 from superlearner.cli import doctor
-from superlearner.cluster.local.guardian import checking_dependencies
-from superlearner.cluster.local.launch import REFUSED
 from superlearner.cluster.wire.tls import make_unused_defaults
 from superlearner.errors import Unsupported
 
@@ -53,17 +53,35 @@ def test_the_licence_of_bundled_code_is_declared():
     assert "BSD-3-Clause" in PROJECT["license"].split(" AND ")
 
 
+def declare_old_tornado(folder):
+    (folder / "tornado-6.5.dist-info").mkdir()
+    (folder / "tornado-6.5.dist-info/METADATA").write_text("Name: tornado\nVersion: 6.5\n")
+
+
 def test_a_failure_names_a_dependency_only_if_it_is_too_old(tmp_path, monkeypatch):
     # In Tornado 6.5, this is the context itself.
     monkeypatch.setattr("tornado.netutil._client_ssl_defaults", ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
     with pytest.raises(TypeError):
         make_unused_defaults()
 
-    (tmp_path / "tornado-6.5.dist-info").mkdir()
-    (tmp_path / "tornado-6.5.dist-info/METADATA").write_text("Name: tornado\nVersion: 6.5\n")
+    declare_old_tornado(tmp_path)
     monkeypatch.syspath_prepend(tmp_path)
     with pytest.raises(Unsupported, match=r"requires tornado>=6\.6, but 6\.5 is installed.*pip install"):
         make_unused_defaults()
-    # A local cluster's daemon reports that without a traceback.
-    with pytest.raises(SystemExit, match=rf"^{REFUSED}.*requires tornado"), checking_dependencies():
-        make_unused_defaults()
+
+
+@pytest.mark.slow
+@pytest.mark.full_after(1)
+@pytest.mark.parametrize("method", ["spawn", "auto"])
+def test_a_start_names_an_old_dependency_without_a_traceback(method, tmp_path, monkeypatch, own_folders):
+    declare_old_tornado(tmp_path)
+    (tmp_path / "sitecustomize.py").write_text(
+        "from tornado import netutil\nnetutil._client_ssl_defaults = netutil._client_ssl_defaults()\n"
+    )
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    monkeypatch.setenv("DASK_SUPERLEARNER__START_METHOD", method)
+    command = [sys.executable, "-m", "superlearner", "start"]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.returncode != 0
+    assert "but 6.5 is installed" in done.stderr
+    assert "Traceback" not in done.stderr

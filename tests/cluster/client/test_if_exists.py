@@ -86,7 +86,7 @@ def test_replace_starts_afresh_every_time(cluster, cell):
         assert box.call("Server", 5) == 5
 
 
-@pytest.mark.slow_after(3)
+@pytest.mark.slow_after(4)
 @pytest.mark.parametrize(
     "mistake",
     [
