@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
 import signal
 import sys
 import threading
@@ -23,7 +24,7 @@ _RUNS_CELLS = "run_code"
 _SIGINT = SignalHandler(signal.SIGINT)
 #: The sleep tasks of cells in a browser.
 _asleep: list[asyncio.Task[None]] = []
-#: The interrupts that finalizers have swallowed; see `keeping_interrupts`.
+#: The interrupts that could not be raised where they arrived, as in a finalizer; see `keeping_interrupts`.
 _swallowed: list[BaseException] = []
 
 
@@ -105,11 +106,14 @@ def interrupt_cells() -> None:
         _INTERRUPTIBLE_SLEEP.install()
 
 
-def _interrupted(_number: int, frame: FrameType | None) -> None:
+def _interrupted(_number: int, _frame: FrameType | None) -> None:
     """Interrupt a cell. If it sleeps, or none is running, the signal arrives in an arbitrary event loop callback."""
     if _asleep:
-        _asleep[-1].cancel()
+        if not _asleep[-1].cancel():  # the sleep is over, but the cell has not resumed yet
+            _swallowed[:] = [KeyboardInterrupt()]
         return
+    # The frame of a deferred interrupt may belong to a coroutine that is suspended by now, and so has no callers.
+    frame = inspect.currentframe()
     while frame is not None:
         if frame.f_code.co_name == _RUNS_CELLS:
             raise KeyboardInterrupt
@@ -131,6 +135,7 @@ def _sleep(wait: Callable[[float], Any], seconds: float) -> None:
         raise KeyboardInterrupt from None
     finally:
         _asleep.pop()
+    _raise_swallowed()
 
 
 _INTERRUPTIBLE_SLEEP = Hook(Attribute(time, "sleep"), _sleep)
