@@ -14,6 +14,8 @@ import pytest
 import superlearner as sl
 from superlearner._util.os_compat.signals import send_signal
 from superlearner._util.signal_numbers import SIGSTOP
+from superlearner.cluster.client.reload_request import reload_request
+from superlearner.cluster.client.validation import serialized_application
 from superlearner.otp import GenServer, Reply, child, supervisor
 from tests.support.cluster.cluster_kit import awaiting
 
@@ -106,8 +108,9 @@ def test_unresponsive_sandbox_is_detected_and_restartable(cluster, fresh, neighb
         sandbox.call("it", "increment", timeout=0.2)
     assert sandbox.info().status == "running"
     assert sandbox.info().responsive is not True
-    with pytest.raises(sl.CallTimeout, match=r"did not reply within 0\.3 s"):
-        cluster._session.run(sandbox._reload(app(), timeout=0.3))
+    request = {"body": reload_request(app(), ()), "application": serialized_application(app())}
+    with pytest.raises(sl.CallTimeout, match=r"did not reply within 30\.3 s"):  # `move-timeout` is added
+        cluster._session.run(sandbox._change_version("reload", **request, timeout=0.3))
     while_it_lasts(neighbour, sandbox.restart)
     assert sandbox.call("it", "increment") == 1
     sandbox.stop()
