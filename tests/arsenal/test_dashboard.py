@@ -117,6 +117,7 @@ def test_the_panel_respects_tokens_and_never_logs_arguments(server, world):
     ]
 
 
+@pytest.mark.slow
 def test_a_page_shows_what_happened_before_it_was_opened(server, world):
     sandbox = world.sandbox()
     sandbox.restart()
@@ -130,6 +131,7 @@ def test_a_page_shows_what_happened_before_it_was_opened(server, world):
     assert any(f"{sandbox.id} restarted" in say for say in told)
 
 
+@pytest.mark.slow
 def test_confirmation_needs_access_but_prompt_does_not(server, world):
     for _ in range(4):
         world.sandbox(node="alpha")
@@ -150,6 +152,7 @@ def test_every_button_has_the_access_of_an_operation():
     assert all(name in shared() for name in OPERATIONS.values())
 
 
+@pytest.mark.slow
 def test_malformed_message_closes_only_that_page(server, world):
     async def work():
         async with (

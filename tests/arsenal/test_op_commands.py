@@ -34,6 +34,7 @@ def test_op_lists_operations(run):
     assert (one["access"], one["dangerous"], one["errors"]["no_sandbox"]) == ("operate", True, 404)
 
 
+@pytest.mark.slow
 def test_op_explains_each_operation(run):
     told = " ".join(run("op", "migrate_sandbox", "--help").output.split())
     for word in (
@@ -119,11 +120,13 @@ def test_a_failure_is_one_sentence(run, cluster):
         assert done.stderr.count("\n") == 1
 
 
+@pytest.mark.slow
 def test_pattern_mismatch_shows_expected_format(run, cluster):
     done = run("op", "create_sandbox", "--id=shop", "--application=nonsense")
     assert (done.exit_code, 'such as "package.module:name"' in done.stderr) == (1, True)
 
 
+@pytest.mark.slow
 def test_op_uses_given_server(run, server, world, tmp_path):
     sandbox = world.sandbox()
     path = server.served.tokens.path

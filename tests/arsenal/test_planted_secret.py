@@ -132,6 +132,7 @@ def test_only_operators_see_attributes(server, world):
     assert where("read", "PASSWORD") >= {"page", "get_sandbox"}
 
 
+@pytest.mark.slow
 def test_objects_in_exit_reasons_require_operate(server, world):
     cluster = world.cluster
     since = cluster.events()[-1].seq
@@ -164,6 +165,7 @@ def is_running(sandbox, process):
         return False
 
 
+@pytest.mark.slow
 def test_past_from_the_scheduler_is_redacted(world, monkeypatch):
     monkeypatch.setattr("superlearner.views.stage.playback.recent_snapshots", lambda *_: [])
     world.cluster.create_sandbox(world.fresh(), child(Keeper, Database())).restart()

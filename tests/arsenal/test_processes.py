@@ -74,6 +74,7 @@ class TestList:
             numbers = [getattr(row, sort) for row in rows]
             assert numbers == sorted(numbers, reverse=True)
 
+    @pytest.mark.slow
     def test_list_covers_all_nodes_and_can_be_filtered(self, world, cluster):
         ids = {node: opened(world, node=node).id for node in ("alpha", "beta", "gamma")}
         found = cluster.ops.list_processes(limit=1000, type="supervisor")
@@ -183,6 +184,7 @@ class TestMessages:
             assert (sent.form, sent.reply) == (form, None)
         assert sandbox.get_state("ann") == [("cast", (1,)), ("info", (1,))]
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("form", ["call", "cast", "send"])
     def test_missing_process_is_reported(self, cluster, sandbox, form):
         with pytest.raises(sl.NoProcess, match="Did you mean 'bob'"):

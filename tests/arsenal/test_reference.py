@@ -195,6 +195,7 @@ def test_page_is_served_with_csp_and_no_secret(server):
         assert not any(secret in page.body.decode() for secret in server.tokens.values())
 
 
+@pytest.mark.slow
 def test_registered_operation_appears_immediately(server):
     token = server.tokens["read"]
     before = fetch(server.url, token=token).body.decode()

@@ -59,6 +59,7 @@ def test_open_page_and_stream_end(own_server, monkeypatch, revoke, why):
     assert why in json.loads(data)["error"]["message"]
 
 
+@pytest.mark.slow
 def test_demoted_page_cannot_act_before_the_next_check(own_server, world, monkeypatch):
     monkeypatch.setattr("superlearner.server.dashboard.RECHECK_INTERVAL", 3600)
     sandbox = world.sandbox()

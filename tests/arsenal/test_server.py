@@ -67,6 +67,7 @@ def test_no_http_method_bypasses_authentication(server, method):
             is_failure(wrong, 405, "method_not_allowed")
 
 
+@pytest.mark.slow
 def test_token_is_accepted_as_basic_auth_password(server):
     word = base64.b64encode(f"me:{server.tokens['read']}".encode()).decode()
     answer = fetch(f"{server.url}/api/v1/", headers={"Authorization": f"Basic {word}"})
@@ -233,6 +234,7 @@ def test_oversized_chunked_body_is_rejected(small_server):
     connection.close()
 
 
+@pytest.mark.slow
 def test_stalled_body_closes_only_its_connection(small_server):
     token = small_server.tokens["admin"]
     with socket.create_connection(("127.0.0.1", small_server.served.port), timeout=10) as slow:
@@ -463,7 +465,7 @@ def test_event_stream_is_live_and_resumable(server, world):
     connection.close()
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("query", ["?since=x", "?since=-1", "?nonsense=1", "?kind=a&kind=b"])
 def test_stream_rejects_unknown_parameters(server, query):
     answer = fetch(f"{server.url}/api/v1/events/stream{query}", token=server.tokens["read"])

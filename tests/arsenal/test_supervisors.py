@@ -206,6 +206,7 @@ class TestChildren:
         with pytest.raises(AlreadyPresent):
             ops.start_child(sandbox.id, "desk", start=COUNTER)
 
+    @pytest.mark.slow
     def test_dynamic_supervisor_assigns_ids_and_drops_stopped_children(self, world, cluster, ops):
         jobs = supervisor([], id="jobs", name="jobs", kind="dynamic", max_children=2)
         sandbox = cluster.create_sandbox(world.fresh(), supervisor([jobs]))

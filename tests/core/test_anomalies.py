@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -44,6 +45,7 @@ def test_reported_changes_exceed_their_thresholds(drawn, least):
         assert one.score > one.limit
 
 
+@pytest.mark.slow
 @given(values, st.floats(-1e5, 1e5))
 def test_detection_is_invariant_under_offset(drawn, shift):
     rounded = [float(round(value)) for value in drawn]

@@ -43,6 +43,7 @@ def test_a_healthy_sandbox_stays_calm(name):
     assert not any(judged(CALM[name]).values())
 
 
+@pytest.mark.slow
 @settings(max_examples=50)
 @given(period=st.floats(0.1, 200), phase=st.floats(0, 1))
 def test_batches_stay_calm_however_the_samples_fall(period, phase):

@@ -109,6 +109,7 @@ def test_requesting_node_gets_lease():
     assert cluster.hear("alpha") == [GrantLease("alpha", "tcp://alpha", 7)]
 
 
+@pytest.mark.slow
 def test_node_with_heartbeats_is_never_suspected():
     cluster = Cluster("alpha", "beta")
     cluster.wait(60, "alpha", "beta")

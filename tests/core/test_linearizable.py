@@ -24,6 +24,7 @@ from tests.support.core.histories import (
 KINDS = st.sampled_from([REGISTER, COUNTER])
 
 
+@pytest.mark.slow
 @given(st.data(), KINDS)
 def test_sequential_history_is_linearizable(data: st.DataObject, kinds: tuple[str, ...]):
     verdict = linearizable(data.draw(correct(kinds)), MODELS[kinds])

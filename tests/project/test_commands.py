@@ -95,6 +95,7 @@ def test_command_reports_missing_cluster(command: str, run):
     assert done.stderr.count("\n") == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["status", "op list_sandboxes"])
 def test_a_cluster_with_another_runtime_directory_is_noticed_by_its_state(command, run, own_folders):
     with locked(Path(f"{journal_path()}.lock"), holder=4242):
@@ -195,6 +196,7 @@ def test_inspecting_cluster_imports_nothing_heavy(command: str, said: str, own_f
     assert_light(modules)
 
 
+@pytest.mark.slow
 def test_stopping_a_cluster_loads_nothing_heavy(own_folders):
     with subprocess.Popen(SLEEPER) as cluster:
         began = psutil.Process(cluster.pid).create_time()
@@ -518,6 +520,7 @@ def test_lab_opens_on_the_first_lesson_if_there_is_one(tmp_path: Path):
     assert lab.first_page(tmp_path) == "/lab/tree/01_processes.ipynb"
 
 
+@pytest.mark.slow
 def test_lab_reopens_the_notebook_that_was_worked_on_last(tmp_path: Path):
     root = lab.notebooks(tmp_path / "copies")
     assert lab.first_page(root) == "/lab/tree/00_start_here.ipynb"

@@ -67,6 +67,7 @@ def test_months_and_years_are_refused(value):
         read(value)
 
 
+@pytest.mark.slow
 def test_reading_a_string_imports_neither_dask_nor_numpy():
     code = (
         "import sys; from superlearner.sandbox.host.timers import in_seconds; "

@@ -56,7 +56,7 @@ def test_package_installs_and_judges_its_examples(package: Path):
     assert_judged_correctly(list(cases(add(package))))
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @each_package("assignment.zip")
 def test_package_without_solutions_judges_the_teachers_examples(package: Path, tmp_path):
     exercises = add(package).questions()

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 
+import pytest
+
 from superlearner._util.os_compat.signals import send_signal
 from superlearner._util.signal_numbers import SIGKILL
 from superlearner.core.spec import Checkpoint
@@ -201,6 +203,7 @@ async def test_durable_replies_are_sent_after_checkpoint(node):
     assert await box.call("value") == 5
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_many_distinct_timeouts_are_honoured(node):
     box = await node.start(later_app())

@@ -257,6 +257,7 @@ class Immovable(Tally):
         raise ValueError
 
 
+@pytest.mark.slow
 def test_a_checkpoint_or_a_failed_migration_drops_no_message(cluster):
     shop = cluster.create_sandbox("shop", application(Immovable), node="alpha")
     shop.cast("tally", 8)
@@ -275,6 +276,7 @@ class Stepwise(Tally):
     handle_continue = Tally.handle_cast
 
 
+@pytest.mark.slow
 def test_a_message_with_an_unfinished_continuation_counts_as_dropped(cluster):
     shop = cluster.create_sandbox("shop", application(Stepwise), node="alpha")
     shop.cast("tally", 3600)

@@ -298,6 +298,7 @@ async def answers_late(node):
     assert await value(late) == 1
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_reply_survives_host_without_replicas(node):
     box = await node.start(tally(), checkpoint=REPLY)

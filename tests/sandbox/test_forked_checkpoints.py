@@ -65,6 +65,7 @@ async def saved(node, count):
     return saved_state(node)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(("durability", "forked"), [("interval", True), ("reply", False)])
 @with_state_files
 async def test_a_host_forks_unless_replies_wait_for_its_checkpoints(node, durability, forked):
@@ -75,6 +76,7 @@ async def test_a_host_forks_unless_replies_wait_for_its_checkpoints(node, durabi
         assert (await saved(node, count))["forked"] is forked
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("requested", [False, True])
 @with_state_files
 async def test_a_slow_child_does_not_overwrite_a_newer_state(node, tmp_path, requested):

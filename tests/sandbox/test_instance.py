@@ -318,6 +318,7 @@ class Connects(GenServer):
         return Reply(state.value, state)
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_durable_state_is_kept_until_a_start_accepts_it(node):
     with tempfile.TemporaryDirectory() as folder:
@@ -530,6 +531,7 @@ async def test_casts_before_migration_are_in_the_checkpoint(node):
     assert await box.call("value") == 100
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_replies_resume_when_migration_aborts_before_quiescence(node):
     box = await node.start(checkpoint=Checkpoint(every=None, durability="reply"))
@@ -629,6 +631,7 @@ async def test_checkpoints_are_numbered_in_order(node):
     assert (kept[1], kept[2]) == (b"older", b"newer")
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_interval_checkpoints_skip_idle_periods(node):
     box = await node.start(checkpoint=Checkpoint(every=0.05))
@@ -675,6 +678,7 @@ def _missing_shelf():
     raise KeyError("no such shelf")
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_huge_exception_is_truncated(node):
     def shout():

@@ -108,6 +108,7 @@ async def test_cpu_time_is_limited(node):
     assert await death(box, burn) == "CPU time limit 1 s"
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_wall_clock_is_limited(node):
     box = await node.start(resources=Resources(wall_clock=0.3))
@@ -207,6 +208,7 @@ async def test_memory_shared_with_children_counts_once(node):
     assert await box.do(share, timeout=20.0) == 20 * MIB
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_exited_programs_do_not_count(node):
     def detach():

@@ -179,7 +179,7 @@ def test_the_reloaded_version_still_counts_after_a_restart(strict, script, kind)
     assert stock.add(10) == [110]
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @each_kind
 def test_a_retry_from_before_the_reload_gets_its_stored_reply(strict, script, kind):
     stock = Deployment(strict, script, kind)
@@ -361,6 +361,7 @@ def test_a_class_without_stored_objects_does_not_warn(lenient, script):
     assert bank.account is script.Account
 
 
+@pytest.mark.slow
 def test_a_server_warns_of_a_rename_unless_its_code_change_runs(lenient, script):
     server = "class Till(sl.GenServer):\n    def init(self): return Account(5)\n"
     script.run(BEFORE + server)
@@ -373,7 +374,7 @@ def test_a_server_warns_of_a_rename_unless_its_code_change_runs(lenient, script)
     assert careful.get_state("Till").balance == 5
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "source"), [("Bank", BANK), ("Account", BEFORE)], ids=["actor", "stored"])
 def test_removing_a_setstate_warns(lenient, script, name, source):
     _, reload = open_bank(lenient, script, BEFORE + BANK)
@@ -396,7 +397,7 @@ def test_an_actor_with_code_change_warns_and_its_version_means_nothing(lenient, 
     assert warned[0].filename == __file__
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["actor", "durable server"])
 def test_a_renamed_class_is_another_version_until_its_name_is_used_again(strict, script, kind):
     stock = Deployment(strict, script, kind)

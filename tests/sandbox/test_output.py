@@ -102,6 +102,7 @@ async def test_all_output_is_read_before_exit(node):
     assert logs.endswith("that was all\n--- OS process " + logs.rpartition("process ")[2])
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_huge_exception_is_truncated_everywhere(node):
     box = await node.start()

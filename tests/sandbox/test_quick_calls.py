@@ -68,6 +68,7 @@ async def results(box, *requests):
     return [loads(value) if kind == "value" else kind for kind, value in outcomes]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     "third",
     [("add", 3), ("add_later", 3), ("add", 3, "awaited")],

@@ -78,6 +78,7 @@ def test_rollback_from_the_oldest_version_lists_the_others(cluster, notebook):
         sandbox.roll_back()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("withdrawn_by", ["reload", "roll_back"])
 def test_rollback_skips_a_withdrawn_version(cluster, notebook, withdrawn_by):
     sandbox = cluster.create_sandbox("shop", app(notebook.Cart))

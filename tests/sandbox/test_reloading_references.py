@@ -91,6 +91,7 @@ def test_a_stored_callback_runs_the_new_code_on_the_live_actor(cluster, cell, ha
     assert account.handle(1).result() == 161
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("handler", HANDLERS.values(), ids=HANDLERS)
 def test_a_stored_callback_survives_code_change_and_its_failure(cell, handler):
     with Runtime(cell(ACCOUNT.format(handler=handler, rate=1)).Server) as rt:
@@ -193,6 +194,7 @@ class Server(GenServer):
 """  # fmt: skip
 
 
+@pytest.mark.slow
 def test_a_running_task_changes_the_live_actor(cluster, cell):
     uploads = cluster.actor(cell(UPLOADS.format(1)).Uploads, name="uploads")
     for step in (10, 100):
@@ -246,6 +248,7 @@ class Bank:
 """
 
 
+@pytest.mark.slow
 def test_a_class_can_move_to_a_module_and_back(cluster, cell, tmp_path, monkeypatch, request):
     bank = cluster.actor(cell(CUSTOMER + BANK).Bank, name="bank", durable=True)
     bank.deposit(100).result()
@@ -302,6 +305,7 @@ class Shop:
 """
 
 
+@pytest.mark.slow
 def test_an_annotation_does_not_keep_the_old_class(cluster, cell):
     shop = cluster.actor(cell(LINE.format(1) + SHOP.format(attribute="", line="")).Shop, name="shop")
     for total in (2, 3):
@@ -341,6 +345,7 @@ class Book:
 """
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("error::UserWarning")
 def test_a_generic_model_gets_its_new_origin_and_arguments(cluster, cell):
     book = cluster.actor(cell(LINE.format(1) + PAGES.format(10)).Book, name="book", durable=True)

@@ -429,6 +429,7 @@ def test_timers_are_found_on_a_real_event_loop():
     assert asyncio.run(find()) == ["task find", "timer ring"]
 
 
+@pytest.mark.slow
 def test_unloadable_checkpoint_lists_remedies(cluster):
     shop = cluster.create_sandbox("shop", child(Unrestorable, name="hall"), checkpoint=REPLY)
     shop.call("hall", "sell")

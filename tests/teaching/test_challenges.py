@@ -164,6 +164,7 @@ def test_a_running_attack_shows_its_latest_move(check, monkeypatch):
         assert any(system in line and "move 4 (kill)" in line for line in lines)
 
 
+@pytest.mark.slow
 def test_catching_a_refusal_does_not_hide_it(check):
     def attack(cluster, box):
         with pytest.raises(Exception, match="may not use"):
@@ -182,6 +183,7 @@ def test_the_notebook_s_own_cluster_is_no_way_around_the_rules(check, cluster):
     assert "your function's arguments" in check("02", attack).verdict.message
 
 
+@pytest.mark.slow
 def test_faults_heal_after_an_error(check):
     shown = check("12", attack_on("12", "cluster.chaos.pause_sandbox(hall.id)\n1 / 0"))
     assert shown.outcome == "crashed"

@@ -78,6 +78,7 @@ def test_an_else_branch_does_not_look_like_the_body_of_its_if(cluster):
     assert "if state:\nelse:  # first\nstep = max(\nstate, 1\n)\n→ step = 1\n" in text
 
 
+@pytest.mark.slow
 def test_a_swallowed_exception_is_shown_and_stays_text(cluster):
     code = "try:\n    state = int('<script>')\nexcept ValueError:\n    pass\nreturn Reply(state, state)"
     q = failed(cluster, "01", "counter", INCREMENT, code)

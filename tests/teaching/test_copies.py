@@ -77,6 +77,7 @@ def test_concurrently_created_file_is_not_overwritten(tmp_path, monkeypatch):
     assert listing(tmp_path) == ["a.ipynb"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "refusal",
     [
@@ -113,6 +114,7 @@ def resave(path: Path, change=lambda _cells: None) -> bytes:
     return path.read_bytes()
 
 
+@pytest.mark.slow
 def test_opened_but_untouched_old_copies_are_replaced(old_copy):
     resave(old_copy)
     assert holds_copies(old_copy.parent)

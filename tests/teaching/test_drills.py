@@ -27,6 +27,7 @@ def test_a_lesson_that_needs_a_real_cluster_says_so_on_a_simulated_one(name):
         sl.lesson(name, cluster)
 
 
+@pytest.mark.slow
 def test_only_the_bug_survives_a_drain_of_the_broken_node():
     with VirtualCluster() as cluster:
         shop = Incident(lambda app, name, **options: cluster.create_sandbox(name, app, **options), seed=0)

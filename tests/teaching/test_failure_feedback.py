@@ -68,6 +68,7 @@ def test_a_failure_states_the_requirement_and_both_values(notebook):
     assert "2 in reply to request 2, &#x27;increment&#x27;" in shown.html
 
 
+@pytest.mark.slow
 def test_a_rerun_uses_the_current_code_and_is_not_a_pass(notebook):
     cell = notebook("01", "counter")
     assert "no failed case" in cell.q.rerun().text
@@ -141,6 +142,7 @@ def test_output_is_in_the_order_of_time_across_processes_and_crashes(kind):
     ]
 
 
+@pytest.mark.slow
 def test_a_long_output_is_cut_with_a_mark_and_remains_available(notebook):
     cell = notebook("01", "counter")
     loop = "[print('line', n) for n in range(500)] and Reply(state + 1, state)"

@@ -56,7 +56,7 @@ def test_the_same_export_continues_from_the_earlier_upload():
     ]
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("title", "name"), [("Lab 1", "Lab 1"), ("Counter", "Counter"), ("Counter", "Lab 1 (901)")]
 )
@@ -234,7 +234,7 @@ def test_projects_share_a_column_even_if_each_is_run_on_the_whole_download():
     assert column(5)[2:] == ["2.5", "2", "EX"]
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("second", [4, 6])
 def test_a_second_lesson_replaces_no_points_and_fails_until_the_teacher_decides(second):
     shutil.copytree(find_lesson("01").folder, "31_project")

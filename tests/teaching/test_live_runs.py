@@ -196,7 +196,7 @@ def test_faults_are_undone_before_judging_and_the_replay_opens_at_the_first(star
     assert opened(run.film)["statuses"] == {"alpha": ("frozen, 2 s old", True)}
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("faults", "outcome"), [(None, "wrong"), (["partition"], "not tried")])
 def test_a_lost_write_is_wrong_if_the_network_allows_restarts(start, faults, outcome):
     class Forgetful(Keeper):
@@ -220,6 +220,7 @@ def test_killing_a_member_whose_handler_waits_is_no_crash(start):
     assert finish(run).label == NOTHING_BROKE
 
 
+@pytest.mark.slow
 def test_the_script_plays_on_any_deployment(cluster):
     exercise = subject_of(cluster, "15", "restart").exercise
     network = register()
@@ -397,6 +398,7 @@ def test_a_run_leaves_nothing_behind(cluster, monkeypatch, ending):
     assert "alpha was frozen" in q.replay().text()
 
 
+@pytest.mark.slow
 def test_the_disks_of_a_run_go_with_its_sandboxes(cluster):
     with started(LessonProtocol(sl.lesson("15", cluster)._context, network=register())) as run:
         press(run, "Kill alpha")

@@ -100,6 +100,7 @@ def test_a_scale_is_refused_before_grading(headings, scale, checked):
     assert not Path("marks.csv").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cells", "reason"), [({"maximum": "5.00"}, "maximum of 5"), ({"open": "No"}, "lock")]
 )
@@ -167,7 +168,7 @@ def test_a_locked_grade_that_is_right_needs_no_upload():
     assert "has no new mark" in run(grade="10.00", open="No")["said"]
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("seen_uploaded", [True, False])
 def test_a_new_attempt_is_marked_once_it_is_submitted(seen_uploaded):
     run(WRONG)

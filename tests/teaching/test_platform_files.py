@@ -102,6 +102,7 @@ def test_a_moodle_group_is_found_without_its_punctuation(groups: list[str], fold
     assert column(4) == [total, "", ""]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", ["200001_200002", "lab1-200001+200002-20261005", "ann_bob_200001_200002_work"]
 )

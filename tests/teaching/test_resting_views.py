@@ -182,6 +182,7 @@ def test_the_lesson_on_links_shows_them_and_who_holds_the_seat(cluster):
     assert restarted["ties"] == []
 
 
+@pytest.mark.slow
 def test_the_challenge_on_monitors_shows_the_watched_list(cluster):
     def attack(cluster, box):
         box.call("ann", ("hold", "A7"))

@@ -15,6 +15,7 @@ def students(names: list[str], *more: str) -> list[str]:
     return [one.student.name for one in collect("all.zip", *more) if one.file]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("work", ["{}/work.py", "{}.py"])
 @pytest.mark.parametrize(
     "strays", [["Blatt/list.xlsx"], ["index.html"], ["index.html", "Blatt/list.xlsx"], ["Blatt/code/a.csv"]]
@@ -50,7 +51,7 @@ def test_a_doubtful_folder_is_reported_unless_the_roster_settles_it():
     assert "one student each: Abgaben." in warning
 
 
-@pytest.mark.slow_after(2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("solutions", "other", "found", "doubt"),
     [

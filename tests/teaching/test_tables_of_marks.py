@@ -189,6 +189,7 @@ def test_a_table_of_version_0_4_is_updated(separator):
     assert "ann: 1 is kept, because you may have edited it; grading gives 0." in said
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("remarks", [["Copied.", ""], ["", "Copied."]])
 def test_a_zero_with_a_remark_is_kept_in_a_table_of_version_0_4(remarks: list[str]):
     file = "leeann_4711_901_work.py"
@@ -216,7 +217,7 @@ def test_only_the_column_of_a_canvas_export_changes(form: tuple):
     ]
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize(("header", "bob"), [("Student,ID,Section", "3"), ("name,id,group", "0")])
 def test_a_lower_mark_in_a_roster_is_kept_except_for_a_zero_from_canvas(header: str, bob: str):
     write({"marks.csv": f"{header},mark\nann,1,A,2\nbob,2,A,0\n", "all/ann.py": RIGHT, "all/bob.py": RIGHT})
@@ -253,6 +254,7 @@ def test_each_member_of_a_gradescope_group_gets_the_mark():
     assert column(5)[2:] == ["2.5", "2.5", "EX"]
 
 
+@pytest.mark.slow
 def test_an_ambiguous_match_is_listed_and_not_entered():
     write({"roster.csv": "Konto,Partner\nann,bob\nbob,ann\n"})
     words = ("--roster", "roster.csv", "--column", "mark")

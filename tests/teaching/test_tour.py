@@ -21,6 +21,7 @@ def test_a_button_of_a_closed_hall_says_how_to_open_it_again():
     assert result_of(buy) == "The hall is closed; run the first cell again."
 
 
+@pytest.mark.slow
 def test_first_alert_does_not_hide_later_ones():
     def headline_after(what: str) -> str:
         tour.buy()

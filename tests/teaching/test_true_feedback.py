@@ -57,7 +57,7 @@ def test_hint_follows_from_the_error(code, hint):
     assert hint in hint_for(raised.exconly())
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("lesson", "id", "right", "wrong", "said", "line"),
     [

@@ -107,6 +107,7 @@ def test_a_package_has_no_trace_of_the_solution(own):
     assert with_secrets([Path("25_replicas.zip")]) == []
 
 
+@pytest.mark.slow
 def test_an_earlier_package_in_the_lessons_folder_is_left_out(own):
     run("pack", "25", "--output", str(own.folder / "whole.zip"))
     run("pack", "25", "--without-solutions")

@@ -46,6 +46,7 @@ def test_an_actor_is_called_and_shows_its_state_and_its_last_exception(dashboard
     assert shown["exception"]["text"].startswith("TypeError")
 
 
+@pytest.mark.slow
 def test_each_process_has_its_own_state(dashboard):
     assert ask(dashboard, "send", sandbox="hall", process="hall_b", text="'buy'")["text"] == "'seat 1'"
     states = [

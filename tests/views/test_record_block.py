@@ -100,6 +100,7 @@ def test_the_replay_says_why_a_deposit_is_lost(cluster):
     assert "from scratch: there was no checkpoint" in str(run)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("amounts", "ending"),
     [

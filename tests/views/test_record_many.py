@@ -115,6 +115,7 @@ def test_existing_numbered_actors_each_have_a_lane_and_all_their_calls(either):
     assert "bystander" not in repr(run.messages)
 
 
+@pytest.mark.slow
 def test_the_end_of_a_block_waits_for_the_calls_that_nobody_awaits(cluster):
     first = replica(cluster, "first", node="alpha")
     second = replica(cluster, "second", chain(cluster, 2), node="beta")
@@ -233,6 +234,7 @@ def test_a_long_replay_is_an_overview_and_drops_states_before_calls(cluster, mon
         assert len(arrivals(view, "store")) + omitted(view, "call") == len(arrivals(whole, "store")) == 302
 
 
+@pytest.mark.slow
 def test_a_full_recording_loses_its_middle(cluster, monkeypatch):
     monkeypatch.setattr(recording, "LIMIT", 100)
     monkeypatch.setattr(recording, "MAX_REPORTS", 200)
@@ -486,7 +488,7 @@ def run_random_program(cluster, rng, actors):
     return killed
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.full_after(4)
 @pytest.mark.parametrize("seed", range(60))
 def test_the_unfolded_replay_has_the_calls_that_the_actors_logged(seed, tmp_path):

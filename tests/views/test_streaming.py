@@ -78,6 +78,7 @@ def test_a_window_that_slides_over_few_distinct_values_is_copied():
     assert len(encode(json.dumps(values[:-1]), json.dumps(values[1:]))) <= 3
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("style", ["line", "step", "line+points"])
 @pytest.mark.parametrize(("start", "names"), [(0, "ab"), (1, "ab"), (0, "ba")], ids=["grow", "slide", "swap"])
 def test_a_chart_sends_only_its_new_samples(style, start, names):

@@ -108,7 +108,7 @@ def test_run_all_covers_the_first_control(control, values):
         assert {point.real for point in panel.points} == {None}
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "scale"),
     [([1, 4, 16, 64], "log"), ([1, 2, 4, 8], "linear"), ([1, 20, 30], "linear"), ([0, 1, 100], "linear")],

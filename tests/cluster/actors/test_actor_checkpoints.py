@@ -113,6 +113,7 @@ def test_every_method_that_delays_the_checkpoint_of_an_earlier_call_is_reported(
         assert len(cluster.events(kind="checkpoint_delayed")) == delays
 
 
+@pytest.mark.slow
 def test_reads_do_not_count_towards_a_checkpoint(cluster):
     pair = cluster.actor(Pair, name="it", checkpoint=sl.Checkpoint(every=None, messages=2))
     cluster.sandbox("it").checkpoint()

@@ -88,6 +88,7 @@ def test_only_a_queued_call_can_be_cancelled(cluster, tmp_path, durable):
     assert log.items[20:] == [1, 3]
 
 
+@pytest.mark.slow
 def test_a_lone_durable_call_is_retried_when_its_actor_is_killed(cluster, fresh, tmp_path):
     log, gate = cluster.actor(Log, name=fresh, durable=True), tmp_path / "gate"
     warm(log)
@@ -98,6 +99,7 @@ def test_a_lone_durable_call_is_retried_when_its_actor_is_killed(cluster, fresh,
     assert (running.result(20), log.items[20:]) == (1, [1])
 
 
+@pytest.mark.slow
 def test_a_method_that_turns_slow_delays_no_earlier_reply(cluster, fresh, tmp_path):
     log, gate = cluster.actor(Log, name=fresh), tmp_path / "gate"
     warm(log)
@@ -151,6 +153,7 @@ def stream(log, until):
     return len(futures)
 
 
+@pytest.mark.slow
 def test_calls_stay_in_order_while_the_client_connects(cluster, fresh):
     original = cluster.actor(Log, name=fresh)
     with sl.connect(cluster.scheduler_address, security=cluster.security):

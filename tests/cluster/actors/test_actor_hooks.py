@@ -179,6 +179,7 @@ def printed_in(cluster, seconds):
     return {word: words.count(word) for word in words}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("had_hook", [False, True])
 def test_a_start_hook_that_fails_after_a_reload_keeps_the_state(cluster, had_hook):
     class Starting(Counter):
@@ -194,6 +195,7 @@ def test_a_start_hook_that_fails_after_a_reload_keeps_the_state(cluster, had_hoo
     assert actor.add().result() == 2
 
 
+@pytest.mark.slow
 def test_a_reload_cancels_what_the_start_hook_has_started(cluster):
     cluster.actor(Clock, name="it")
     for _ in range(3):
@@ -254,6 +256,7 @@ class Recorder(Journal):
         await asyncio.Event().wait()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("method", "limit"), [("record", 1), ("record", 2), ("wait", 2)])
 def test_the_stop_hook_runs_behind_a_backlog(cluster, log, method, limit):
     actor = cluster.actor(Recorder, log, name="it", max_concurrency=limit)
@@ -265,6 +268,7 @@ def test_the_stop_hook_runs_behind_a_backlog(cluster, log, method, limit):
     assert cluster.events(kind="state_lost") == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("origin", ["factory", "reload"])
 def test_the_stop_hook_of_a_class_that_was_unknown_at_the_start_runs_each_time(cluster, log, origin):
     class Closing(Counter):
@@ -319,6 +323,7 @@ def test_a_stop_hook_that_is_skipped_or_fails_is_reported(cluster, log, caplog, 
 # -- Checkpoints behind a long method
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("method", ["train", "spin"])
 @pytest.mark.parametrize("fault", ["kill_sandbox", "kill_node"])
 def test_a_kill_behind_a_long_method_reports_the_unsaved_calls(cluster, method, fault):
@@ -370,6 +375,7 @@ def test_mixed_methods_are_warned_about_once(cluster):
     assert ("Mixed" in str(warning.message), warning.filename) == (True, __file__)
 
 
+@pytest.mark.slow
 def test_only_a_callers_own_calls_wait_for_its_plain_call_to_start(cluster):
     class Busy(Counter):
         async def ping(self):

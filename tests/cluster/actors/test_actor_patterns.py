@@ -126,6 +126,7 @@ def test_a_queue_is_restored_with_its_items_and_without_its_waiters(cluster):
     assert (first.result(1), second.result(1)) == ("first", "third")
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(("limit", "seconds"), [(1, 6), (2, 3), (6, 1)])
 def test_max_concurrency_limits_the_running_calls(cluster, limit, seconds):
     signal, began = cluster.actor(Signal, max_concurrency=limit), cluster.time()
@@ -209,6 +210,7 @@ def test_a_migration_rolls_back_if_a_call_does_not_finish(cluster):
     assert (cluster.sandbox("signal").info().node, signal.ended) == ("alpha", 1)
 
 
+@pytest.mark.slow
 def test_a_reload_does_not_replace_the_object_under_a_running_call(cluster):
     class Newer(Signal):
         version = 2
@@ -417,6 +419,7 @@ def test_the_call_syntax_of_ray_is_refused_with_the_alternative(cluster, word):
     assert counter.n == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [asyncio.Lock, asyncio.Semaphore, asyncio.Condition])
 def test_an_actor_migrates_after_calls_have_contended_for_its_lock(cluster, kind):
     class Guarded:

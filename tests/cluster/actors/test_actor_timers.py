@@ -157,6 +157,7 @@ def test_restore_revives_a_timer(simulated):
     assert clock.rung == ["init"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("change", "rung"), [("set", ["init", "added"]), ("cancel", [])])
 def test_a_timer_that_is_changed_outside_a_method_is_saved_once(simulated, change, rung):
     class Deferring(Clock):
@@ -221,6 +222,7 @@ def test_cancelling_a_timer_that_is_due_runs_neither_it_nor_the_next(simulated, 
     assert clock.cancel("later").result()
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(("deaths", "rung"), [(2, ["suspect"]), (3, [])])
 def test_a_timer_is_dropped_for_good_at_the_third_death_while_it_runs(simulated, deaths, rung):
     class Blocking(Clock):
@@ -266,6 +268,7 @@ def test_a_timer_of_the_start_hook_is_added_at_every_restore(simulated):
     assert clock.rung == ["hook", "hook"]
 
 
+@pytest.mark.slow
 def test_a_timer_that_raises_or_lost_its_method_is_consumed_with_an_alert(simulated):
     clock = simulated.actor(type("Old", (Clock,), {"old": lambda *_, **__: None}), name="it", durable=True)
     for delay, method in enumerate(("fail", "old", "_ring"), 1):
@@ -280,6 +283,7 @@ def test_a_timer_that_raises_or_lost_its_method_is_consumed_with_an_alert(simula
     assert 'raise ValueError("no bell")' in simulated.sandbox("it").logs()
 
 
+@pytest.mark.slow
 def test_arguments_are_copies_that_a_reload_converts(simulated):
     def define(*colours):
         colour = enum.Enum("Colour", colours)
@@ -301,6 +305,7 @@ def test_arguments_are_copies_that_a_reload_converts(simulated):
     assert painter.rung == [True]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("arguments", "error", "text"),
     [
@@ -348,6 +353,7 @@ def test_a_backlog_of_timers_takes_turns_with_calls(simulated):
     assert clock.rung == list(range(51))
 
 
+@pytest.mark.slow
 def test_a_checkpoint_does_not_grow_with_the_number_of_timers(simulated):
     clock, sandbox = simulated.actor(Clock, name="it", durable=True), simulated.sandbox("it")
     clock.run(lambda self: all(sl.call_later(600 + n, self.run, list, [n]) for n in range(2000))).result()

@@ -314,6 +314,7 @@ def test_timeout_names_the_blocking_call(cluster, pipe):
         wait_for_reason(lambda: impatient.ask(counter).result(), r"queued behind reads\(\)")
 
 
+@pytest.mark.slow
 def test_a_frozen_actor_gets_little_time_to_explain_a_short_timeout(cluster):
     counter = cluster.actor(Counter)
     with (
@@ -326,6 +327,7 @@ def test_a_frozen_actor_gets_little_time_to_explain_a_short_timeout(cluster):
     assert (seconds <= 0.25, call.result()) == (True, 1)
 
 
+@pytest.mark.slow
 def test_a_plain_method_runs_beside_async_ones(cluster, pipe):
     counter = cluster.actor(Counter, max_concurrency=2)
     reading = counter.reads(str(pipe))
@@ -343,6 +345,7 @@ def test_successor_does_not_reuse_dask_tasks_of_earlier_actor(cluster, fresh):
     assert tokenize(cluster.actor(Counter, name=fresh)) != first
 
 
+@pytest.mark.slow
 def test_task_closing_its_connection_does_not_affect_others(cluster):
     def connects(address, security):
         with sl.connect(address, security=security) as own:
@@ -476,6 +479,7 @@ def test_a_call_that_always_kills_a_durable_actor_fails_alone(cluster, fresh, me
     assert [call.result() for call in queued] == [2, 3]
 
 
+@pytest.mark.slow
 def test_fatal_method_does_not_fail_earlier_durable_calls(cluster, fresh):
     counter = cluster.actor(Counter, name=fresh, durable=True)
     assert [counter.divide(1).result() for _ in range(20)] == [*range(1, 21)]

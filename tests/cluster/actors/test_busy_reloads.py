@@ -57,7 +57,7 @@ def cluster():
         yield cluster
 
 
-@pytest.mark.slow_after(2)
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("options", [{"durable": True}, {}, {"max_concurrency": 2}])
 @pytest.mark.parametrize("backlog", [[1] * 12, [25]])
 def test_the_old_code_finishes_a_backlog_or_a_long_method(cluster, backlog, options):
@@ -87,6 +87,7 @@ def test_a_method_that_outlasts_the_deadline_keeps_the_old_code(cluster):
     assert call.result() == mailer.send(0).result() == 1
 
 
+@pytest.mark.slow
 def test_a_concurrent_actor_serves_the_call_that_a_running_one_waits_for(cluster):
     gate = cluster.actor(Gate, name="gate", max_concurrency=2)
     waiting = gate.wait()

@@ -149,6 +149,7 @@ def test_a_waiting_retry_is_dropped_but_not_reported_as_never_run(simulated, cal
     assert attempts(log) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("durable", [False, True])
 def test_a_call_to_an_actor_that_is_down_is_withdrawn_immediately(simulated, caller_on, log, durable):
     fetcher = simulated.actor(Fetcher, name="fetcher", durable=durable, workers=["alpha"])
@@ -182,6 +183,7 @@ def test_a_timeout_names_the_next_step_to_end_a_stuck_call(simulated, log):
         call.result(timeout=1)
 
 
+@pytest.mark.slow
 def test_cancelling_a_running_call_does_not_withdraw_the_one_that_waits_for_its_slot(simulated, log):
     fetcher = simulated.actor(Fetcher, max_concurrency=2)
     calls = [fetcher.fetch(log, 0.5) for _ in range(3)]

@@ -125,7 +125,7 @@ def test_the_alert_clears_and_a_second_deadlock_warns_again(cluster, caplog):
         assert caplog.text.count(CROSSED) == times
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("end", ["restart", "destroy", "kill_node"])
 def test_the_alert_clears_with_a_member(cluster, end):
     ann, bob = accounts(cluster, durable=True)
@@ -142,6 +142,7 @@ def test_the_alert_clears_with_a_member(cluster, end):
     assert not firing(cluster)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("method", "cycle"),
     [("pay_later", CROSSED), ("audit", "ann.audit waits for bob.balance, which is queued behind bob.audit")],
@@ -168,6 +169,7 @@ def test_a_call_back_is_named_also_to_the_actors_behind_it(cluster, slots):
     )
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:With max_concurrency")
 @pytest.mark.parametrize("all_slots_wait", [False, True])
 def test_a_concurrent_actor_is_stuck_only_if_all_its_slots_are(cluster, all_slots_wait):
@@ -188,6 +190,7 @@ class Worker(Account):
         await self.dispatcher.deposit()
 
 
+@pytest.mark.slow
 def test_a_start_hook_takes_part_after_a_migration(cluster):
     (boss,) = accounts(cluster, "boss", durable=True)
     worker = cluster.actor(Worker, boss, name="worker", durable=True)
@@ -198,6 +201,7 @@ def test_a_start_hook_takes_part_after_a_migration(cluster):
     assert "queued behind worker.__actor_start__, which waits for boss" in firing(cluster)[0]
 
 
+@pytest.mark.slow
 def test_only_the_slow_end_of_a_long_chain_is_told_to_split_its_work(cluster):
     first, *others = accounts(cluster, "a b c d")
     first.relay(others).result()
@@ -220,6 +224,7 @@ class Consumer:
         await asyncio.sleep(0.4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("method", "warnings"), [("consume", 0), ("train", 1)])
 def test_a_waiting_consumer_is_no_long_method_but_a_loop_of_calls_is(cluster, method, warnings, caplog):
     getattr(cluster.actor(Consumer), method)(cluster.actor(Consumer, name="other"))

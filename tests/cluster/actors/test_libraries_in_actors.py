@@ -53,6 +53,7 @@ def test_multiprocessing_manager(cluster, method):
     assert runner(cluster).run(share).result() == [1, 2]
 
 
+@pytest.mark.slow
 def test_default_limit_allows_a_descriptor_per_tensor(cluster):
     def open_many():
         with ExitStack() as stack:
@@ -78,6 +79,7 @@ def test_deleted_temporary_directory_is_recreated(cluster):
     assert Path(actor.run(tempfile.mkdtemp).result()).parent == folder
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     "imports",
     [
@@ -97,6 +99,7 @@ def test_imported_random_function_never_repeats(cluster, fresh, imports):
     assert len(set(ids)) == 12
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("module", ["random", pytest.param("numpy.random", marks=pytest.mark.slow)])
 def test_random_function_in_a_message_never_repeats(cluster, module):
     draw = partial(pytest.importorskip(module).randint, 0, 10**15)
@@ -125,6 +128,7 @@ def test_client_on_another_python_is_told_the_versions(cluster, monkeypatch):
     assert refused.value.definite
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("durable", [False, True])
 def test_plain_call_of_an_actor_is_refused(cluster, fresh, durable):
     actor = runner(cluster, name=fresh, durable=durable)

@@ -77,6 +77,7 @@ class Counter:
         return 1
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     "options", [{"durable": True}, {"max_concurrency": 1}, {"checkpoint": sl.Checkpoint(messages=2)}]
 )
@@ -156,6 +157,7 @@ def test_a_read_stores_a_change_that_no_caller_waits_for(cluster):
     assert counter.get().result() == 1
 
 
+@pytest.mark.slow
 def test_a_reload_or_an_override_can_remove_the_mark(cluster):
     def define(decorator):
         class Tally:

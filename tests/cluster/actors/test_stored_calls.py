@@ -124,6 +124,7 @@ def test_that_test_fails_without_the_check_for_gaps(simulated, ann, bob, monkeyp
     assert bob.notes == ["next"]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("link", [("ann", "bob"), ("bob", "ann")])
 def test_a_call_or_reply_that_is_lost_silently_is_retried(simulated, ann, bob, link):
     with simulated.chaos.lose_messages(*link):
@@ -169,6 +170,7 @@ def test_a_delayed_call_survives_a_crash_and_can_be_cancelled(simulated, ann, bo
     assert delivered(simulated, bob) == ["late"]
 
 
+@pytest.mark.slow
 def test_the_wait_includes_a_call_whose_delay_has_ended_while_its_sender_is_busy(simulated, ann, bob):
     ann.send(bob, *range(5), delay=0.5)
     ann.run(lambda self: [handle.cancel() for handle in self.handles[1:]])
@@ -225,6 +227,7 @@ def test_an_exchange_of_calls_continues_after_its_node_is_removed(simulated):
     assert one.turns + two.turns == 40
 
 
+@pytest.mark.slow
 def test_callers_that_retry_in_another_order_create_no_money(simulated):
     class Account:
         def __init__(self, balance):
@@ -368,6 +371,7 @@ def test_the_dashboard_and_prometheus_show_what_is_pending(simulated, ann):
 # -- Interventions
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("how", ["destroyed", "replaced", "destroyed while down", "reset", "restored"])
 def test_an_intervention_reports_the_senders_pending_calls(simulated, warned, how):
     ann = simulated.actor(
@@ -445,6 +449,7 @@ def test_a_restore_repeats_no_delayed_call_and_keeps_the_undelivered_ones(simula
     assert "Skipped the stored call note('delivered') from ann" in simulated.sandbox("bob").logs()
 
 
+@pytest.mark.slow
 def test_a_revived_call_that_may_never_have_run_is_not_skipped_silently(simulated, bob, warned):
     ann = simulated.actor(Clerk, name="ann", durable=True, checkpoint=sl.Checkpoint(keep=20))
     sandbox = simulated.sandbox("ann")
@@ -512,6 +517,7 @@ def shop_class(release):
     return Shop
 
 
+@pytest.mark.slow
 def test_a_reload_converts_the_arguments_of_pending_calls(simulated):
     old = shop_class(1)
     ann, bob = (simulated.actor(old, name=name, durable=True) for name in ("ann", "bob"))
@@ -545,6 +551,7 @@ class Greeter(Clerk):
             raise ValueError(where)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("where", ["init", "start"])
 def test_a_creation_that_fails_sends_nothing(simulated, bob, where):
     with pytest.raises(ValueError, match=where):

@@ -118,6 +118,7 @@ def test_a_constructors_output_is_shown_once(notebook):
     assert notebook.run("new.say('again').result()", until="\n") == "[new] again\n"
 
 
+@pytest.mark.slow
 def test_the_output_of_a_failed_start_is_shown(notebook):
     code = """
 class Broken(GenServer):
@@ -133,6 +134,7 @@ except sl.errors.StartFailed:
     assert notebook.run(code, until="\n") == "[broken] about to fail\n"
 
 
+@pytest.mark.slow
 def test_output_follows_migrations_without_repetition(notebook):
     code = """
 for number in range(3):
@@ -202,6 +204,7 @@ print(talker.run(answer).result())
     assert notebook.shown(code) == "yes\n"
 
 
+@pytest.mark.slow
 def test_a_warning_appears_below_the_running_cell(notebook):
     # Importing the lessons, as another test does, silences these warnings.
     notebook.run("logging.getLogger('superlearner.cluster.client.state_warnings').handlers.clear()")
@@ -213,6 +216,7 @@ def test_a_warning_appears_below_the_running_cell(notebook):
     notebook.run("cluster.destroy_sandbox('log')")
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     "code", ["talker.fail()", "display(kept := talker.fail())"], ids=["dropped", "displayed"]
 )

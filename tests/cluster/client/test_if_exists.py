@@ -144,6 +144,7 @@ def test_reload_keeps_the_state_and_reloads_only_after_an_edit(cluster, cell, na
     assert not caplog.text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["Bank", "RATE"])
 def test_reload_finds_the_class_behind_a_factory_function(cluster, cell, name):
     for edit, total in [((), 1), ((), 2), (EDITS[name], 4), (EDITS[name], 6)]:
@@ -172,6 +173,7 @@ def test_reload_refuses_another_durability_or_kind(cluster, cell, durable):
     assert bank.add(1).result() == 1
 
 
+@pytest.mark.slow
 def test_reload_accepts_a_renamed_class_but_not_an_unrelated_one(cluster, cell):
     declare = partial(cluster.actor, name="bank", if_exists="reload")
     declare(cell().Bank).add(5).result()
@@ -198,6 +200,7 @@ def test_reload_repairs_a_failed_actor_and_keeps_its_state(cluster, cell, caplog
     assert "had failed, and was restarted" in caplog.text
 
 
+@pytest.mark.slow
 def test_reload_says_what_to_do_if_the_stored_code_does_not_start(cluster, cell):
     declare = partial(cluster.actor, name="bank", durable=True, max_restarts=0, if_exists="reload")
     declare(cell("unused = 0", "def __setstate__(self, state): 1 / 0").Bank).add(5).result()
@@ -207,6 +210,7 @@ def test_reload_says_what_to_do_if_the_stored_code_does_not_start(cluster, cell)
     assert cluster.sandbox("bank").checkpoints()
 
 
+@pytest.mark.slow
 def test_reload_says_that_an_edited_constructor_did_not_run(cluster, cell, caplog):
     cluster.actor(cell().Bank, name="bank")
     assert cluster.actor(cell("0 + total", "9 + total").Bank, name="bank", if_exists="reload").total == 0
@@ -293,7 +297,7 @@ arguments = [Config(), loss, lambda: 0.5, argparse.Namespace(batch=32)]
 """
 
 
-@pytest.mark.slow_after(2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new", "result", "told"),
     [
@@ -322,7 +326,7 @@ def test_an_edit_of_what_built_the_object_takes_effect_or_is_named(
     assert told is None or told in caplog.text
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "fee",
     [

@@ -50,6 +50,7 @@ def test_whatever_takes_a_sandbox_takes_its_handle_or_proxy(cluster, target):
     assert not cluster.sandboxes()
 
 
+@pytest.mark.slow
 def test_a_panel_takes_a_handle_or_proxy(target):
     with views.sandbox_panel(target) as panel:
         assert "tally" in repr(panel)

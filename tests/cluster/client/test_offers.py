@@ -104,6 +104,7 @@ def test_offer_is_renewed_after_scheduler_restart():
         assert ask(other, SHOUT) == b"HELLO"
 
 
+@pytest.mark.slow
 def test_offer_without_cluster_has_no_callers():
     with sl.LocalSandboxManager() as manager:
         add(manager, SHOUT)
@@ -113,6 +114,7 @@ def test_offer_without_cluster_has_no_callers():
         manager.run(manager.offers.withdraw("speak"))
 
 
+@pytest.mark.slow
 def test_a_dual_manager_offers_to_its_cluster(cluster):
     with sl.DualSandboxManager(cluster.address, security=cluster.security) as manager:
         add(manager, SHOUT)

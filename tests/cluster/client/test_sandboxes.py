@@ -207,6 +207,7 @@ def test_reload_keeps_state_and_survives_node_loss(cluster, fresh):
         joined()
 
 
+@pytest.mark.slow
 def test_converted_state_is_not_given_to_previous_version(cluster, fresh):
     class First(Counter):
         """A class that no other test has sent, so that its pickle is not cached."""
@@ -220,6 +221,7 @@ def test_converted_state_is_not_given_to_previous_version(cluster, fresh):
     assert sandbox.call("counter", "increment") == 4
 
 
+@pytest.mark.slow
 def test_reloading_unchanged_code_adds_no_version(cluster, fresh):
     class First(Counter):
         """A class that no other test has sent, so that its pickle is not cached."""
@@ -230,6 +232,7 @@ def test_reloading_unchanged_code_adds_no_version(cluster, fresh):
     assert [version.number for version in sandbox.versions()] == [1]
 
 
+@pytest.mark.slow
 def test_the_registry_knows_a_checkpoint_as_soon_as_it_is_taken(cluster, fresh):
     sandbox = cluster.create_sandbox(fresh, shop())
     for _ in range(20):
@@ -316,6 +319,7 @@ def test_dask_actors_are_registered_when_starts_are_idle(cluster, fresh):
         assert client.run_on_scheduler(left) == []
 
 
+@pytest.mark.slow
 def test_unreadable_order_is_a_failed_start(cluster, fresh):
     async def order(dask_scheduler):
         plane = dask_scheduler.plugins["superlearner"]

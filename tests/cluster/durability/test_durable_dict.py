@@ -76,6 +76,7 @@ def test_survives_crash_migration_reload_rollback_and_restore(cluster, fresh):
     assert shop.describe(399).result() == (400, (1, 1))
 
 
+@pytest.mark.slow
 def test_a_reload_that_fails_half_way_through_an_upgrade_changes_nothing(cluster, fresh):
     class Prices:
         def __init__(self):
@@ -93,6 +94,7 @@ def test_a_reload_that_fails_half_way_through_an_upgrade_changes_nothing(cluster
     assert actor.prices == [{"tea": 1}, {"tea": 1}, 1, [[1]]]
 
 
+@pytest.mark.slow
 def test_an_unpicklable_value_is_reported_by_its_key_and_loses_nothing(cluster, fresh):
     shop = cluster.actor(shop_class(), 1000, name=fresh, durable=True)
     with pytest.raises(NotDurable, match=r"orders\[900\]\.items\[1\] is of type lock"):
@@ -113,6 +115,7 @@ class TableServer(GenServer):
         return Reply(state if not request else None, state)
 
 
+@pytest.mark.slow
 def test_unsaved_state_keeps_its_last_segments(cluster, fresh):
     tables = supervisor([child(TableServer, id=name, name=name) for name in "ab"])
     sandbox = cluster.create_sandbox(fresh, tables, checkpoint=sl.Checkpoint(every=None))

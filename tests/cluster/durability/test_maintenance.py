@@ -63,6 +63,7 @@ def test_a_drain_delivers_unawaited_calls_to_a_busy_actor(cluster):
     assert bank.charged == list(range(21))
 
 
+@pytest.mark.slow
 def test_a_restart_does_not_repeat_a_short_method(cluster):
     bank = cluster.actor(Bank, name="bank", durable=True)
     shop = cluster.actor(Shop, bank, name="shop", durable=True)
@@ -96,6 +97,7 @@ def test_an_idle_actor_is_saved(cluster, operation, target):
     assert cluster.events(kind="stale_checkpoint") == []
 
 
+@pytest.mark.slow
 def test_a_group_restart_retries_the_calls_of_a_member_that_needs_a_later_one(cluster):
     cluster.create_group("all")
     shop = cluster.actor(Shop, name="shop", group="all", durable=True)
@@ -109,6 +111,7 @@ def test_a_group_restart_retries_the_calls_of_a_member_that_needs_a_later_one(cl
     assert shop.orders == bank.charged == list(range(60))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("operation", "target"), [("remove_node", "alpha"), ("restart_group", "all")])
 def test_a_restart_during_another_stop_waits_for_its_final_checkpoint(operation, target):
     async def overlap(awaited):

@@ -59,7 +59,7 @@ def test_a_method_reaches_a_stopping_neighbour_through_a_sandbox_that_stays(clus
     assert first.entries == middle.entries == last.entries == ["hello"]
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("durable", [False, True])
 def test_calls_in_a_mailbox_outlive_their_callers_node(cluster, durable):
     book = cluster.actor(Book, name="book", node="beta", durable=durable)
@@ -69,6 +69,7 @@ def test_calls_in_a_mailbox_outlive_their_callers_node(cluster, durable):
     assert (book.entries, dropped(cluster)) == (list(range(20)), 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("durable", [False, True])
 def test_calls_whose_callers_node_has_left_are_counted_if_they_are_dropped(cluster, durable):
     book = cluster.actor(Book, name="book", node="beta", durable=durable)

@@ -82,6 +82,7 @@ def test_a_renamed_member_loads_with_a_warning_and_leaves_no_alert(cluster, tick
     wait_until(lambda: not any("PAID" in alert.summary for alert in cluster.alerts()))
 
 
+@pytest.mark.slow
 def test_an_old_client_with_a_replaced_member_is_warned(cluster, tickets):
     tickets.install("OPEN REFUNDED")
     desk = cluster.actor(tickets.Clerk, name="lenient", durable=True)

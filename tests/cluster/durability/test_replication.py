@@ -72,6 +72,7 @@ async def test_every_peer_and_the_directory_get_the_whole_checkpoint(tmp_path, f
         assert not alpha.copying
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(("form", "kept"), [("small", 4), ("segmented", 4), ("large", 2)])
 @in_a_loop
 async def test_a_peer_keeps_as_many_versions_as_the_policy_allows(tmp_path, form, kept):
@@ -256,6 +257,7 @@ async def test_the_control_plane_counts_as_a_replica_only_if_it_confirms(tmp_pat
         assert fields["version"] == saved.head()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("owner_has_it", [True, False])
 @in_a_loop
 async def test_a_peer_confirms_no_replica_whose_segment_was_deleted(tmp_path, owner_has_it):
@@ -371,6 +373,7 @@ async def test_blocks_are_not_reused_from_another_state_with_the_same_number(tmp
         assert (await alpha.replicate(FORMS["large"](alpha, 2), [beta.peer])).nodes == ("beta",)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("damage", [corrupt, delete])
 @pytest.mark.parametrize("where", ["owner", "peer"])
 @in_a_loop
@@ -412,6 +415,7 @@ async def test_a_restore_sees_each_version_once_and_the_newest_first(tmp_path, f
         assert [one.plain() for one in found] == [form(alpha, seq).plain() for seq in (4, 3, 2, 1)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["large", "segmented"])
 @in_a_loop
 async def test_an_unreadable_replica_counts_as_damaged_unless_another_is_intact(tmp_path, form):

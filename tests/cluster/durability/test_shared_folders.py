@@ -127,6 +127,7 @@ def test_an_empty_volume_of_another_owner_is_used_as_it_is(team):
     assert not exposed(team)
 
 
+@pytest.mark.slow_after(1)
 @as_root
 @pytest.mark.parametrize("name", ENTRIES)
 def test_another_users_entry_is_refused_until_the_directory_is_copied(team, tmp_path, name):

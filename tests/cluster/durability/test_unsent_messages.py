@@ -166,6 +166,7 @@ class Successor(Relay):
         return saved
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("moves", [False, True])
 def test_a_successor_that_starts_with_the_receiver_does_not_overtake(cluster, tmp_path, moves):
     relay = otp.supervisor([otp.child(Successor, tmp_path / "broken", name="Relay")])
@@ -194,7 +195,7 @@ class SlowToStop(Relay):
         await asyncio.sleep(4)
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("delay", [1, 8], ids=["while it winds down", "while it terminates"])
 def test_a_drain_during_a_group_restart_loses_nothing(cluster, delay):
     cluster.create_group("all")

@@ -345,6 +345,7 @@ def test_an_unusable_state_dir_is_refused(state_dir, message):
         sl.Cluster(state_dir=state_dir)
 
 
+@pytest.mark.slow
 def test_a_local_manager_warns_if_its_last_checkpoint_cannot_be_written(tmp_path, caplog, monkeypatch):
     with sl.LocalSandboxManager(state_dir=tmp_path) as manager:
         manager.create_sandbox("shop", Relay)

@@ -131,6 +131,7 @@ def test_stuck_method_shows_its_stack_and_the_state(cluster, fresh, method, conc
     assert stuck.exception(20) is not None
 
 
+@pytest.mark.slow
 def test_handler_that_blocks_the_event_loop_is_inspected(cluster, fresh):
     office = cluster.create_sandbox(fresh, OFFICE, shutdown=0.05)
     office.cast("ann", "block")
@@ -176,6 +177,7 @@ def test_inspection_causes_no_checkpoint_or_event(virtual, durable):
     assert virtual.events(sandbox="cart") == before
 
 
+@pytest.mark.slow
 def test_paused_sandbox_times_out_and_recovers(either, fresh):
     office = either.create_sandbox(fresh, OFFICE)
     with either.chaos.pause_sandbox(fresh), pytest.raises(sl.CallTimeout, match="paused"):
@@ -265,6 +267,7 @@ def test_a_listed_checkpoint_can_be_restored_after_it_was_replaced(either, fresh
     assert ledger.add().result() == 2
 
 
+@pytest.mark.slow
 def test_a_closed_panel_keeps_no_checkpoint(virtual):
     ledger = virtual.actor(Ledger, name="ledger", durable=True)
     ledger.add().result()

@@ -99,6 +99,7 @@ def published(monkeypatch):
     return run(work())
 
 
+@pytest.mark.slow
 def test_pruning_changes_no_snapshot_of_an_incident(tmp_path, monkeypatch, published):
     whole = write(tmp_path / "whole", published)
     keep_only(monkeypatch, 2)
@@ -146,6 +147,7 @@ def test_size_levels_off(tmp_path, monkeypatch):
     assert sizes[-1] <= 1.1 * sizes[0]
 
 
+@pytest.mark.slow
 def test_records_of_earlier_releases_are_never_pruned(tmp_path, monkeypatch):
     keep_only(monkeypatch, 1)
     routine = 0

@@ -7,6 +7,7 @@ import os
 import time
 
 import dask
+import pytest
 from distributed.system import MEMORY_LIMIT
 
 import superlearner as sl
@@ -35,6 +36,7 @@ def test_node_without_limit_is_measured_against_machine():
     assert sample["machine"] == sample["memory_used"] / MEMORY_LIMIT
 
 
+@pytest.mark.slow
 def test_event_loop_lag_matches_blocking_time():
     async def block() -> tuple[float, float]:
         delay = LoopDelay()

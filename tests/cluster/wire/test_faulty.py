@@ -98,6 +98,7 @@ def test_without_a_fault_messages_pass_as_on_any_transport(pair):
     scenario(pair, work)
 
 
+@pytest.mark.slow_after(1)
 def test_cut_holds_both_directions_until_healed(pair):
     async def work(here, there):
         pair.rules({FORTH: CUT, BACK: CUT})
@@ -143,6 +144,7 @@ def test_held_message_is_a_snapshot(pair):
     scenario(pair, work)
 
 
+@pytest.mark.slow
 def test_close_does_not_cross_a_cut_link(pair):
     async def work(here, there):
         pair.rules({FORTH: CUT, BACK: CUT})
@@ -189,6 +191,7 @@ def test_an_exempt_connection_passes_every_fault(pair):
     scenario(pair, work)
 
 
+@pytest.mark.slow_after(1)
 def test_delay_applies_to_messages_concurrently(pair):
     async def work(here, there):
         pair.rules({FORTH: LinkRule(delay=0.2)})
@@ -202,6 +205,7 @@ def test_delay_applies_to_messages_concurrently(pair):
     scenario(pair, work)
 
 
+@pytest.mark.slow
 def test_jitter_preserves_order(pair):
     async def work(here, there):
         pair.rules({FORTH: LinkRule(jitter=0.05, seed=1)})
@@ -251,6 +255,7 @@ def test_early_heal_releases_delayed_messages(pair):
     scenario(pair, work)
 
 
+@pytest.mark.slow
 def test_slow_link_stays_slow_after_cut_heals(pair):
     async def work(here, there):
         pair.rules({FORTH: CUT})
@@ -293,7 +298,7 @@ def test_cancelled_read_loses_nothing(pair):
     scenario(pair, work)
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("who", ["client listens to", "client talks to"])
 def test_server_enforces_both_directions_of_client_link(monkeypatch, who):
     names = ("alpha", "client") if who == "client listens to" else ("client", "alpha")

@@ -225,6 +225,7 @@ def test_large_messages_work_within_a_sandboxs_limits(cluster, limits):
     assert [future.result()[-1] for future in futures] == [*range(40)]
 
 
+@pytest.mark.slow
 def test_an_actor_without_a_free_descriptor_takes_and_returns_large_values(cluster):
     store = cluster.actor(Store, resources=sl.Resources(open_files=64), checkpoint=sl.Checkpoint(every=None))
     store.use_up_files().result()
@@ -296,6 +297,7 @@ def test_a_python_without_memfd_create_shares_memory_too(monkeypatch):
     assert Blob.adopt(os.dup(sent.blob.fd)).size == len(sent)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [1, 2, 7])
 def test_an_array_keeps_no_other_array_of_its_message_in_memory(count):
     kept = payload.loads(payload.dumps_message([np.full(3 * MIB, n, np.uint8) for n in range(count)], "it"))[
@@ -311,7 +313,7 @@ def test_an_array_keeps_no_other_array_of_its_message_in_memory(count):
     assert ("superlearner-message" in mapping.path) == (count == 1)
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("client", ["unix socket", "tls"], indirect=True)
 def test_an_error_while_a_reply_is_received_reaches_the_caller(client, monkeypatch):
     store = client.actor(Store, durable=True)

@@ -589,6 +589,7 @@ async def _many_ways(world):
     assert not outgoing._senders
 
 
+@pytest.mark.slow
 def test_idle_senders_are_closed_when_there_are_many():
     _many_ways()
 

@@ -60,7 +60,7 @@ def test_reconnect_during_catch_up_misses_no_event():
     run(work())
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("connects", [True, False])
 def test_scheduler_without_control_plane_gets_no_requests_until_connect(connects, caplog):
     async def work():
