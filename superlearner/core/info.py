@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import field
+from dataclasses import field, fields
 from typing import Any, Literal, NamedTuple
 
 from superlearner._util.fast_dataclass import quick_to_send
@@ -329,17 +329,15 @@ class ClusterStatus:
     #: The alerts that are firing, such as for a lost node or a sandbox that keeps crashing.
     alerts: tuple[Alert, ...] = field(default=(), repr=False)
 
-    def __str__(self) -> str:
+    def __repr__(self) -> str:
         # Problems come first, since the nodes are usually healthy while a sandbox is not.
         findings = [f"{one.summary} {one.advice}" for one in self.findings]
         alerts = [
             f"{cause.summary} (and {len(related):,} related, in .alerts)" if related else cause.summary
             for cause, *related in by_cause(self.alerts)
         ]
-        return printable("\n".join([*findings, *alerts, repr(self)]))
-
-    def _repr_pretty_(self, printer: Any, cycle: object) -> None:
-        printer.text(str(self))
+        summary = ", ".join(f"{one.name}={getattr(self, one.name)!r}" for one in fields(self) if one.repr)
+        return printable("\n".join([*findings, *alerts, f"ClusterStatus({summary})"]))
 
 
 class Location(NamedTuple):

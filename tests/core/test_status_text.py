@@ -13,6 +13,7 @@ def test_a_notebook_shows_the_findings_first():
         ("alpha",), 1, 1, "healthy", True, "running", findings=(finding("stalled", "shop"),)
     )
     assert pretty(status).startswith("shop is making no progress.")
+    assert repr(status).startswith("shop is making no progress.")  # as at Python's own prompt
 
 
 def printed_failures(*names, reason="exit code 3"):

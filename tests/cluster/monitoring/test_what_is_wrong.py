@@ -17,6 +17,7 @@ def test_the_status_leads_with_failing_calls_and_keeps_its_health():
     with VirtualCluster(nodes=1) as cluster:
         shop = cluster.actor(Shop, name="checkout")
         assert str(cluster.status()) == repr(cluster.status())
+        assert str(cluster.status()).startswith("ClusterStatus(nodes=('alpha',), ")
         for _ in range(25):
             shop.fail().exception()
             cluster.sleep(1)
