@@ -65,6 +65,7 @@ def test_untouched_lesson_completes_without_a_pass(lesson):
 @pytest.mark.usefixtures("running_cluster")
 @pytest.mark.parametrize("lesson", ON_A_CLUSTER, ids=lambda lesson: lesson.name)
 @pytest.mark.full
+@pytest.mark.timeout(600)  # it judges every worked and wrong solution of the lesson
 def test_lesson_passes_self_check_on_cluster(lesson):
     import superlearner as sl
 
