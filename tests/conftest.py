@@ -54,7 +54,9 @@ settings.register_profile(
 # `.ci/run runtime` tests `core` with more examples: `--hypothesis-profile=thorough`.
 settings.register_profile("thorough", settings.get_profile("quick"), max_examples=200)
 settings.register_profile("long", settings.get_profile("quick"), max_examples=20_000)
-settings.load_profile("quick")
+# Outside CI, each run draws new examples, so fewer at a time are enough.
+settings.register_profile("local", settings.get_profile("quick"), max_examples=20)
+settings.load_profile("quick" if "CI" in os.environ else "local")
 
 #: Seconds that a module's processes, threads and sockets may take to disappear, on a fast machine.
 GRACE = 10.0
@@ -189,6 +191,7 @@ def give_leaving_nothing() -> Callable[[], AbstractContextManager[None]]:
         with leaving_nothing():
             yield
             gc.unfreeze()  # the fixture's objects were frozen after its first module
+        gc.freeze()
 
     return across_modules
 
@@ -200,7 +203,7 @@ def leaving_nothing(*, lasting: bool = False) -> Iterator[None]:
     sockets = open_sockets()
     files = runtime_files()
     folders = our_folders()
-    processes = {process.pid for process in our_processes()}
+    processes = set(psutil.pids())
     yield
     gc.collect()
     left: list[str] = []
@@ -213,17 +216,17 @@ def leaving_nothing(*, lasting: bool = False) -> Iterator[None]:
     assert not left, "These tests left behind: " + "; ".join(left)
 
 
-def our_processes() -> list[psutil.Process]:
-    """Return the running descendants of the test process, including detached ones.
+def our_processes(before: set[int]) -> list[psutil.Process]:
+    """Return the running descendants of the test process, including detached ones, except for the pids in `before`.
 
     A detached daemon is recognized by the session's directory in its environment.
     """
-    mine = psutil.Process()
-    below = {p.pid: p for p in mine.children(recursive=True)}
+    new = set(psutil.pids()) - before
+    if not new:
+        return []
+    below = {p.pid: p for p in psutil.Process().children(recursive=True) if p.pid not in before}
     marker = os.fsencode(SESSION_DIR)
-    for pid in psutil.pids() if psutil.LINUX else ():
-        if pid in below or pid == mine.pid:
-            continue
+    for pid in new - below.keys() if psutil.LINUX else ():
         try:
             if marker in Path(f"/proc/{pid}/environ").read_bytes():
                 below[pid] = psutil.Process(pid)
@@ -251,7 +254,7 @@ def describe(process: psutil.Process) -> str:
 
 def wait_for_processes(before: set[int]) -> list[str]:
     """Wait for new processes to exit. Kill and describe the survivors, so that they cannot disturb the next module."""
-    new = [p for p in our_processes() if p.pid not in before]
+    new = our_processes(before)
     _, staying = psutil.wait_procs(new, timeout=scaled(GRACE))
     staying = [p for p in staying if alive(p)]
     named = [describe(p) for p in staying]
