@@ -89,6 +89,7 @@ async def unknown_names(cluster, params: Nowhere) -> Greeting:  # noqa: F821
     """Say."""
 
 
+@pytest.mark.slow_after(5)
 @pytest.mark.parametrize(
     ("changes", "execute", "why"),
     [

@@ -171,6 +171,7 @@ def test_tokens_are_listed_without_their_secrets_added_shown_and_removed(run, tm
         assert (done.exit_code, "no token 'ci'" in done.stderr) == (1, True)
 
 
+@pytest.mark.slow
 def test_openapi_prints_the_document(run):
     done = run("openapi", "--server", "https://example.org/base")
     document = json.loads(done.stdout)

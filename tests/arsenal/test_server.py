@@ -167,6 +167,7 @@ def test_each_refusal_has_its_status(server):
     is_failure(fetch(f"{url}{SANDBOXES}?%ff=1", token=token), 400, "bad_request")
 
 
+@pytest.mark.slow_after(5)
 @pytest.mark.parametrize(
     ("raw", "kind", "status", "code"),
     [

@@ -34,6 +34,7 @@ def test_defaults_match_elixir():
     )
 
 
+@pytest.mark.slow_after(5)
 @pytest.mark.parametrize(
     ("options", "message"),
     [
@@ -60,6 +61,7 @@ def test_invalid_child_is_rejected(options, message):
     assert message in str(error.value)
 
 
+@pytest.mark.slow_after(5)
 @pytest.mark.parametrize(
     ("options", "message"),
     [

@@ -967,6 +967,7 @@ def spoilt(**changes):
     return spoil
 
 
+@pytest.mark.slow_after(5)
 @pytest.mark.parametrize(
     ("spoil", "says"),
     [

@@ -80,6 +80,7 @@ def test_placement_avoids_a_busy_node(cores, memory):
     assert machines.counts == [0, 4]
 
 
+@pytest.mark.slow_after(5)
 @sizes
 @pytest.mark.parametrize("needs", [{}, {"memory": 64 * MIB}, {"cpu": 0}, {"cpu": 0, "memory": 64 * MIB}])
 def test_rebalance_spreads_with_the_fewest_migrations(cores, memory, needs):

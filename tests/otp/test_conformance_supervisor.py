@@ -166,6 +166,7 @@ class TestStart:
 
 
 class TestRestart:
+    @pytest.mark.slow_after(5)
     @pytest.mark.parametrize("strategy", STRATEGIES)
     @pytest.mark.parametrize("who", ["a", "b", "c", "d"])
     @both_flavours
@@ -209,6 +210,7 @@ class TestRestart:
             assert took(log) == "-t +a +n +s"
             assert [c.id for c in await rt.which_children("root")] == ["a", "n", "s"]
 
+    @pytest.mark.slow_after(5)
     @pytest.mark.parametrize("strategy", STRATEGIES)
     @pytest.mark.parametrize("reason", ["normal", "shutdown", ("shutdown", "x"), "boom"])
     @pytest.mark.parametrize("restart", ["permanent", "transient", "temporary"])
@@ -738,6 +740,7 @@ class TestShutdown:
 
 
 class TestSignificant:
+    @pytest.mark.slow_after(5)
     @pytest.mark.parametrize("strategy", STRATEGIES)
     @pytest.mark.parametrize(
         ("auto", "restart", "reason", "ends"),
@@ -1062,6 +1065,7 @@ class TestModuleBased:
                 raise what
             return what
 
+    @pytest.mark.slow_after(5)
     @pytest.mark.parametrize(
         "what", [None, [], "garbage", {}, ValueError("boom"), SystemExit(1), Exit("left")], ids=repr
     )

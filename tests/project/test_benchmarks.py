@@ -78,6 +78,7 @@ def test_a_hot_path_that_has_grown_is_a_warning():
     assert "none stored" in lines[2]
 
 
+@pytest.mark.slow
 def test_instruction_counts_are_repeatable():
     def counted():
         count = instructions.Count()

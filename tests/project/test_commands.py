@@ -607,6 +607,7 @@ def test_lab_without_a_place_for_the_copies_says_what_to_do(run, served, tmp_pat
     assert done.stderr.endswith("use another folder: `superlearner lab DIR`.\n")
 
 
+@pytest.mark.slow
 def test_simulate_reports_that_guarantees_hold(run):
     done = run("simulate", "--seeds", "5")
     assert done.exit_code == 0, done.output

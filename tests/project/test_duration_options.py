@@ -309,6 +309,7 @@ def float_fields(model):
 FIELDS = {case.id: case for operation in shared() for case in float_fields(operation.params)}
 
 
+@pytest.mark.slow_after(5)
 @pytest.mark.parametrize("field", list(FIELDS.values()))
 def test_a_parameter_of_an_operation_takes_every_form(field):
     adapter = TypeAdapter(field.rebuild_annotation())

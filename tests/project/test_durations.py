@@ -48,6 +48,7 @@ def test_units_are_applied(value, seconds):
     assert read(value) == seconds
 
 
+@pytest.mark.slow_after(5)
 @pytest.mark.parametrize(
     "value",
     [

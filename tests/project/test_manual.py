@@ -44,6 +44,7 @@ def rows(page: Path, heading: str = "") -> list[str]:
 # -- Examples -------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     "page", [page for page in PAGES if blocks(page, "pycon") and not needs_cluster(page)], ids=name_of
 )

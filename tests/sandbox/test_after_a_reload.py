@@ -51,6 +51,7 @@ def test_reloaded_constants_are_not_lost_state(cluster, cell, sent_before):
         assert losses(cluster) == []
 
 
+@pytest.mark.slow
 def test_a_change_after_a_reload_is_reported_when_the_next_one_resets_it(cluster, cell):
     till = cluster.actor(cell(TILL.format(2)).Till, name="till", durable=True)
     cluster.sandbox("till").reload(cell(TILL.format(1)).Till)
@@ -109,6 +110,7 @@ def test_writes_stay_small(cluster, cell, caplog, kind, field):
     assert "DurableDict" not in caplog.text + sandbox.logs()
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("kind", ["actor", "server"])
 def test_a_crash_before_the_next_periodic_checkpoint_does_not_undo_it(cluster, cell, kind):
     source = """

@@ -76,6 +76,7 @@ def test_checkpoints_follow_their_policy_during_a_backlog(cluster, policy, saved
     assert shop.get_state("slow") in saved
 
 
+@pytest.mark.slow
 def test_a_large_state_is_saved_soon_after_a_backlog(cluster):
     shop = busy_shop(cluster, 200, Large)
     cluster.sleep(14)

@@ -67,6 +67,7 @@ def after_node_loss(cluster, shop):
     return shop.get_state("tally")
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(("calls", "saved"), [(2, 0), (3, 3), (5, 3), (6, 6)])
 def test_a_checkpoint_follows_every_third_call(cluster, calls, saved):
     shop = start(cluster, sl.Checkpoint(every=None, messages=3), calls)
@@ -80,6 +81,7 @@ def test_casts_count_as_messages(cluster):
     assert after_node_loss(cluster, shop) == 1
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("every", [0.2, 3])
 def test_each_change_is_saved_within_the_interval_and_an_idle_state_never(cluster, every):
     shop = start(cluster, sl.Checkpoint(every=every))
@@ -127,6 +129,7 @@ def test_a_durable_state_survives_its_only_node_again_and_again():
         assert start(cluster, DURABLE).get_state("tally") == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("behind", ["beta", "gamma"])
 def test_a_peer_that_has_missed_checkpoints_restores_the_newest(cluster, behind):
     shop = start(cluster, DURABLE, 1)
@@ -238,7 +241,7 @@ def dropped(cluster):
     return [event.detail["dropped"] for event in cluster.events(kind="messages_dropped")]
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("policy", [BY_HAND, DURABLE])
 @pytest.mark.parametrize("verb", ["cast", "send"])
 def test_a_migration_reports_the_messages_that_it_gives_up_on(cluster, verb, policy, caplog):

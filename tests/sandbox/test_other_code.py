@@ -168,7 +168,7 @@ def test_a_refused_call_has_no_effect_and_leaves_its_id_free(strict, script, kin
     assert stock.add(10, id) == stock.add(0) == [110]
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @each_kind
 def test_the_reloaded_version_still_counts_after_a_restart(strict, script, kind):
     stock = Deployment(strict, script, kind)
@@ -240,6 +240,7 @@ def test_a_model_with_other_defaults_is_not_refused(strict, script):
         assert stock.call("Server", (script.Sku(code="a"), 10)) == [110]
 
 
+@pytest.mark.slow
 def test_a_collision_in_a_plain_state_names_the_item(lenient, script):
     stock = Deployment(lenient, script, "server")
     with pytest.warns(UserWarning, match=OTHER_VERSION):
@@ -321,6 +322,7 @@ def test_a_renamed_field_warns(lenient, script, account):
         reload(account.format("balance"))
 
 
+@pytest.mark.slow
 def test_a_hook_that_is_left_from_an_earlier_edit_does_not_count(lenient, script):
     bank, reload = open_bank(lenient, script, BEFORE + KEEPS + BANK)
     with pytest.warns(UserWarning, match=f"{RENAME}, and its __setstate__ is unchanged"):
@@ -329,6 +331,7 @@ def test_a_hook_that_is_left_from_an_earlier_edit_does_not_count(lenient, script
     assert bank.account.balance == 5
 
 
+@pytest.mark.slow
 def test_an_unchanged_hook_of_the_holder_does_not_count_and_the_advice_works(lenient, script):
     bank, reload = open_bank(lenient, script, BEFORE + BANK + KEEPS)
     with pytest.warns(UserWarning, match=f"{RENAME}.*__setstate__ that moves the value"):
@@ -386,6 +389,7 @@ def test_removing_a_setstate_warns(lenient, script, name, source):
         reload(source)
 
 
+@pytest.mark.slow
 def test_an_actor_with_code_change_warns_and_its_version_means_nothing(lenient, script):
     bank, reload = open_bank(lenient, script, BEFORE + BANK + "    version = 3")
     reload(BANK + "    version = 'model-b'")

@@ -138,6 +138,7 @@ def test_module_on_added_path_is_pickled_by_value(tmp_path, monkeypatch):
     assert done.stdout.splitlines() == [b"42"]
 
 
+@pytest.mark.slow
 def test_wrapped_notebook_functions_keep_their_wrappers():
     program = """
 import functools, sys
@@ -172,6 +173,7 @@ def test_code_of_another_python_is_refused_with_both_versions(monkeypatch):
         loads(data)
 
 
+@pytest.mark.slow
 def test_module_with_lock_is_importable_only_in_its_sandbox(tmp_path, monkeypatch):
     (tmp_path / "shop_with_a_lock.py").write_text(
         "import threading\nLOCK = threading.Lock()\ndef price():\n    with LOCK:\n        return 42\n"
@@ -223,14 +225,14 @@ def in_a_sandbox(tmp_path, monkeypatch):
         sys.modules.pop(name)
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("pickler", ["_snapshot.dumps", "payload.dumps"])
 def test_sandbox_repickles_by_value_without_importing(in_a_sandbox, pickler):
     program = f"print(payload.loads({pickler}(shop)).price(), 'shop_beside' in sys.modules)"
     assert in_a_sandbox(program) == ["1", "False"]
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("pickler", ["_snapshot.dumps", "payload.dumps"])
 def test_module_that_gained_a_lock_is_pickled_by_name(in_a_sandbox, pickler):
     program = f"""

@@ -62,6 +62,7 @@ def test_stored_objects_get_their_new_classes(cluster, notebook, cell):
     assert sandbox.get_state("cart") == [notebook.Line(1, 0.0)]
 
 
+@pytest.mark.slow
 def test_version_is_recognised_after_sending_its_objects(cluster, notebook):
     sandbox = cluster.create_sandbox("shop", app(notebook.TypedCart))
     sandbox.call("cart", notebook.Line(1))

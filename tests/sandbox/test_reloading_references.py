@@ -77,7 +77,7 @@ HANDLERS = {
 }
 
 
-@pytest.mark.slow_after(2)
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("handler", HANDLERS.values(), ids=HANDLERS)
 def test_a_stored_callback_runs_the_new_code_on_the_live_actor(cluster, cell, handler):
     notebook = cell(ACCOUNT.format(handler=handler, rate=1))
@@ -272,6 +272,7 @@ def test_a_rollback_undoes_a_rename_from_before_the_first_object(cluster, cell):
     assert bank.deposit(10).result() == 110
 
 
+@pytest.mark.slow
 def test_a_rollback_undoes_two_renames(cluster, cell):
     bank = cluster.actor(cell(CUSTOMER + BANK).Bank, name="bank")
     bank.deposit(100).result()
@@ -315,7 +316,7 @@ def test_an_annotation_does_not_keep_the_old_class(cluster, cell):
     assert shop.totals().result() == {2}
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("attribute", "line"),
     [
@@ -372,6 +373,7 @@ class Rules:
 """
 
 
+@pytest.mark.slow
 def test_a_function_from_a_message_is_found_by_name_unless_that_is_ambiguous(cluster, cell):
     rules = cluster.actor(cell(RULES).Rules, name="rules")
     rules.add(cell("def rule(): return 1").rule).result()
@@ -395,6 +397,7 @@ def app(*names): return supervisor([child(Keeper, id=name, name=name) for name i
 """
 
 
+@pytest.mark.slow
 def test_a_stopped_child_gets_the_classes_of_the_version_that_restarts_it(cluster, cell):
     sandbox = cluster.create_sandbox("keepers", cell(LINE.format(1) + KEEPER).app("a", "b"))
     sandbox.reload(cell(LINE.format(2)).app("a", "b"))

@@ -75,7 +75,7 @@ FAULTS = {
 }
 
 
-@pytest.mark.slow_after(2)
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("fault", FAULTS)
 @pytest.mark.parametrize("recover", [True, False])
 def test_a_crash_keeps_state_and_request_ids_or_raises_an_alert(cluster, fault, recover):
@@ -100,6 +100,7 @@ def test_the_call_that_crashes_has_an_unknown_outcome(cluster):
     assert not raised.value.definite
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("request_id", [None, "a"])
 def test_the_call_that_crashes_gets_the_exception_as_its_cause(cluster, request_id):
     shop = cluster.create_sandbox("shop", app(), checkpoint=REPLY)
@@ -242,6 +243,7 @@ def test_an_unsaved_process_keeps_its_last_state_while_others_are_saved(cluster)
     assert "older state" in alerts(cluster)
 
 
+@pytest.mark.slow
 def test_a_large_state_that_cannot_be_saved_keeps_its_checkpoint(cluster):
     shop = cluster.create_sandbox("shop", app())
     shop.call("hall", lambda: bytes(2**21))
@@ -293,6 +295,7 @@ class Trainer:
         asyncio.create_task(self.train(1000))  # noqa: RUF006 - its timer keeps it alive
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("acknowledged", [True, False])
 def test_changes_held_up_by_a_long_method_raise_an_alert(cluster, acknowledged):
     trainer = cluster.actor(Trainer, name="trainer")

@@ -43,6 +43,7 @@ def shown(state, expand=()):
     return [(row.key, row.text) for row in state_rows(state, expand)]
 
 
+@pytest.mark.slow_after(5)
 @pytest.mark.parametrize(
     ("state", "rows"),
     [

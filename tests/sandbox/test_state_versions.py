@@ -69,6 +69,7 @@ class UnversionedCents(Cents):
     version = 1
 
 
+@pytest.mark.slow
 def test_class_that_may_predate_a_conversion_is_reported_once(cluster):
     shop = cluster.create_sandbox("shop", till(Euros))
     shop.reload(till(UnversionedCents))

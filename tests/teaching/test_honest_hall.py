@@ -155,6 +155,7 @@ def test_a_sold_out_hall_begins_the_next_show(learner, monkeypatch):
     assert "22 tickets for 12 seats" in learner.result()
 
 
+@pytest.mark.slow
 def test_the_hall_closes_while_nobody_watches_and_opens_again(learner, monkeypatch):
     monkeypatch.setattr(audience, "TIMEOUT", 2)
     learner.press("Open the doors")
@@ -190,6 +191,7 @@ def test_it_heals_its_own_fault_and_no_other(learner, ending):
     assert [fault.id for fault in cluster.chaos.faults()] == [other.id]
 
 
+@pytest.mark.slow
 def test_a_hall_that_is_removed_from_elsewhere_gives_no_result(learner):
     learner.press("Open the doors")
     learner.cluster.destroy_sandbox(learner.cluster.sandboxes()[0].id)

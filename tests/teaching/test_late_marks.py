@@ -120,6 +120,7 @@ def test_a_student_who_is_absent_from_one_export_has_not_had_a_mark_cleared():
     assert column(4)[1] == "2.5"
 
 
+@pytest.mark.slow
 def test_a_mark_from_canvas_is_replaced_once_it_is_cleared_in_the_table():
     canvas = Canvas(STUDENTS, "Lab 1")
     canvas.grades[901, ANN] = "1.00"

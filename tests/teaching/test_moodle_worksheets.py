@@ -218,12 +218,14 @@ def test_a_reopened_attempt_stays_empty_in_a_new_table():
     assert column(3) == [""]
 
 
+@pytest.mark.slow
 def test_a_draft_whose_mark_was_never_uploaded_is_marked_again():
     run(WRONG, status="Draft (not submitted)")
     run(status="Draft (not submitted)", at=LATER)
     assert column(3) == ["10"]
 
 
+@pytest.mark.slow
 def test_a_mark_that_moodle_skipped_is_entered_again():
     run()
     assert "never uploaded" in run(graded=LATER)["said"]
@@ -246,6 +248,7 @@ def test_a_run_ends_with_the_steps_in_their_order():
     assert sorted(steps, key=said.index) == steps
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", FORMS[:3])
 def test_a_resaved_worksheet_is_read_and_pointed_out(form):
     said = run(form=form, maximum="100.00")["said"]

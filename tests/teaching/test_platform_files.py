@@ -63,6 +63,7 @@ def test_a_receipt_identifies_blackboard_in_any_language():
     assert [one.student.id for one in collect("all")] == ["alee"]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("separator", [" - ", "/"])
 def test_brightspaces_download_and_ids_are_matched(separator: str):
     heading = "Lab 1 Points Grade <Numeric MaxPoints:2.5 Weight:10>"
@@ -112,6 +113,7 @@ def test_a_file_with_two_ids_gives_both_the_mark(name: str):
     assert column(5)[2:] == ["2.5", "2.5", "EX"]
 
 
+@pytest.mark.slow
 def test_a_run_without_a_mark_and_a_workbooks_name_are_reported():
     save(CANVAS, name="roster.csv")
     said = mark({"cwu.py": RIGHT}, *INTO_CANVAS, "--gradebook", "marks.xlsx")["said"]

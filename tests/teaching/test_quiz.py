@@ -44,6 +44,7 @@ def test_pretest_reveals_no_answers():
     assert set(gains[1:]) == {("not tried", "not tried")}
 
 
+@pytest.mark.slow
 def test_each_part_counts_its_own_answers_and_the_map_shows_all():
     Quiz().answer("killed", "kept")
     assert Quiz(part=3).answer("shard", "fifth") == "Saved. You have answered 1 of 6 questions."

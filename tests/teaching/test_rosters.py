@@ -77,6 +77,7 @@ ROSTERS = {
 }
 
 
+@pytest.mark.slow_after(5)
 @pytest.mark.parametrize(
     ("roster", "id_column", "platform", "name", "id", "rows"),
     [
@@ -329,6 +330,7 @@ def test_a_row_that_is_deleted_during_a_run_is_reported():
 # -- New exports
 
 
+@pytest.mark.slow_after(5)
 @pytest.mark.parametrize(
     ("typed", "exports", "listed", "regraded"),
     [

@@ -336,6 +336,7 @@ def withhold_walkthrough(lesson: Lesson, id: str) -> None:
     append(lesson, "### BEGIN SOLUTION\n```{code-cell}\nq.walkthrough('why')\n```\n### END SOLUTION")
 
 
+@pytest.mark.slow
 def test_a_withheld_walkthrough_loses_its_captions_but_not_what_a_cell_needs(own, tmp_path):
     others = walkthroughs_of(own).keys()
     withhold_walkthrough(own, "'why'")
@@ -344,6 +345,7 @@ def test_a_withheld_walkthrough_loses_its_captions_but_not_what_a_cell_needs(own
     assert (copy.folder / "story.py").read_text() == "def pair(): ...\n"
 
 
+@pytest.mark.slow
 def test_a_walkthrough_that_cannot_be_withheld_is_refused(own, tmp_path):
     withhold_walkthrough(own, "'WHY'.lower()")
     with pytest.raises(InvalidLesson, match="the walkthrough why is computed"):
@@ -382,6 +384,7 @@ def test_a_file_that_gives_an_answer_away_is_named(own):
     assert "25_replicas/draft.txt gives away the exercise 'replica' of 25_replicas" in said
 
 
+@pytest.mark.slow
 def test_a_copy_without_solutions_is_not_checked_as_if_it_had_them(own, tmp_path):
     copy = without_solutions(own, tmp_path / "copies")
     [problem] = build.check(copy.folder)

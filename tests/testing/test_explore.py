@@ -118,7 +118,7 @@ def test_unreached_token_does_not_pass():
     assert (report.ok, report.outcome) == (False, "nothing_explored")
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mistake", "fault"),
     [

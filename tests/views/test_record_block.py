@@ -121,6 +121,7 @@ def test_a_restart_names_the_calls_that_its_checkpoint_lacks(either, amounts, en
     assert f"from a checkpoint{ending}" in str(run)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("options", [{"durable": True}, {"checkpoint": sl.Checkpoint(every=None)}])
 def test_a_restart_loses_no_read(either, options):
     with either.record() as run:
@@ -217,6 +218,7 @@ def test_a_reload_is_one_step(cluster):
     assert step.endswith("The code of bank was reloaded.")
 
 
+@pytest.mark.slow
 def test_a_harmless_delay_of_a_checkpoint_is_no_step(cluster):
     with cluster.record() as run:
         payer = new_bank(cluster, "payer")

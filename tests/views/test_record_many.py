@@ -124,6 +124,7 @@ def test_the_end_of_a_block_waits_for_the_calls_that_nobody_awaits(cluster):
     assert arrivals(view_of(run), "p2") == ["put('x', 1)"]
 
 
+@pytest.mark.slow
 def test_only_a_declared_group_shares_a_lane(cluster):
     with cluster.record() as run:
         chain(cluster, 3).put("x", 1).result()
@@ -303,6 +304,7 @@ def test_an_exception_keeps_its_end(cluster):
     assert "that is missing')." in str(run)
 
 
+@pytest.mark.slow
 def test_an_overview_shows_a_held_call(cluster, monkeypatch):
     monkeypatch.setattr(folding, "MAX_CALLS", 10)
     store = replica(cluster, "store")
@@ -316,6 +318,7 @@ def test_an_overview_shows_a_held_call(cluster, monkeypatch):
     assert "put('y', 1). A fault holds the call." in str(run)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("kills_node", [False, True])
 def test_an_actor_acts_neither_after_its_kill_nor_before_its_one_restart(cluster, kills_node):
     store = replica(cluster, "store", node="alpha")

@@ -88,7 +88,7 @@ def test_a_tap_moves_the_slider_and_opens_the_replay_of_that_point():
         assert panel.replay is not None
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("control", "values"),
     [
@@ -497,6 +497,7 @@ def test_compare_refuses_what_is_not_a_list_for_another_control(values):
         assert len(panel.run_all()) == 2
 
 
+@pytest.mark.slow
 def test_the_text_of_a_chart_omits_markers_and_placeholders():
     with sweep(lambda plan: {"cost": len(plan), "load": [1, 2]}, plan=["a", "bc"]) as panel:
         panel.run_all()

@@ -83,6 +83,7 @@ def test_the_start_hook_runs_once_for_each_object_before_its_first_call(cluster,
         assert log.read_text("utf-8") == "start call "
 
 
+@pytest.mark.slow
 def test_the_start_hook_runs_before_the_calls_that_waited_for_a_reload(cluster, log):
     class Napping(Journal):
         async def nap_and_call(self, me):
@@ -219,6 +220,7 @@ def test_a_failed_reload_leaves_the_background_work_alone(cluster):
     assert printed_in(cluster, 3.5) == {"task": 3, "timer": 3}
 
 
+@pytest.mark.slow
 def test_a_task_that_a_method_started_survives_a_reload_with_an_alert(cluster):
     cluster.actor(Clock, name="it").upload().result()
     cluster.sandbox("it").reload(Clock)
@@ -226,7 +228,7 @@ def test_a_task_that_a_method_started_survives_a_reload_with_an_alert(cluster):
     assert printed_in(cluster, 4)["uploaded"] == 1
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("hook", ["__getstate__", "__setstate__", "__reduce__"])
 def test_an_async_pickling_hook_counts_as_unsaveable(cluster, hook):
     async def ignored(self, *_): ...

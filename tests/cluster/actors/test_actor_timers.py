@@ -254,6 +254,7 @@ def test_no_timer_starts_during_a_restart(simulated):
     assert sandbox.logs().splitlines()[1:] == ["ring init"]  # after the line on the first process's exit
 
 
+@pytest.mark.slow
 def test_a_timer_of_the_start_hook_is_added_at_every_restore(simulated):
     class Eager(Clock):
         def __actor_start__(self):
@@ -339,6 +340,7 @@ def test_timers_belong_to_their_actor(simulated):
             cancel()
 
 
+@pytest.mark.slow
 def test_a_backlog_of_timers_takes_turns_with_calls(simulated):
     class Slow(Clock):
         def work(self, label):

@@ -69,6 +69,7 @@ def test_the_old_code_finishes_a_backlog_or_a_long_method(cluster, backlog, opti
     assert mailer.send(0).result() == 2
 
 
+@pytest.mark.slow
 def test_the_new_code_takes_over_a_backlog_that_is_too_long(cluster):
     mailer = cluster.actor(Mailer, name="mailer", durable=True)
     calls = [mailer.send(3) for _ in range(12)]

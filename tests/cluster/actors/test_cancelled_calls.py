@@ -165,6 +165,7 @@ def test_a_call_to_an_actor_that_is_down_is_withdrawn_immediately(simulated, cal
     assert attempts(log) == 0
 
 
+@pytest.mark.slow_after(1)
 def test_a_running_call_still_returns_its_result(simulated, caller_on, log):
     fetcher = simulated.actor(Fetcher, durable=True)
     caller = caller_on(simulated)

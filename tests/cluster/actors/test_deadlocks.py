@@ -90,7 +90,7 @@ FINITE = {
 }
 
 
-@pytest.mark.slow_after(2)
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("way", ENDLESS)
 def test_crossed_transfers_are_named_once_and_keep_waiting(cluster, way, caplog):
     ann, bob = accounts(cluster, durable=True)
@@ -155,7 +155,7 @@ def test_timers_and_reads_take_part(cluster, method, cycle):
     assert cycle in firing(cluster)[0]
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:With max_concurrency")
 @pytest.mark.parametrize("slots", [1, 10])
 def test_a_call_back_is_named_also_to_the_actors_behind_it(cluster, slots):

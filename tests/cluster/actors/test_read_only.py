@@ -209,6 +209,7 @@ class Careless(Counter):
         sl.call_later(60, self.add)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("method", ["counts", "counts_later", "sets_timer"])
 def test_explore_reports_a_read_that_changes_the_state(method):
     report = explore(lambda cluster: getattr(cluster.actor(Careless, durable=True), method)().result())

@@ -306,6 +306,7 @@ def test_calls_to_a_destroyed_receiver_are_dropped_and_listed(simulated, ann, bo
     assert "Dropped the stored call bob.note(2)" in simulated.sandbox("ann").logs()
 
 
+@pytest.mark.slow
 def test_calls_follow_the_name_but_only_to_a_durable_actor(simulated, ann, bob):
     simulated.actor(Clerk, name="bob", if_exists="replace")
     ann.send(bob, 1).result()
@@ -423,7 +424,7 @@ def test_an_intervention_warns_and_later_calls_arrive(simulated, warned, name, h
     assert not alerts(simulated)
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize("sender", ["runs", "has failed", "crashes afterwards"])
 def test_a_restore_repeats_no_delayed_call_and_keeps_the_undelivered_ones(simulated, bob, sender):
     ann = simulated.actor(

@@ -56,6 +56,7 @@ def test_a_call_that_never_reached_its_actor_is_logged(simulated, caplog):
     assert logged(caplog) == [NoSandbox]
 
 
+@pytest.mark.slow
 def test_repetitions_are_counted_and_do_not_hide_other_exceptions(simulated, caplog):
     sink = simulated.actor(Sink)
     others = [ValueError, TypeError, OSError, IndexError, NameError, EOFError]

@@ -297,6 +297,7 @@ LOOKS = {
 }
 
 
+@pytest.mark.slow_after(5)
 @pytest.mark.parametrize("case", LOOKS)
 def test_unknown_target_gets_a_suggestion(answers, case):
     ask, kind, says = LOOKS[case]

@@ -86,7 +86,7 @@ def test_replace_starts_afresh_every_time(cluster, cell):
         assert box.call("Server", 5) == 5
 
 
-@pytest.mark.slow_after(4)
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     "mistake",
     [
@@ -192,6 +192,7 @@ def fail(cluster, id):
         cluster.sleep(3)
 
 
+@pytest.mark.slow
 def test_reload_repairs_a_failed_actor_and_keeps_its_state(cluster, cell, caplog):
     declare = partial(cluster.actor, name="bank", durable=True, max_restarts=0, if_exists="reload")
     declare(cell().Bank).add(5).result()
@@ -233,6 +234,7 @@ def test_get_if_exists_names_edited_code_once(cluster, cell, name, caplog):
     assert 'if_exists="reload"' in warning
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("mode", [{"get_if_exists": True}, {"if_exists": "reload"}], ids=str)
 def test_options_and_arguments_are_named_without_their_values(cluster, cell, mode, caplog):
     bank = cell().Bank

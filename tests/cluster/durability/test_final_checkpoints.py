@@ -93,6 +93,7 @@ def stop_a_ticker(cluster, ticker, operation):
     assert ("stopped" in entries) == (operation == "restart")
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("operation", ["migrate", "restart"])
 def test_only_the_stop_hook_reaches_others_after_the_final_checkpoint(cluster, operation):
     stop_a_ticker(cluster, Ticker, operation)

@@ -76,6 +76,7 @@ def test_a_restart_does_not_repeat_a_short_method(cluster):
     assert bank.charged == list(range(60))
 
 
+@pytest.mark.slow
 def test_a_removed_node_saves_an_actor_that_is_calling_its_neighbour(cluster):
     bank = cluster.actor(Bank, name="bank", node="alpha", checkpoint=RARELY)
     shop = cluster.actor(Shop, bank, name="shop", node="alpha", checkpoint=RARELY)

@@ -45,6 +45,7 @@ class Book:
             other.add(entry, seconds)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("operation", ["remove_node", "restart_group"])
 def test_a_method_reaches_a_stopping_neighbour_through_a_sandbox_that_stays(cluster, operation):
     cluster.create_group("alpha")
@@ -96,6 +97,7 @@ def test_calls_that_wait_for_a_restart_outlive_their_callers_node():
     asyncio.run(program())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seconds", [0.3, 0.32])
 def test_held_calls_follow_a_sandbox_whose_node_leaves(cluster, seconds):
     book = cluster.actor(Book, name="book", node="alpha")

@@ -93,6 +93,7 @@ class Sandbox(Caller):
 pytestmark = pytest.mark.parametrize("kind", [Client, Sandbox])
 
 
+@pytest.mark.slow_after(1)
 @in_a_loop
 async def test_every_attempt_after_an_ambiguous_one_is_a_retry_with_its_stamp(kind):
     for failures in PAIRS:
@@ -113,6 +114,7 @@ async def test_a_retry_leaves_the_series_that_the_node_refuses(kind, failure):
     assert len({Envelope(*target).series for target in caller.sent}) == 2
 
 
+@pytest.mark.slow_after(1)
 @in_a_loop
 async def test_a_refusal_is_definite_only_if_no_attempt_was_ambiguous(kind):
     for failures in PAIRS:

@@ -115,6 +115,7 @@ class Till(otp.GenServer):
         return otp.Reply(await call if waits else None, ledger)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("waits", [False, True])
 def test_a_servers_call_counts_once_its_handler_has_returned(cluster, waits):
     async def program(client):
@@ -265,7 +266,7 @@ AFTERWARDS = {
 }
 
 
-@pytest.mark.slow_after(3)
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("then", AFTERWARDS)
 def test_an_idle_actor_migrates_immediately_and_its_calls_take_effect_once_in_order(cluster, then):
     shop, ledger = deploy(cluster, ledger_on="alpha")

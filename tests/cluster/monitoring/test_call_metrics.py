@@ -53,7 +53,7 @@ def test_slow_calls_are_recorded_at_a_limited_rate(virtual):
     assert slow_calls(virtual, "sink") == [("handle_call", 0, 2)] * 3
 
 
-@pytest.mark.slow_after(1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("method", "slots", "behind", "expected"),
     [

@@ -289,6 +289,7 @@ def test_message_is_one_literal(virtual):
     assert "not an actor" in send(office, "", method="add").text
 
 
+@pytest.mark.slow_after(5)
 @pytest.mark.parametrize(
     "text",
     ["pear", "print(1)", "1)(2", "1) + f(2", "*[1]", "**{}", "n=1, n=2", "{[]}", "f'{1}'", "9**9", "\0", "[" * 5000,

@@ -120,6 +120,7 @@ def test_sample_costs_the_same_however_many_sandboxes_have_changed_before():
     assert run(counted(100)) == run(counted(10))
 
 
+@pytest.mark.slow
 def test_control_plane_keeps_working_while_it_plans_a_rebalance():
     async def work():
         plane = Plane()

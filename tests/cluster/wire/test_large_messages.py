@@ -144,6 +144,7 @@ def test_actors_send_each_other_large_messages(cluster, node, durable):
     assert np.array_equal(one.relay(other, array).result(), array)
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("scheme", ["tcp", "faulty"])
 def test_only_messages_to_the_same_sandbox_wait_for_a_large_one(scheme):
     arrived = []
