@@ -36,10 +36,15 @@ def test_an_interrupt_during_a_simulated_task_stops_the_cell():
             run_code(lambda: cluster.run(task()))
 
 
-def test_an_interrupt_just_as_a_sleep_ends_stops_the_cell(monkeypatch):
+@pytest.mark.parametrize("is_second", [False, True])
+def test_an_interrupt_just_as_a_sleep_ends_stops_only_that_cell(monkeypatch, is_second):
     def run_sync(task):
-        loop.run_until_complete(task)
-        signal.raise_signal(signal.SIGINT)
+        if is_second:
+            signal.raise_signal(signal.SIGINT)
+        try:
+            loop.run_until_complete(task)
+        finally:
+            signal.raise_signal(signal.SIGINT)
 
     ffi = SimpleNamespace(can_run_sync=lambda: True, run_sync=run_sync)
     for name in ("pyodide_js", "pyodide.ffi"):
@@ -48,3 +53,4 @@ def test_an_interrupt_just_as_a_sleep_ends_stops_the_cell(monkeypatch):
         monkeypatch.setattr(asyncio, "ensure_future", loop.create_task)
         with pytest.raises(KeyboardInterrupt):
             run_code(lambda: interrupts._sleep(time.sleep, 0))
+    assert not interrupts._swallowed

@@ -132,6 +132,7 @@ def _sleep(wait: Callable[[float], Any], seconds: float) -> None:
     try:
         run_sync(_asleep[-1])
     except asyncio.CancelledError:
+        _swallowed.clear()  # a second interrupt was meant for this cell too
         raise KeyboardInterrupt from None
     finally:
         _asleep.pop()
