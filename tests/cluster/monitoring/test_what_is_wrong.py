@@ -1,6 +1,7 @@
 """What `status()` and `story()` print."""
 
 from superlearner.testing import VirtualCluster
+import pytest
 
 
 class Shop:
@@ -39,6 +40,23 @@ def test_the_status_names_a_crash_loop_and_a_lost_node_once():
         assert set(status.alerts) == set(cluster.alerts("firing"))
     assert {alert.about for alert in status.alerts} == {"checkout", "gamma"}
     assert all(str(status).count(alert.summary) == 1 for alert in status.alerts)
+
+
+@pytest.mark.slow
+def test_a_silent_node_does_not_hide_a_sandbox_that_has_failed_on_it():
+    with VirtualCluster(nodes=3) as cluster:
+        cluster.actor(Shop, name="checkout", node="alpha", restart="temporary")
+        cluster.chaos.kill_sandbox("checkout")
+        cluster.sleep(5)
+        (failed,) = cluster.status().alerts
+        cluster.chaos.pause_node("alpha")
+        severities = set()
+        for _ in range(20):
+            cluster.sleep(1)
+            status = cluster.status()
+            severities |= {alert.severity for alert in status.alerts if alert.rule == "node_failure"}
+            assert failed.summary in str(status)
+    assert severities == {"warning", "critical"}
 
 
 def test_a_printed_story_folds_only_the_checkpoints():
