@@ -132,7 +132,6 @@ def test_only_operators_see_attributes(server, world):
     assert where("read", "PASSWORD") >= {"page", "get_sandbox"}
 
 
-@pytest.mark.slow
 def test_objects_in_exit_reasons_require_operate(server, world):
     cluster = world.cluster
     since = cluster.events()[-1].seq

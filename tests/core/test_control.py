@@ -967,7 +967,6 @@ def spoilt(**changes):
     return spoil
 
 
-@pytest.mark.slow_after(5)
 @pytest.mark.parametrize(
     ("spoil", "says"),
     [

@@ -23,7 +23,7 @@ from tests.support.core.random_schedules import (
 pytestmark = pytest.mark.slow
 
 #: Batches of seeds; a more thorough Hypothesis profile runs more of them.
-BATCHES = pytest.mark.parametrize("batch", range(settings().max_examples // 20))
+BATCHES = pytest.mark.parametrize("batch", range(max(2, settings().max_examples // 20)))
 
 
 @BATCHES

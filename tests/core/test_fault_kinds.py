@@ -8,7 +8,6 @@ from superlearner.core.fault_kinds import FAULTS, bind, check_arguments
 from superlearner.errors import InvalidSpec
 
 
-@pytest.mark.slow_after(5)
 @pytest.mark.parametrize(
     ("fault", "name", "value"),
     [
@@ -28,7 +27,6 @@ def test_an_invalid_argument_is_refused_by_its_name(fault, name, value):
         check_arguments(fault, {name: value})
 
 
-@pytest.mark.slow_after(5)
 @pytest.mark.parametrize("fault", FAULTS)
 def test_the_defaults_are_valid(fault):
     optional = {

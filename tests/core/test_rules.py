@@ -128,7 +128,6 @@ def test_amounts_of_memory_are_read_with_their_units():
     assert [parse_bytes(t) for t in ("1", "2kb", "1 KiB", "1.5 MiB", 77)] == [1, 2000, 1024, 1572864, 77]
 
 
-@pytest.mark.slow_after(5)
 @pytest.mark.parametrize(
     ("build", "says"),
     [

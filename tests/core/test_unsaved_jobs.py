@@ -18,7 +18,6 @@ CRASH = event("host_exited", reason="exit code 1")
 RESTARTED = event("sandbox_restarted", restored=[1, 4], restored_at=60.0)
 
 
-@pytest.mark.slow_after(5)
 @pytest.mark.parametrize("exposed", [False, True])
 @pytest.mark.parametrize(
     ("history", "is_reported"),

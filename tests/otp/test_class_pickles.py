@@ -157,7 +157,6 @@ def test_always_changing_class_is_no_longer_cached(primed):
     assert primed.call_count == 3
 
 
-@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("value", "change"),
     [

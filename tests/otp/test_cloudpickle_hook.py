@@ -287,7 +287,6 @@ def test_import_leaves_cloudpickle_alone():
     assert done.returncode == 0, done.stderr
 
 
-@pytest.mark.slow
 def test_missing_private_name_is_reported():
     done = run(
         "import cloudpickle.cloudpickle as module; del module._make_skeleton_enum; import superlearner.otp"
@@ -309,7 +308,6 @@ def test_sending_a_module_does_not_affect_other_pickles(tmp_path, monkeypatch):
     assert payload.loads(sent)[1] == cloudpickle.dumps(spy)
 
 
-@pytest.mark.slow
 def test_many_classes_of_a_factory_are_not_identified():
     program = Program(
         "import collections\nrows = [collections.namedtuple('ManyRows', 'a')(n) for n in range(150)]"

@@ -243,7 +243,6 @@ class TestStop:
 
 
 class TestTerminate:
-    @pytest.mark.slow_after(5)
     @pytest.mark.parametrize("trapping", [True, False], ids=["trapping", "not trapping"])
     @pytest.mark.parametrize(
         ("how", "called_with"),
@@ -347,7 +346,6 @@ class TestTerminate:
 
 
 class TestInit:
-    @pytest.mark.slow_after(5)
     @pytest.mark.parametrize(
         ("result", "reason"),
         [
@@ -756,7 +754,6 @@ class TestTimeout:
             await asyncio.sleep(0.01)
             assert await rt.get_state("it") == 1
 
-    @pytest.mark.slow_after(5)
     @each_handler
     @pytest.mark.parametrize("timeout", ["soon", -1, True, float("nan")])
     @asynchronous

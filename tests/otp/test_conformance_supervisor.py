@@ -166,7 +166,6 @@ class TestStart:
 
 
 class TestRestart:
-    @pytest.mark.slow_after(5)
     @pytest.mark.parametrize("strategy", STRATEGIES)
     @pytest.mark.parametrize("who", ["a", "b", "c", "d"])
     @both_flavours
@@ -210,7 +209,6 @@ class TestRestart:
             assert took(log) == "-t +a +n +s"
             assert [c.id for c in await rt.which_children("root")] == ["a", "n", "s"]
 
-    @pytest.mark.slow_after(5)
     @pytest.mark.parametrize("strategy", STRATEGIES)
     @pytest.mark.parametrize("reason", ["normal", "shutdown", ("shutdown", "x"), "boom"])
     @pytest.mark.parametrize("restart", ["permanent", "transient", "temporary"])
@@ -740,7 +738,6 @@ class TestShutdown:
 
 
 class TestSignificant:
-    @pytest.mark.slow_after(5)
     @pytest.mark.parametrize("strategy", STRATEGIES)
     @pytest.mark.parametrize(
         ("auto", "restart", "reason", "ends"),
@@ -1065,7 +1062,6 @@ class TestModuleBased:
                 raise what
             return what
 
-    @pytest.mark.slow_after(5)
     @pytest.mark.parametrize(
         "what", [None, [], "garbage", {}, ValueError("boom"), SystemExit(1), Exit("left")], ids=repr
     )

@@ -216,7 +216,6 @@ class TestHandlers:
             assert "returned" in exited.reason
             assert "return the new state" in exited.reason
 
-    @pytest.mark.slow_after(5)
     @pytest.mark.parametrize("value", [0, False, "", [], (), {}, Timeout(), Down("r", "p", 1), int, object])
     @both_flavours
     @asynchronous

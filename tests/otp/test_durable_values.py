@@ -276,7 +276,6 @@ def test_a_list_of_classes_from_an_earlier_release_is_pruned():
 # -- Nested dictionaries
 
 
-@pytest.mark.slow
 def test_small_nested_dictionaries_cost_about_as_much_as_dicts(log):
     def bytes_of_a_write(inner):
         disk = Disk()

@@ -84,7 +84,6 @@ def graph(*, cyclic):
 both_picklers = pytest.mark.parametrize("other", [None, lambda: 0], ids=["pickle", "cloudpickle"])
 
 
-@pytest.mark.slow_after(5)
 @both_picklers
 @pytest.mark.parametrize(
     "make",

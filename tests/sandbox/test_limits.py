@@ -108,7 +108,6 @@ async def test_cpu_time_is_limited(node):
     assert await death(box, burn) == "CPU time limit 1 s"
 
 
-@pytest.mark.slow
 @on_a_node
 async def test_wall_clock_is_limited(node):
     box = await node.start(resources=Resources(wall_clock=0.3))

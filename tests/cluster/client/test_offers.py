@@ -114,7 +114,6 @@ def test_offer_without_cluster_has_no_callers():
         manager.run(manager.offers.withdraw("speak"))
 
 
-@pytest.mark.slow
 def test_a_dual_manager_offers_to_its_cluster(cluster):
     with sl.DualSandboxManager(cluster.address, security=cluster.security) as manager:
         add(manager, SHOUT)

@@ -109,7 +109,6 @@ REQUESTS = {
 }
 
 
-@pytest.mark.slow_after(5)
 @pytest.mark.parametrize("failure", ["disconnected", "died"])
 @pytest.mark.parametrize("name", REQUESTS)
 @in_a_loop
