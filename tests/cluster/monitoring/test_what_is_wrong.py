@@ -1,7 +1,8 @@
 """What `status()` and `story()` print."""
 
-from superlearner.testing import VirtualCluster
 import pytest
+
+from superlearner.testing import VirtualCluster
 
 
 class Shop:
