@@ -106,7 +106,7 @@ export class Replay {
     this.note = html("p", { class: "note" });
     this.transcript = html("ol", { class: "transcript", hidden: "", tabindex: 0, "aria-label": "All steps" });
     this.scene = new Scene();
-    this.nodes = html("div", { class: "nodes" }, this.scene.element);
+    this.nodes = html("div", { class: "nodes", role: "group", "aria-label": "Nodes" }, this.scene.element);
     this.sequence = new Sequence(
       (index) => this.stepper.go(index),
       () => this.toggleFold(),
@@ -193,7 +193,10 @@ export class Replay {
         state = merged(state, step);
         return state;
       });
-    this.root.classList.toggle("crowded", view.lanes.length > FEW_LANES);
+    const isCrowded = this.root.classList.toggle("crowded", view.lanes.length > FEW_LANES);
+    if (isCrowded)
+      this.nodes.tabIndex = 0; // it scrolls
+    else this.nodes.removeAttribute("tabindex");
     this.finder.offer(view.lanes);
     this.list();
     this.index = Math.min(this.index, this.destination);
