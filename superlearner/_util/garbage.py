@@ -22,6 +22,6 @@ def gc_paused() -> Iterator[None]:
 
 
 @gc_paused()
-def parse(source: str, filename: str = "<unknown>") -> ast.Module:
+def parse(source: str | bytes, filename: str = "<unknown>") -> ast.Module:
     """Parse Python source. On Python 3.11, `ast.parse` raises SystemError if a finalizer parses meanwhile."""
-    return ast.parse(source, filename)
+    return ast.parse(source, filename)  # noqa: TID251

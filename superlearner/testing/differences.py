@@ -12,6 +12,7 @@ from contextlib import suppress
 from types import FrameType
 from typing import Any
 
+from superlearner._util.garbage import parse
 from superlearner.testing.repr_text import ReprText
 
 #: The most lines of an ``assert``, and how many characters of a string are shown from its first difference on.
@@ -41,7 +42,7 @@ def _statement(file: str, line: int) -> ast.stmt | None:
     if source.startswith("assert"):
         for following in range(line + 1, line + _MAX_LINES):
             with suppress(SyntaxError):
-                return ast.parse(source).body[0]
+                return parse(source).body[0]
             source += linecache.getline(file, following)
     return None
 

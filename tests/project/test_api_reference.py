@@ -12,6 +12,7 @@ import typing
 from collections.abc import Iterator
 from typing import Any
 
+from superlearner._util.garbage import parse
 from superlearner.testing import Network
 from tests.support.project.api_reference import OPAQUE, documented, functions_of, is_ours
 
@@ -19,7 +20,7 @@ from tests.support.project.api_reference import OPAQUE, documented, functions_of
 @functools.cache
 def imports_of(module: str) -> dict[str, str]:
     """Return the path of each name that a module imports from our package, even if only for type checkers."""
-    tree = ast.parse(inspect.getsource(sys.modules[module]))
+    tree = parse(inspect.getsource(sys.modules[module]))
     return {
         alias.asname or alias.name: f"{node.module}.{alias.name}"
         for node in ast.walk(tree)

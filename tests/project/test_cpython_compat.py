@@ -26,6 +26,7 @@ import pytest
 
 import superlearner
 from superlearner._util.cpython_compat import event_loops, stdlib, waiting
+from superlearner._util.garbage import parse
 from superlearner.otp.lowlevel import awaited_frames
 from tests.support.cluster.power_cut import wait_until
 
@@ -458,7 +459,7 @@ def private_uses(nodes, attributes):
     ],
 )
 def test_private_use_is_found(source):
-    assert len(private_uses(list(ast.walk(ast.parse(source))), private_attributes())) == 1
+    assert len(private_uses(list(ast.walk(parse(source))), private_attributes())) == 1
 
 
 def test_base_executable_is_outside_the_virtual_environment():
@@ -473,7 +474,7 @@ def test_no_other_code_uses_a_private_name():
     uses = {}
     for file in [*PACKAGE.rglob("*.py"), *PACKAGE.parent.glob("lessons/*/*.py")]:
         if file.parent.name != "cpython_compat":
-            nodes = list(ast.walk(ast.parse(file.read_bytes())))
+            nodes = list(ast.walk(parse(file.read_bytes())))
             foreign = attributes.difference(defined_names(nodes))
             # Dask's objects have private attributes of the same names.
             uses[str(file)] = private_uses(nodes, () if file.parent.name == "dask_compat" else foreign)

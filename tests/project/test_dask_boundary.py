@@ -11,6 +11,7 @@ import distributed
 import pytest
 from distributed.comm import tcp
 
+from superlearner._util.garbage import parse
 from superlearner.cluster.dask_compat.features import FEATURES
 
 PACKAGE = Path(__file__).parents[2] / "superlearner"
@@ -66,7 +67,7 @@ def is_public(path: str) -> bool:
 
 def internals_used(source: str) -> Iterator[tuple[str, int]]:
     """Yield each of Dask's internals in `source`, with its line."""
-    tree = ast.parse(source)
+    tree = parse(source)
     imports = list(dask_imports(tree))
     yield from ((path, line) for path, _, line in imports if not is_public(path))
     from_dask = {name for _, name, _ in imports}

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import inspect
 from collections import Counter
 from importlib import import_module
@@ -11,6 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from superlearner._util.garbage import parse
 from superlearner.teaching.definition.check import Exercise, Prediction, Puzzle
 from superlearner.teaching.definition.exercise_script import plain, run_source, standalone
 from superlearner.teaching.definition.lesson import find_lessons
@@ -47,7 +47,7 @@ def test_choice_position_does_not_reveal_answer():
 
 def parses(source: str) -> bool:
     try:
-        ast.parse(plain(source))
+        parse(plain(source))
     except SyntaxError:
         return False
     return True

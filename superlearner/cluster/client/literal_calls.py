@@ -88,7 +88,7 @@ def _as_call(text: str) -> ast.Call:
         )
     try:
         with gc_paused():  # see `garbage.parse`
-            call = ast.parse(f"f({text}\n)", mode="eval").body
+            call = ast.parse(f"f({text}\n)", mode="eval").body  # noqa: TID251
         ast.unparse(call)  # refuses an integer that is too long to print
     except (SyntaxError, ValueError, RecursionError, MemoryError):
         call = None

@@ -6,6 +6,7 @@ import ast
 import re
 from collections.abc import Collection, Iterator, Mapping
 
+from superlearner._util.garbage import parse
 from superlearner.teaching.definition.check import ChartQuestion, Exercise, Prediction, Puzzle, Question
 from superlearner.teaching.definition.lesson import InvalidLesson, Lesson
 from superlearner.teaching.definition.lesson_text import Cell
@@ -38,10 +39,7 @@ def cell_problems(lesson: Lesson, cells: list[Cell], questions: Mapping[str, Que
             continue
         for solution in (True, False):
             try:
-                tree = compile(
-                    lesson.cut(cell, solution=solution), "", "exec",
-                    ast.PyCF_ONLY_AST | ast.PyCF_ALLOW_TOP_LEVEL_AWAIT,
-                )  # fmt: skip
+                tree = parse(lesson.cut(cell, solution=solution))
             except SyntaxError as error:
                 which = "" if solution else ", as the learner gets it,"
                 line = (error.text or "").strip()
