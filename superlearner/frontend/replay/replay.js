@@ -194,8 +194,8 @@ export class Replay {
         return state;
       });
     const isCrowded = this.root.classList.toggle("crowded", view.lanes.length > FEW_LANES);
-    if (isCrowded)
-      this.nodes.tabIndex = 0; // it scrolls
+    // Crowded nodes scroll, so the keyboard must reach them.
+    if (isCrowded) this.nodes.tabIndex = 0;
     else this.nodes.removeAttribute("tabindex");
     this.finder.offer(view.lanes);
     this.list();
