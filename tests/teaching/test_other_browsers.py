@@ -13,6 +13,8 @@ from tests.support.views.webdriver import ENTER, browser_session, poll
 pytestmark = [pytest.mark.full, pytest.mark.slow, pytest.mark.timeout(900)]
 
 PUZZLES, RAFT = (find_lesson(name, ROOT / "lessons") for name in ("break_it", "21"))
+#: The frame grows only after the puzzle is drawn, and until then a click can miss.
+FITS = "return document.querySelector('.sl-debugger').getBoundingClientRect().bottom <= innerHeight"
 
 
 @pytest.fixture(scope="module")
@@ -36,6 +38,7 @@ def test_a_puzzle_is_won_and_the_landing_page_counts_it(browser, server):
     browser.send("/frame", id=0)
     for step, name in enumerate(PUZZLES.questions()["retry"].solution):
         browser.find(".sl-debugger:not([aria-busy]) .position", f"Step {step} of {step}")
+        poll(lambda: browser.run(FITS), "The whole puzzle")
         button = browser.find("button", name)
         if step == 1:
             browser.send(f"{button}/value", text=ENTER)
