@@ -445,7 +445,7 @@ def test_unsaveable_state_is_reported_immediately_and_until_fixed(cluster, fresh
     with sl.connect(cluster.address, security=cluster.security) as other:
         for _ in range(2):
             other.actor(fresh)
-    assert sum(fresh in message for message in caplog.messages) == 1
+    assert [fresh in record.getMessage() for record in caplog.records] == [True]
     with awaiting(cluster, "alert_resolved", sandbox=fresh, rule="unsaved_state") as resolved:
         till.opens().result()
         resolved()
