@@ -32,6 +32,7 @@ SHARING = {
     "test_durable_dict.py",
     "test_hostile.py",
     "test_inspection.py",
+    "test_interrupted_calls.py",
     "test_large_messages.py",
     "test_libraries_in_actors.py",
     "test_manager_contract.py",

@@ -112,22 +112,24 @@ class _RequestIds:
     def __init__(self) -> None:
         self._caller = ""
         self._numbers = itertools.count()
-        self._unfinished: OrderedDict[int, None] = OrderedDict()
+        #: The numbers of unfinished calls, by future.
+        self._unfinished: OrderedDict[object, int] = OrderedDict()
         self._lock = threading.Lock()
 
     def take(self, future: ActorFuture[Any]) -> tuple[str, int]:
         """Return the id of a new call, and the lowest number of a call that has not finished."""
+        # The callback comes first, so that an interrupt cannot leave a number unfinished forever.
+        future.add_done_callback(self._finish)
         with self._lock:
             self._caller = self._caller or uuid.uuid4().hex
             number = next(self._numbers)
-            self._unfinished[number] = None
-            lowest = next(iter(self._unfinished))
-        future.add_done_callback(partial(self._finish, number))
+            self._unfinished[future] = number
+            lowest = next(iter(self._unfinished.values()))
         return f"{self._caller}.{number}", lowest
 
-    def _finish(self, number: int, _: object) -> None:
+    def _finish(self, future: object) -> None:
         with self._lock:
-            del self._unfinished[number]
+            self._unfinished.pop(future, None)
 
 
 class _UnlessHidden:
@@ -309,15 +311,15 @@ class Actor:
         """Send a request once the Dask `futures` in it are done, preserving this proxy's call order."""
         calls = future._route  # noqa: SLF001 - its own future
         id = None
-        if self._described.durable:
-            id, acknowledged = self._request_ids.take(future)
-            future._request_id = id  # noqa: SLF001
-            if type(request) is Invoke:
-                request = Invoke(request.method, request.arguments, request.ticket, acknowledged)
-        calls.in_flight[future] = self
-        if type(calls) is FromSandbox:
-            calls.process.kernel.gateway.open_calls.add(future, self._sandbox, request, calls.process)
         try:
+            if self._described.durable:
+                id, acknowledged = self._request_ids.take(future)
+                future._request_id = id  # noqa: SLF001
+                if type(request) is Invoke:
+                    request = Invoke(request.method, request.arguments, request.ticket, acknowledged)
+            calls.in_flight[future] = self
+            if type(calls) is FromSandbox:
+                calls.process.kernel.gateway.open_calls.add(future, self._sandbox, request, calls.process)
             if futures or self._held.unsent:
                 prepare = partial(_without_futures, request, futures, calls)
                 waiting = calls.deferring(self._sandbox) if type(calls) is FromSandbox else nullcontext()

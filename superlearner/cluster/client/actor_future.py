@@ -12,7 +12,7 @@ import math
 import sys
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Generator
-from concurrent.futures import CancelledError, Future, InvalidStateError
+from concurrent.futures import CancelledError, InvalidStateError
 from functools import partial
 from operator import methodcaller
 from typing import Any, NoReturn, Protocol, TypeVar
@@ -20,6 +20,7 @@ from typing import Any, NoReturn, Protocol, TypeVar
 from superlearner._util.cpython_compat.event_loops import running_loop
 from superlearner._util.cpython_compat.stdlib import lock_of, replace_result, replace_waiting, result_of
 from superlearner._util.durations import Duration, in_seconds
+from superlearner._util.interruptible_futures import InterruptibleFuture, wait_for_result
 from superlearner._util.running_cell import in_running_cell
 from superlearner._util.wakeups import Wakeup, call_on
 from superlearner.cluster.client.cancelled_calls import Withdrawn, stop_sending
@@ -102,7 +103,7 @@ async def blocking_calls(calls: ActorCalls, sandbox: str, seconds: float) -> str
     return ""
 
 
-class ActorFuture(Future[T]):
+class ActorFuture(InterruptibleFuture[T]):
     """The future of one method call: a `concurrent.futures.Future` that can also be awaited.
 
     It works with `concurrent.futures.wait` and `concurrent.futures.as_completed`; Dask's functions do not wait for it.
@@ -225,7 +226,7 @@ class ActorFuture(Future[T]):
                 if not self._simulated:
                     # The question is cancelled when the call ends or the connection closes.
                     with contextlib.suppress(CancelledError):
-                        asking.result()
+                        wait_for_result(asking)
                 elif self._loop.wait_until is not None:  # type: ignore[attr-defined]
                     self._loop.wait_until(math.inf, asking.done)  # type: ignore[attr-defined]
         return self.cancelled()
@@ -243,7 +244,7 @@ class ActorFuture(Future[T]):
             return ""
         seconds = min(max(_MIN_EXPLAINING, _EXPLAINING_SHARE * timeout), _MAX_EXPLAINING)
         asking = self._proxy._why_waiting(seconds)  # noqa: SLF001
-        return str(asyncio.run_coroutine_threadsafe(asking, self._loop).result())
+        return str(wait_for_result(asyncio.run_coroutine_threadsafe(asking, self._loop)))
 
     async def _wait(self) -> T:
         # Cancelling the task that awaits it does not cancel the call.

@@ -7,6 +7,7 @@ from collections import deque
 from collections.abc import Coroutine
 from typing import Any
 
+from superlearner._util.wakeups import call_on
 from superlearner.cluster.client.actor_future import ActorFuture
 from superlearner.cluster.client.call_reports import SentMessage
 from superlearner.cluster.client.transport import ClusterTransport
@@ -34,10 +35,15 @@ class CallPipeline:
 
     def submit(self, future: ActorFuture[object], verb: str, sandbox: str, body: Payload) -> None:
         """Send a ``call``, or a ``once`` call, which has a request id; its outcome completes `future`."""
-        self._queue.append(self._call_type(self._transport, future, verb, sandbox, body))
-        if not self._scheduled:
-            self._scheduled = True
-            self._loop.call_soon_threadsafe(self._send_queued)
+        try:
+            self._queue.append(self._call_type(self._transport, future, verb, sandbox, body))
+            if not self._scheduled:
+                self._scheduled = True
+                self._loop.call_soon_threadsafe(self._send_queued)
+        except KeyboardInterrupt:
+            # The flag may be set although the loop was not woken, and then no later call would wake it.
+            call_on(self._loop, self._send_queued)
+            raise
 
     def _send_queued(self) -> None:
         self._scheduled = False

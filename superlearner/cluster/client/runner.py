@@ -6,9 +6,10 @@ import asyncio
 import os
 import threading
 from collections.abc import Coroutine
-from concurrent.futures import CancelledError, wait
+from concurrent.futures import CancelledError
 from typing import Any, TypeVar, cast
 
+from superlearner._util.interruptible_futures import wait_for_result, wait_until_done
 from superlearner.cluster.client.observer import current_observer
 from superlearner.errors import ClusterClosed, SuperlearnerError
 from superlearner.otp.lowlevel import class_copies
@@ -81,10 +82,9 @@ class Runner:
         try:
             if (observer := current_observer.get()) is not None:
                 observer.waiting()
-                # `wait` alone would miss a future that was cancelled.
-                while not future.done() and not wait([future], _OBSERVE_INTERVAL).done:
+                while not wait_until_done(future, _OBSERVE_INTERVAL):
                     observer.waiting()
-            return future.result()
+            return wait_for_result(future)
         except SuperlearnerError as error:
             # The message is complete; frames of this client's own code would only hide it.
             raise error.with_traceback(None)  # noqa: B904 - keeps any existing cause
@@ -119,7 +119,7 @@ class Runner:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
 
-        asyncio.run_coroutine_threadsafe(cancel_all(), loop).result()
+        wait_for_result(asyncio.run_coroutine_threadsafe(cancel_all(), loop))
         loop.call_soon_threadsafe(loop.stop)
         if threading.current_thread() is not self._thread:
             self._thread.join()

@@ -10,11 +10,12 @@ import logging
 import math
 import threading
 import time
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine
 from concurrent.futures import CancelledError, Future
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from typing import Any
 
+from superlearner._util.interruptible_futures import wait_for_result, wait_until_done
 from superlearner.errors import NoProcess, NotInProcess
 from superlearner.otp._runtime.blocking import Blocking, Interrupted, find_blocking, interrupt
 
@@ -114,20 +115,20 @@ class LoopThread:
 
     # -- Work from other threads --------------------------------------------------------------------
 
-    @contextmanager
-    def _loop_for(self, what: str) -> Iterator[asyncio.AbstractEventLoop]:
+    def _loop_for(self, what: str) -> asyncio.AbstractEventLoop:
+        """Return the open loop. Callers take the lock themselves: an interrupted context manager could keep it."""
         if threading.current_thread() is self._thread:
             raise NotInProcess(
                 f"rt.{what}() inside a process would deadlock: use the functions of superlearner.otp."
             )
-        with self._lock:
-            if not self._open or self._loop is None:
-                raise NoProcess("root")
-            yield self._loop
+        if not self._open or self._loop is None:
+            raise NoProcess("root")
+        return self._loop
 
     def submit(self, work: Callable[[], Coroutine[Any, Any, Any]], what: str) -> Future[Any]:
         """Run a coroutine on the event loop; raise `NoProcess` if the loop has stopped."""
-        with self._loop_for(what) as loop:
+        with self._lock:
+            loop = self._loop_for(what)
             answer = asyncio.run_coroutine_threadsafe(self._run_work(work), loop)
             self._answers.add(answer)
         return answer
@@ -145,23 +146,20 @@ class LoopThread:
     def call(self, work: Callable[[], Any], what: str) -> Future[Any]:
         """Call a plain function on the event loop, without a task."""
         answer: Future[Any] = Future()
-        with self._loop_for(what) as loop:
-            loop.call_soon_threadsafe(_run_callback, answer, work)
+        with self._lock:
+            self._loop_for(what).call_soon_threadsafe(_run_callback, answer, work)
             self._answers.add(answer)
         return answer
 
     def result(self, answer: Future[Any], limit: float | None = None) -> Any:
         """Wait for a result; raise `LoopBlocked` if the event loop has not started the work within `limit` seconds."""
         try:
-            return answer.result(limit)
-        except TimeoutError:
-            if answer.done():  # the work itself raised TimeoutError
-                return answer.result()
-            answer.cancel()
+            if wait_until_done(answer, limit) or not answer.cancel():
+                return wait_for_result(answer)
             now = time.monotonic()
             asked = now - (limit or 0.0)
             self._look(asked if self._last_work < asked else now)
-            raise LoopBlocked from None
+            raise LoopBlocked
         except CancelledError:  # the event loop stopped first
             raise NoProcess("root") from None
         except KeyboardInterrupt:
