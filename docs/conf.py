@@ -29,8 +29,10 @@ toc_object_entries_show_parents = "hide"
 autodoc_member_order = "bysource"
 autodoc_default_options = {
     "members": True,
-    # Include what a class inherits from our own base classes, but not from these.
-    "inherited-members": "object, BaseException, BaseModel, tuple, dict, str, int, float, Future, AnyWidget",
+    # Include what a class inherits, except from these.
+    "inherited-members": (
+        "object, BaseException, BaseModel, tuple, dict, str, int, float, Future, InterruptibleFuture, AnyWidget"
+    ),
 }
 napoleon_google_docstring = False
 napoleon_use_ivar = True

@@ -1,8 +1,9 @@
 """Waits for a `concurrent.futures.Future` in a way that survives a keyboard interrupt.
 
 A future takes its lock through `threading.Condition`, which is written in Python, so an interrupt can arrive between
-any two of its steps. Just after the lock is acquired, that leaves it held, and the event loop that completes the future
-blocks forever. Just after it is released for a wait, it is released again, and a RuntimeError hides the interrupt.
+any two of its steps. An interrupt just after the lock is acquired leaves it held, and the event loop that completes the
+future blocks forever. One just after ``wait`` releases the lock makes the ``with`` block release it a second time, and
+the resulting RuntimeError hides the interrupt.
 """
 
 from __future__ import annotations
@@ -20,7 +21,10 @@ Method = TypeVar("Method", bound=Callable[..., Any])
 
 
 def _interruptible(method: Method) -> Method:
-    """Wrap a method of `Future` other than ``result``, whose RuntimeError could be that of the work."""
+    """Make a method of `Future` free the lock after an interrupt, and raise that interrupt.
+
+    The caller must not hold the lock. This does not suit ``result``, whose RuntimeError could come from the work.
+    """
 
     @wraps(method)
     def wrapper(future: Future[Any], /, *args: Any, **kwargs: Any) -> Any:
@@ -42,7 +46,7 @@ _exception = _interruptible(Future.exception)
 
 
 class InterruptibleFuture(Future[T]):
-    """A base class for futures that users poll and wait for. A subclass builds ``result`` on ``exception``."""
+    """A base class for futures that users poll and wait for. A subclass must build ``result`` on ``exception``."""
 
     add_done_callback = _interruptible(Future.add_done_callback)
     cancelled = _interruptible(Future.cancelled)

@@ -20,7 +20,7 @@ from typing import Any
 #: The functions of `signal` try to convert each handler to an enum, which takes twenty times as long as these.
 get_signal_handler = _signal.getsignal
 set_signal_handler = _signal.signal
-#: Returns the reentrant lock of a `concurrent.futures.Future`.
+#: Returns the reentrant lock of a `concurrent.futures.Future`. Unlike its condition, it is acquired in a single step.
 lock_of = attrgetter("_condition._lock")
 #: Returns the result of a future, also of asyncio's, without waiting or raising; None if it has none.
 result_of = attrgetter("_result")

@@ -116,7 +116,7 @@ class LoopThread:
     # -- Work from other threads --------------------------------------------------------------------
 
     def _loop_for(self, what: str) -> asyncio.AbstractEventLoop:
-        """Return the open loop. Callers take the lock themselves: an interrupted context manager could keep it."""
+        """Return the open loop. The caller holds `_lock`, which an interrupted ``@contextmanager`` could leave held."""
         if threading.current_thread() is self._thread:
             raise NotInProcess(
                 f"rt.{what}() inside a process would deadlock: use the functions of superlearner.otp."

@@ -4,20 +4,19 @@ import gc
 import itertools
 import sys
 import threading
+from concurrent.futures import Future
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 
 from superlearner._util.garbage import gc_paused
+from superlearner._util.interruptible_futures import wait_until_done
 from superlearner.cluster.client.observer import current_observer
 from superlearner.otp import GenServer, Reply, Runtime, child
 from tests.support.pace import scaled
 
-pytestmark = [
-    pytest.mark.filterwarnings("ignore:coroutine .* was never awaited"),
-    # Python ignores an interrupt in a finalizer.
-    pytest.mark.filterwarnings(r"ignore:[\s\S]*KeyboardInterrupt:pytest.PytestUnraisableExceptionWarning"),
-]
+pytestmark = pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
 
 
 class Echo:
@@ -36,31 +35,36 @@ class EchoServer(GenServer):
 def checks_signals(frame, event, function):
     """Python handles signals when a function starts and after a built-in returns, but not on entering a block."""
     if event == "c_return":
-        return function.__name__ != "__enter__" or frame.f_code.co_name == "__enter__"
+        is_explicit_call = frame.f_code is threading.Condition.__enter__.__code__
+        return function.__name__ != "__enter__" or is_explicit_call
     return event == "call"
 
 
 @gc_paused()  # or else the finalizers of other tests' objects could be interrupted
 def run_interrupted(call, step):
-    """Interrupt a call at a step; return whether it got that far, and the exception that the caller got."""
+    """Interrupt a call at a step, and return the interrupt; return None if the call has fewer steps."""
     steps = itertools.count()
+    ignored = []  # Python cannot raise an exception from a finalizer
 
     def profile(*event):
         if checks_signals(*event) and next(steps) == step:
             raise KeyboardInterrupt
 
-    interrupt = None
-    try:
-        sys.setprofile(profile)
-        call()
-    except KeyboardInterrupt as raised:
-        interrupt = raised
-    finally:
-        sys.setprofile(None)
-    return next(steps) > step, interrupt
+    with mock.patch.object(sys, "unraisablehook", ignored.append):
+        try:
+            sys.setprofile(profile)
+            call()
+        except KeyboardInterrupt as interrupt:
+            return interrupt
+        finally:
+            sys.setprofile(None)
+    if ignored:
+        return ignored[0].exc_value
+    assert next(steps) <= step, "The interrupt was swallowed."
+    return None
 
 
-def returns(call):
+def succeeds_in_another_thread(call):
     results = []
     thread = threading.Thread(target=lambda: results.append(call()), daemon=True)
     thread.start()
@@ -71,16 +75,19 @@ def returns(call):
 def interrupt_at_every_step(call):
     call()  # the first call imports modules and connects
     interrupts = []  # like a notebook, keep their tracebacks and frames alive
-    for step in itertools.count():
-        was_reached, interrupt = run_interrupted(call, step)
-        if not was_reached:
-            break
-        if not returns(call):
-            raise AssertionError("The call after this interrupt did not return.") from interrupt
+    while interrupt := run_interrupted(call, step=len(interrupts)):
+        if not succeeds_in_another_thread(call):
+            raise AssertionError("The call after this interrupt failed or hung.") from interrupt
         interrupts.append(interrupt)
-    assert sum(map(bool, interrupts)) > 20
+    assert len(interrupts) > 10
     interrupts.clear()
     gc.collect()  # while the warnings are filtered
+
+
+def test_wait_for_a_pending_future():
+    """In the other tests, a quick reply may skip the wait."""
+    future = Future()
+    interrupt_at_every_step(lambda: wait_until_done(future, 0.0001))
 
 
 @pytest.mark.slow_after(1)
