@@ -8,6 +8,7 @@ the resulting RuntimeError hides the interrupt.
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable
 from concurrent.futures import CancelledError, Future
 from contextlib import suppress
@@ -18,6 +19,15 @@ from superlearner._util.cpython_compat.stdlib import lock_of, result_of
 
 T = TypeVar("T")
 Method = TypeVar("Method", bound=Callable[..., Any])
+
+
+def release_if_held(lock: threading.RLock) -> None:
+    """Release a lock that an interrupt may have left held.
+
+    Even a plain ``with lock:`` needs this, since Python 3.14 can be interrupted just before it enters the block.
+    """
+    with suppress(RuntimeError):  # this thread does not hold it
+        lock.release()
 
 
 def _interruptible(method: Method) -> Method:
@@ -31,8 +41,7 @@ def _interruptible(method: Method) -> Method:
         try:
             return method(future, *args, **kwargs)
         except KeyboardInterrupt:
-            with suppress(RuntimeError):  # this thread does not hold it
-                lock_of(future).release()
+            release_if_held(lock_of(future))
             raise
         except RuntimeError as error:
             if isinstance(error.__context__, KeyboardInterrupt):

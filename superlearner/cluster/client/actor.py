@@ -24,6 +24,7 @@ from weakref import WeakKeyDictionary
 
 from superlearner._util.completion import is_called_by_completer
 from superlearner._util.cpython_compat.event_loops import running_loop
+from superlearner._util.interruptible_futures import release_if_held
 from superlearner.cluster.client.actor_future import ActorCalls, ActorFuture, blocking_calls
 from superlearner.cluster.client.dask_arguments import (
     HeldCalls,
@@ -114,17 +115,21 @@ class _RequestIds:
         self._numbers = itertools.count()
         #: The numbers of unfinished calls, by future.
         self._unfinished: OrderedDict[object, int] = OrderedDict()
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
 
     def take(self, future: ActorFuture[Any]) -> tuple[str, int]:
         """Return the id of a new call, and the lowest number of a call that has not finished."""
         # The callback comes first, so that an interrupt cannot leave a number unfinished forever.
         future.add_done_callback(self._finish)
-        with self._lock:
-            self._caller = self._caller or uuid.uuid4().hex
-            number = next(self._numbers)
-            self._unfinished[future] = number
-            lowest = next(iter(self._unfinished.values()))
+        try:
+            with self._lock:
+                self._caller = self._caller or uuid.uuid4().hex
+                number = next(self._numbers)
+                self._unfinished[future] = number
+                lowest = next(iter(self._unfinished.values()))
+        except KeyboardInterrupt:
+            release_if_held(self._lock)
+            raise
         return f"{self._caller}.{number}", lowest
 
     def _finish(self, future: object) -> None:

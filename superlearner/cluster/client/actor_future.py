@@ -20,7 +20,7 @@ from typing import Any, NoReturn, Protocol, TypeVar
 from superlearner._util.cpython_compat.event_loops import running_loop
 from superlearner._util.cpython_compat.stdlib import lock_of, replace_result, replace_waiting, result_of
 from superlearner._util.durations import Duration, in_seconds
-from superlearner._util.interruptible_futures import InterruptibleFuture, wait_for_result
+from superlearner._util.interruptible_futures import InterruptibleFuture, release_if_held, wait_for_result
 from superlearner._util.running_cell import in_running_cell
 from superlearner._util.wakeups import Wakeup, call_on
 from superlearner.cluster.client.cancelled_calls import Withdrawn, stop_sending
@@ -176,14 +176,18 @@ class ActorFuture(InterruptibleFuture[T]):
                 raise error
             finally:
                 del error, self  # a cycle through the traceback would keep an unnamed actor alive
-        with lock_of(self):
-            if self._pickled is not None:
-                result, conflicts = payload.loads_comparing(self._pickled, "the result", self._caller)
-                replace_result(self, result)
-                self._pickled = None
-                if conflicts:
-                    warn_once(self._proxy._sandbox, conflicts)  # noqa: SLF001
-            return result_of(self)
+        try:
+            with lock_of(self):
+                if self._pickled is not None:
+                    result, conflicts = payload.loads_comparing(self._pickled, "the result", self._caller)
+                    replace_result(self, result)
+                    self._pickled = None
+                    if conflicts:
+                        warn_once(self._proxy._sandbox, conflicts)  # noqa: SLF001
+                return result_of(self)
+        except KeyboardInterrupt:
+            release_if_held(lock_of(self))
+            raise
 
     def exception(self, timeout: Duration | None = None) -> BaseException | None:
         """Wait for the method as `result` does, and return its exception, or None."""

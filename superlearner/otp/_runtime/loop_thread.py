@@ -15,7 +15,7 @@ from concurrent.futures import CancelledError, Future
 from contextlib import suppress
 from typing import Any
 
-from superlearner._util.interruptible_futures import wait_for_result, wait_until_done
+from superlearner._util.interruptible_futures import release_if_held, wait_for_result, wait_until_done
 from superlearner.errors import NoProcess, NotInProcess
 from superlearner.otp._runtime.blocking import Blocking, Interrupted, find_blocking, interrupt
 
@@ -53,7 +53,7 @@ class LoopThread:
         self.over = threading.Event()
         self._abandoned = False
         #: Guards `_open`: no work may be submitted to a closing event loop.
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
         self._open = True
         self._loop: asyncio.AbstractEventLoop | None = None
         #: Work submitted by other threads: its tasks, and the futures of its results.
@@ -115,23 +115,26 @@ class LoopThread:
 
     # -- Work from other threads --------------------------------------------------------------------
 
-    def _loop_for(self, what: str) -> asyncio.AbstractEventLoop:
-        """Return the open loop. The caller holds `_lock`, which an interrupted ``@contextmanager`` could leave held."""
+    def _schedule(self, start: Callable[[asyncio.AbstractEventLoop], Future[Any]], what: str) -> Future[Any]:
+        """Call `start` while the event loop cannot close, and track the future that it returns."""
         if threading.current_thread() is self._thread:
             raise NotInProcess(
                 f"rt.{what}() inside a process would deadlock: use the functions of superlearner.otp."
             )
-        if not self._open or self._loop is None:
-            raise NoProcess("root")
-        return self._loop
+        try:
+            with self._lock:
+                if not self._open or self._loop is None:
+                    raise NoProcess("root")
+                answer = start(self._loop)
+                self._answers.add(answer)
+        except KeyboardInterrupt:
+            release_if_held(self._lock)
+            raise
+        return answer
 
     def submit(self, work: Callable[[], Coroutine[Any, Any, Any]], what: str) -> Future[Any]:
         """Run a coroutine on the event loop; raise `NoProcess` if the loop has stopped."""
-        with self._lock:
-            loop = self._loop_for(what)
-            answer = asyncio.run_coroutine_threadsafe(self._run_work(work), loop)
-            self._answers.add(answer)
-        return answer
+        return self._schedule(lambda loop: asyncio.run_coroutine_threadsafe(self._run_work(work), loop), what)
 
     async def _run_work(self, work: Callable[[], Coroutine[Any, Any, Any]]) -> Any:
         task = asyncio.current_task()
@@ -145,11 +148,13 @@ class LoopThread:
 
     def call(self, work: Callable[[], Any], what: str) -> Future[Any]:
         """Call a plain function on the event loop, without a task."""
-        answer: Future[Any] = Future()
-        with self._lock:
-            self._loop_for(what).call_soon_threadsafe(_run_callback, answer, work)
-            self._answers.add(answer)
-        return answer
+
+        def start(loop: asyncio.AbstractEventLoop) -> Future[Any]:
+            answer: Future[Any] = Future()
+            loop.call_soon_threadsafe(_run_callback, answer, work)
+            return answer
+
+        return self._schedule(start, what)
 
     def result(self, answer: Future[Any], limit: float | None = None) -> Any:
         """Wait for a result; raise `LoopBlocked` if the event loop has not started the work within `limit` seconds."""

@@ -32,22 +32,15 @@ class EchoServer(GenServer):
         return Reply(request, state)
 
 
-def checks_signals(frame, event, function):
-    """Python handles signals when a function starts and after a built-in returns, but not on entering a block."""
-    if event == "c_return":
-        is_explicit_call = frame.f_code is threading.Condition.__enter__.__code__
-        return function.__name__ != "__enter__" or is_explicit_call
-    return event == "call"
-
-
 @gc_paused()  # or else the finalizers of other tests' objects could be interrupted
 def run_interrupted(call, step):
     """Interrupt a call at a step, and return the interrupt; return None if the call has fewer steps."""
     steps = itertools.count()
     ignored = []  # Python cannot raise an exception from a finalizer
 
-    def profile(*event):
-        if checks_signals(*event) and next(steps) == step:
+    def profile(frame, event, argument):
+        # Python handles signals when a function starts, and after a built-in returns.
+        if event in {"call", "c_return"} and next(steps) == step:
             raise KeyboardInterrupt
 
     with mock.patch.object(sys, "unraisablehook", ignored.append):
