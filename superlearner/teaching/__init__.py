@@ -38,6 +38,7 @@ from superlearner.teaching.questions import NoQuestion, Questions, lesson
 
 if TYPE_CHECKING:
     from superlearner.teaching.protocols.finale import Finale
+    from superlearner.teaching.protocols.goals import Goal
     from superlearner.teaching.protocols.runner import DirectedRun, Suite, broke, exercise
 
 alias_loaded(__name__)  # `lesson` and `exercise` are functions, and were also modules
@@ -53,6 +54,7 @@ __all__ = [
     "Explore",
     "Figure",
     "Finale",
+    "Goal",
     "InvalidLesson",
     "Lesson",
     "LessonNotFound",
@@ -83,6 +85,7 @@ __all__ = [
 _LAZY = {
     "DirectedRun": "runner",
     "Finale": "finale",
+    "Goal": "goals",
     "Suite": "runner",
     "broke": "runner",
     "exercise": "runner",

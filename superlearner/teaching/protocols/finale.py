@@ -12,6 +12,7 @@ from superlearner._util.durations import Seconds, convert_fields
 from superlearner._util.immutable import immutable
 from superlearner.errors import CallTimeout
 from superlearner.teaching.definition.check import Exercise, Verdict
+from superlearner.teaching.protocols.goals import Goal, as_goals
 from superlearner.teaching.protocols.live_run import LiveRun, Plan
 from superlearner.teaching.protocols.live_verdict import judge
 from superlearner.teaching.ui.feedback import Shown, show, show_verdict
@@ -48,10 +49,13 @@ class Finale:
     buttons: Mapping[str, tuple[str, Callable[[Deployment, int], Any]]] | None = None
     #: Replaces `network` when the learner drives, for example with timeouts that a person can beat.
     by_hand: Callable[[Any], Network] | None = None
+    #: The things to try, which the panel offers one at a time.
+    goals: Sequence[Goal] = ()
 
     def __post_init__(self) -> None:
         convert_fields(self, "seconds")
         as_properties("always", self.always or ())
+        as_goals(self.goals)
 
     def play(self, exercise: Exercise, network: Network, live: Deployment, cluster: Any) -> Shown:
         """Run the workload and the faults on a deployment, show their replay, and return the verdict."""

@@ -12,6 +12,9 @@ import ipywidgets
 from IPython.display import display
 
 from superlearner.teaching.definition.check import Verdict
+from superlearner.teaching.protocols.goal_bar import GoalBar
+from superlearner.teaching.protocols.goal_text import all_goals
+from superlearner.teaching.protocols.goals import GoalList
 from superlearner.teaching.protocols.hand_run import HandRun
 from superlearner.teaching.protocols.live_run import FAULTS, LiveRun
 from superlearner.teaching.ui.feedback import Shown, folded_html
@@ -46,6 +49,10 @@ class Subject(Protocol):
     @property
     def cluster(self) -> Any:
         """Where it runs."""
+
+    @property
+    def goals(self) -> GoalList:
+        """The things to try."""
 
     def offer(self) -> str:
         """Say what *Start* runs."""
@@ -89,8 +96,17 @@ class LivePanel(Panel):
         self._scene = ipywidgets.Box([self._members, self._picture]).add_class("sl-scene")
         self.chart = Chart(height=135)
         self._debugger = ipywidgets.VBox()
+        self._goal = GoalBar(subject.goals)
         controls = row(self._main, self._steps, self._sending, self._status)
-        rows = [controls, self._requests, self._verdict, self._scene, self.chart, self._debugger]
+        rows = [
+            self._goal.widget,
+            controls,
+            self._requests,
+            self._verdict,
+            self._scene,
+            self.chart,
+            self._debugger,
+        ]
         super().__init__(f"Break it yourself, on the {origin(subject.cluster.real)} cluster", rows)
         self.widget.add_class("sl-live")
         _set_visible(self.widget.children[0], False)  # the status has the title, which saves a line
@@ -201,6 +217,7 @@ class LivePanel(Panel):
     def _draw_parts(self, *, is_live: bool) -> None:
         run = self._run
         is_driven = is_live and run is not None and self._hand is not None
+        self._goal.draw(run if is_driven else None, visible=not is_live or self._hand is not None)
         _set_visible(self._main, not is_live or self._hand is not None)
         _set_visible(self._steps, not is_live and run is not None)
         _set_visible(self._sending, is_driven and bool(run and run.senders))
@@ -273,8 +290,10 @@ class LivePanel(Panel):
 
     def _bundle(self) -> dict[str, Any]:
         widget = {} if self.closed else exportable(self.widget._repr_mimebundle_())
-        saved = {"text/html": self._film.html()} if self._film else {}
-        return widget | {"text/plain": self.text()} | saved
+        goals = all_goals(self._subject.goals.goals)
+        html = (self._film.html() if self._film else "") + goals.html
+        saved = {"text/html": html} if html else {}
+        return widget | {"text/plain": f"{self.text()}\n{goals.text}".rstrip()} | saved
 
     def _stop(self) -> None:
         if (hand := self._hand) is not None:

@@ -45,6 +45,8 @@ class Plan:
     #: Whose code it is, such as ``Your Raft``.
     subject: str
     finale: Finale | None = None
+    #: How a goal has changed the network, in words; empty if none has.
+    variant: str = ""
 
 
 class LiveRun:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import secrets
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from functools import cache
+from functools import cache, cached_property
 from typing import TYPE_CHECKING, Any
 
 from superlearner.errors import Unsupported
@@ -18,6 +18,8 @@ from superlearner.teaching.housekeeping.forgotten_faults import forgotten_faults
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.teaching.protocols.filming import Camera
 from superlearner.teaching.protocols.finale import TITLE, Finale, play_script
+from superlearner.teaching.protocols.goal_text import all_goals
+from superlearner.teaching.protocols.goals import Goal, GoalList, as_goals
 from superlearner.teaching.protocols.live_run import LiveRun, Plan
 from superlearner.teaching.protocols.live_verdict import not_started
 from superlearner.teaching.questions import exercises, results, unfinished
@@ -45,6 +47,8 @@ class LessonProtocol:
     exercise: Exercise = _NO_EXERCISE
     given: Any = None
     network: Network | None = None
+    #: Replaces the goals of the exercise's finale.
+    own_goals: Sequence[Goal] | None = None
 
     @property
     def about(self) -> str:
@@ -55,6 +59,13 @@ class LessonProtocol:
     def cluster(self) -> Any:
         """Where a run by hand takes place."""
         return _paced_cluster() if sys.platform == "emscripten" else self.context.connect()
+
+    @cached_property
+    def goals(self) -> GoalList:
+        """The things to try, and which of them were reached."""
+        if self.own_goals is not None:
+            return GoalList(self.own_goals)
+        return GoalList(self.exercise.finale.goals if self.exercise.finale else ())
 
     def offer(self) -> str:
         """Say what *Start* runs."""
@@ -86,7 +97,9 @@ class LessonProtocol:
                 f"End the cluster's faults with cluster.chaos.heal() first: {'; '.join(faults)}"
             )
         restore_nodes(self.cluster)
-        return self.launch(self.plan())
+        run = self.launch(self.goals.adapt(self.plan()))
+        run.on_loop(lambda: run.live.spawn(self.goals.watch(run)))
+        return run
 
     def launch(self, plan: Plan) -> LiveRun:
         """Start a run, in sandboxes with new ids: the cluster may be about to collect those of a dead kernel."""
@@ -96,6 +109,8 @@ class LessonProtocol:
     def conclude(self, run: LiveRun | None, verdict: Verdict, title: str) -> Shown:
         """Keep a run for `Questions.replay`, and render its verdict. Progress is not affected."""
         if run is not None:
+            if run.plan.variant:
+                title = f"{title}, with other code ({run.plan.variant})"
             run.film.result = (
                 f"[{verdict.label or verdict.outcome}] {verdict.message}\n{verdict.line}".strip()
             )
@@ -160,15 +175,18 @@ def _play(subject: LessonProtocol, script: Finale, plan: Plan) -> Shown:
             show(Shown(run.film.text(), run.film.html()))
 
 
-def deploy(context: LessonContext, network: Network, create: Callable[..., Any]) -> WatchedDeployment:
+def deploy(
+    context: LessonContext, network: Network, create: Callable[..., Any], goals: Any = None
+) -> WatchedDeployment:
     """See `Questions.deploy`."""
+    own_goals = None if goals is None else as_goals(goals)
     stop_all(REPLACED)
     if network in context.networks:
         exercise, given = context.networks[network]
-        subject = LessonProtocol(context, exercise, given)
+        subject = LessonProtocol(context, exercise, given, own_goals=own_goals)
         whose = _whose(exercise, is_worked=exercises.is_borrowed(context, exercise, given))
     else:
-        subject = LessonProtocol(context, network=network)
+        subject = LessonProtocol(context, network=network, own_goals=own_goals)
         whose = _classes_of(network)
     cluster = context.connect()
     film = Film(network.classes, whose, real=cluster.real)
@@ -192,14 +210,19 @@ def deploy(context: LessonContext, network: Network, create: Callable[..., Any])
 
 
 def _show_panel(subject: LessonProtocol, film: Film | None = None) -> LivePanel | None:
-    """Display an idle panel; return None where nobody could use it."""
-    if kernel_shell() is None or is_batch_run():
+    """Display an idle panel. Where nobody could use it, display only its goals, and return None."""
+    if kernel_shell() is None:
         return None
-    try:
-        from superlearner.teaching.protocols.live_panel import LivePanel
-    except ImportError:  # the widgets are optional
-        return None
-    return LivePanel(subject, film).show()
+    if not is_batch_run():
+        try:
+            from superlearner.teaching.protocols.live_panel import LivePanel
+        except ImportError:  # the widgets are optional
+            pass
+        else:
+            return LivePanel(subject, film).show()
+    if subject.goals.goals:
+        show(all_goals(subject.goals.goals))
+    return None
 
 
 @cache

@@ -20,6 +20,7 @@ from superlearner.testing.network.deployment.step_log import Position
 if TYPE_CHECKING:
     from superlearner._util.call_mode import Blocking
     from superlearner.cluster.client.manager import Manager
+    from superlearner.core.checking.protocol_trace import TracedMessage
     from superlearner.testing.network.simulation.spec import Network
 
 MemberFault = Literal["killed", "frozen", "cut off"]
@@ -111,6 +112,11 @@ class WatchedDeployment(Deployment):
         """Return a member's variables as text, as of the last step that it survived."""
         logged = (frame.variables.get(name) for frame, _, _ in reversed(self._members[name].log.frames))
         return next(filter(None, logged), {})
+
+    def delivered(self, since: float) -> list[TracedMessage]:
+        """Return the recorded messages that have reached members since a time, member by member."""
+        logs = (self._members[name].log for name in self._network.classes)
+        return [message for log in logs for frame, message, _ in log.frames if message and frame.at >= since]
 
     @property
     def crashes(self) -> dict[str, str]:

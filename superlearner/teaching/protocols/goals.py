@@ -1,0 +1,182 @@
+"""Things to try in the live panel, and a learner's way through them. It has no widgets."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any
+
+from superlearner._util.immutable import immutable
+from superlearner.errors import InvalidSpec
+from superlearner.otp.messages import one_line
+from superlearner.testing.network.deployment.reported_run import NotReported
+from superlearner.testing.network.simulation.spec import Network, as_properties
+
+if TYPE_CHECKING:
+    from superlearner.core.checking.protocol_trace import TracedMessage
+    from superlearner.teaching.protocols.live_run import LiveRun, Plan
+
+#: Seconds between two looks at a run.
+_INTERVAL = 0.2
+
+
+@immutable
+class Goal:
+    """Something for a learner to bring about in the live panel. It never affects a verdict or a mark.
+
+    Its texts may use ``**bold**``, ``*italics*`` and backticks.
+
+    Examples
+    --------
+    >>> goal = Goal(
+    ...     "Lose a replica",
+    ...     "**Kill** alpha. Do the others still answer?",
+    ...     "They do, because each has its own copy.",
+    ...     reached=lambda run: "killed" in run.faults["alpha"],
+    ... )
+    """
+
+    title: str
+    #: Which buttons to press, and what to look for.
+    task: str
+    #: What happens, and why. It opens when the goal is reached.
+    explanation: str
+    #: A condition on the run, or several that must come true in this order.
+    reached: Callable[[Any], object] | Sequence[Callable[[Any], object]]
+    #: Runs other code for this goal: words that say how it differs, and a function that changes the network.
+    variant: tuple[str, Callable[[Network], Network]] | None = None
+
+    def __post_init__(self) -> None:
+        if not as_properties("reached", self.reached):
+            raise InvalidSpec(f"The goal {self.title!r} needs at least one condition in reached=.")
+        match self.variant:
+            case None:
+                pass
+            case (str(), change) if callable(change):
+                pass
+            case _:
+                raise InvalidSpec(
+                    f"variant= of the goal {self.title!r} takes a description and a function of the network, as in "
+                    '("without its disk", forgetful).'
+                )
+
+
+def as_goals(given: Any) -> tuple[Goal, ...]:
+    """Return the value of a ``goals`` option."""
+    goals = tuple(given) if isinstance(given, Iterable) else (given,)
+    for one in goals:
+        if not isinstance(one, Goal):
+            raise InvalidSpec(f"goals= takes a list of Goal, not {one!r:.60}; nothing was run.")
+    return goals
+
+
+class _Observed:
+    """What a condition gets: the run of the panel's picture, and what has happened to it."""
+
+    def __init__(self, run: LiveRun, attempt: _Attempt) -> None:
+        self._live = run.live
+        self._reported = run.live.reported()
+        self._began = attempt.began
+        self.memo = attempt.memo
+        self.faults = {name: run.live.faults_of(name) for name in run.network.classes}
+        self.violation = run.camera.broken if isinstance(run.camera.broken, AssertionError) else None
+
+    @property
+    def delivered(self) -> list[TracedMessage]:
+        return self._live.delivered(self._began)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._reported, name)
+
+
+@dataclass
+class _Attempt:
+    """How far one run has come towards one goal."""
+
+    run: LiveRun
+    number: int
+    began: float
+    #: How many of the conditions have come true.
+    met: int = 0
+    memo: dict[Any, Any] = field(default_factory=dict)
+    #: What a condition has raised in the latest look.
+    problem: str = ""
+
+
+class GoalList:
+    """The goals of one panel, which outlast its runs. Only the current one is checked.
+
+    The cluster's event loop ticks them off, while any thread may read them and call `advance`.
+    """
+
+    def __init__(self, goals: Sequence[Goal]) -> None:
+        self.goals = as_goals(goals)
+        #: The index of the current goal, and the indexes of those that were reached.
+        self.number = 0
+        self.reached: frozenset[int] = frozenset()
+        self._attempt: _Attempt | None = None
+
+    @property
+    def current(self) -> Goal:
+        """The goal that the panel shows."""
+        return self.goals[self.number]
+
+    @property
+    def variant(self) -> tuple[str, Callable[[Network], Network]] | None:
+        """What the current goal changes in the network."""
+        return self.current.variant if self.goals else None
+
+    @property
+    def problem(self) -> str:
+        """Why the current goal cannot be checked; empty if it can."""
+        attempt = self._attempt
+        return attempt.problem if attempt is not None and attempt.number == self.number else ""
+
+    def advance(self) -> None:
+        """Go to the next goal, or from the last to the first."""
+        self.number = (self.number + 1) % len(self.goals)
+
+    def adapt(self, plan: Plan) -> Plan:
+        """Return what *Start* runs for the current goal."""
+        if (variant := self.variant) is None:
+            return plan
+        words, change = variant
+        return replace(plan, network=change(plan.network), subject=f"{plan.subject} ({words})", variant=words)
+
+    def fits(self, run: LiveRun) -> bool:
+        """Return whether a run has the code that the current goal is about."""
+        words, _ = self.variant or ("", None)
+        return run.plan.variant == words
+
+    async def watch(self, run: LiveRun) -> None:
+        """Tick goals off until this is cancelled."""
+        try:
+            while self.goals:
+                self._look(run)
+                await asyncio.sleep(_INTERVAL)
+        except asyncio.CancelledError:
+            self._look(run)  # a violation may have ended the run since the last look
+            raise
+
+    def _look(self, run: LiveRun) -> None:
+        number = self.number
+        attempt = self._attempt
+        if attempt is None or attempt.run is not run or attempt.number != number:
+            attempt = self._attempt = _Attempt(run, number, run.live.time)
+        if number in self.reached or not self.fits(run):
+            return
+
+        conditions = as_properties("reached", self.goals[number].reached)
+        observed = _Observed(run, attempt)
+        try:
+            while attempt.met < len(conditions) and conditions[attempt.met](observed):
+                attempt.met += 1
+        except NotReported:
+            return
+        except Exception as error:  # a condition may not expect the replies of code that has not passed
+            attempt.problem = one_line(error)
+            return
+        attempt.problem = ""
+        if attempt.met == len(conditions):
+            self.reached |= {number}
