@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 import sys
 
@@ -49,7 +50,7 @@ def test_the_saved_outputs_of_all_releases_display_in_one_notebook(tmp_path, mon
             area.locator(".jp-RenderedHTML, .jp-RenderedSVG").wait_for()
             if "data-sl-" in output.data.get("text/html", ""):
                 viewer = area.locator(".sl-replay")
-                viewer.locator(".position", has_text="Step").wait_for()
+                viewer.locator(".position", has_text=re.compile("Step|Replay")).wait_for()
                 viewer.press("Home")
                 first = viewer.locator(".position").inner_text()
                 viewer.get_by_role("button", name="Next").click()

@@ -15,6 +15,8 @@ from nbclient import NotebookClient
 
 CELLS = (
     """\
+from importlib.util import find_spec
+
 import superlearner as sl
 from superlearner import otp, testing, views
 
@@ -42,6 +44,14 @@ if hasattr(cluster, "record"):
     with cluster.record():
         cluster.create_sandbox("recorded", Hall).cast("Hall", "buy")
         cluster.chaos.kill_sandbox("recorded")""",
+    """\
+if find_spec("superlearner.views.protocol") and find_spec("superlearner.views.protocol.film"):
+    with q.deploy(testing.Network(Hall)) as live:
+        live.cast("alpha", "buy")
+        cluster.sleep(1)
+        live.kill("beta")
+        cluster.sleep(1)
+    display(live)""",
     "cluster.close()",
 )
 
