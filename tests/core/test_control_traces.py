@@ -17,7 +17,7 @@ from superlearner.errors import NoQuorum, StartFailed
 from tests.support.core import traces
 
 #: How many runs of each kind are played with the slow tests, and in the full run.
-SLOW, FULL = 200, 1_500
+SLOW, FULL = 100, 1_500
 
 
 def blocks():

@@ -123,7 +123,7 @@ def test_other_commands_run_unchanged(command: list[str], tmp_path: Path):
     assert start(tmp_path, command, f"{PRINT_ARGUMENTS}; touch jpserver-$$.json") == command[1:]
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.timeout(240)
 def test_kernels_do_not_multiply_the_memory_of_a_server_whose_host_appends_templates(tmp_path: Path):
     pytest.importorskip("notebook")  # it reads jupyter_notebook_config.py

@@ -59,8 +59,7 @@ def test_a_run_passes_only_with_a_recorded_pass_of_its_stage(project, stage, cod
     assert done.stdout.endswith(" s: javascript\n" if code else " s.\n")
 
 
-@pytest.mark.slow
-@pytest.mark.full_after(1)
+@pytest.mark.full
 @pytest.mark.skipif(not shutil.which("npm"), reason="needs npm")
 @pytest.mark.parametrize(
     ("module", "line", "report"),

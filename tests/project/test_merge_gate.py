@@ -39,7 +39,55 @@ MODULES = [
     "teaching/test_tables_of_marks.py",
     "teaching/test_what_decides_a_mark.py",
 ]
-#: So do these functions of modules on other subjects.
+#: Long variations in those modules may wait for a release. Each is listed under the test that covers its guarantee.
+VARIATIONS = {
+    "test_acknowledged_calls_survive_the_loss_of_all_disks": [
+        "test_the_examples_of_the_manual_find_the_counter_on_each_new_cluster",
+        "test_stored_checkpoints_are_listed_when_no_node_has_them",
+        "test_a_long_restore_reports_its_progress",
+    ],
+    "test_outage_gives_not_durable_and_hides_credentials": [
+        "test_long_outage_suspends_and_resumes_sandboxes",
+        "test_worker_started_during_an_outage_joins_afterwards",
+    ],
+    "test_probe_refuses_a_store_that_ignores_conditions": [
+        "test_the_preload_refuses_a_store_that_ignores_conditions"
+    ],
+    "test_a_scheduler_that_was_cut_off_is_waited_out_and_can_commit_nothing": [
+        "test_a_frozen_scheduler_that_wakes_up_commits_nothing"
+    ],
+    "test_large_acknowledged_state_survives_the_only_worker": [
+        "test_acknowledged_state_survives_without_state_directory",
+        "test_large_state_keeps_lease_and_survives_its_node",
+    ],
+    "test_durable_state_survives_scheduler_death": [
+        "test_backup_recipe",
+        "test_every_worker_proves_that_it_shares_the_directory",
+    ],
+    "test_stop_for_restart_saves_latest_state": ["test_stop_for_restart_waits_for_large_states"],
+    "test_busy_worker_restarts_lose_no_acknowledged_call": ["test_replies_survive_a_restart_of_all_workers"],
+    "test_start_and_an_alert_report_the_state_lost_in_a_power_cut": [
+        "test_a_power_cut_on_ext4",
+        "test_start_reports_what_it_really_restored",
+    ],
+    "test_stop_with_keep_counts_the_casts_that_it_drops": [
+        "test_a_retired_worker_counts_its_dropped_casts_exactly"
+    ],
+    "test_acknowledged_state_survives_node_loss": ["test_durable_actor_survives_workers_out_of_memory"],
+    "test_durable_actor_fails_until_reset_when_all_replicas_are_gone": [
+        "test_lost_state_and_its_reset_outlive_the_scheduler"
+    ],
+    "test_groups_survive_death_of_all_processes": ["test_groups_recover_with_scheduler"],
+    "test_killed_scheduler_restores_sandboxes_and_history": [
+        "test_the_pages_of_a_killed_scheduler_are_served_at_the_same_address"
+    ],
+    "test_states_survive_a_missing_module_and_an_upgraded_package": ["test_recipe_for_a_new_python"],
+    "test_histories_differ_only_with_an_error_or_a_warning": [
+        "test_the_setting_refuses_a_replaced_member_but_not_a_known_one"
+    ],
+    "test_a_killed_check_is_retried_and_noted_if_it_never_finishes": ["test_a_real_timeout_is_retried_alone"],
+}
+#: These functions of modules on other subjects need a case, too.
 FUNCTIONS = {
     "cluster/actors/test_actor_lifetime.py": [
         "test_after_a_crash_the_parent_holds_the_children_of_its_checkpoint",
@@ -71,8 +119,6 @@ FUNCTIONS = {
     "teaching/test_returning_learners.py": [
         "test_progress_is_merged_as_python_merges_it",
         "test_a_second_tab_is_warned_and_a_download_has_the_unsaved_edits_of_both",
-        "test_a_slow_save_is_not_taken_for_a_conflict",
-        "test_a_full_storage_is_explained_and_saving_resumes",
     ],
     "teaching/test_work_on_a_server.py": ["test_work_from_binder_is_restored_on_a_laptop"],
     "teaching/test_submissions.py": [
@@ -102,7 +148,9 @@ def test_each_test_of_data_or_marks_has_a_case_before_a_merge():
         paths = list(TESTS.glob(pattern))
         assert paths, f"{pattern} has moved"
         required |= {path: functions_in(path) for path in paths}
-    assert not left_out(required, "-m", "not full and not network")
+    assert VARIATIONS.keys() <= {name for names in required.values() for name in names}
+    deferred = {name for _, name in left_out(required, "-m", "not full and not network")}
+    assert deferred == {name for names in VARIATIONS.values() for name in names}
 
 
 @pytest.mark.slow

@@ -200,6 +200,7 @@ ENDS = {
 }
 
 
+@pytest.mark.full_after(7)
 @pytest.mark.parametrize("abuse", ENDS)
 def test_fatal_accident_is_named_and_affects_only_its_sandbox(abuse):
     function, options, reason = ENDS[abuse]

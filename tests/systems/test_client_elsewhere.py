@@ -62,6 +62,7 @@ class Tally:
 """
 
 
+@pytest.mark.full
 def test_a_client_and_the_commands_use_a_linux_cluster_over_tls(system, tmp_path_factory):
     linux = tmp_path_factory.mktemp("linux")
     state = linux / "state"

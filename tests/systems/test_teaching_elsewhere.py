@@ -64,6 +64,7 @@ def marks_on_linux(tmp_path_factory):
     return mark_class(System("Linux", sys.executable, folder, str(folder)))
 
 
+@pytest.mark.full
 def test_a_class_with_an_endless_loop_gets_the_same_marks_as_on_linux(system, marks_on_linux):
     assert "Łucja,,1,1," in marks_on_linux
     assert mark_class(system) == marks_on_linux

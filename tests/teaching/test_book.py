@@ -101,7 +101,7 @@ def curve(page: str, heading: str) -> list[float]:
     return [float(value) for value in re.findall(r": ([\d.]+)", line)]
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_a_page_links_to_the_notebook_instead_of_running_a_starter():
     page = recorded_page("16")
     runs = [gzip.decompress(base64.b64decode(run)) for run in re.findall(r'data-sl-run="([^"]+)', page)]

@@ -61,6 +61,7 @@ def attack_on(number, body=None):
     return run_source(standalone(lesson, "challenge", cell=cell), "<attack>")["attack"]
 
 
+@pytest.mark.full_after(2)
 @pytest.mark.slow_after(1)
 @pytest.mark.parametrize("number", OTHER)
 def test_another_attack_passes_and_reveals_the_repair(number, check):
@@ -82,6 +83,7 @@ def test_the_worked_attack_passes_and_each_near_miss_gets_its_hint(number, clust
             assert case.complaint(judge(case.exercise, case.observe(cluster))) is None
 
 
+@pytest.mark.full_after(9)
 @pytest.mark.slow
 @pytest.mark.parametrize(("number", "body", "reason"), REFUSED, ids=[f"{one[0]}-{one[2]}" for one in REFUSED])
 def test_a_naive_attack_or_shortcut_fails_with_a_reason_and_its_replay(number, body, reason, check):

@@ -506,7 +506,7 @@ def starts(name: str) -> list[int]:
     return [int(pid) for pid in log.read_text("utf-8").split()] if log.exists() else []
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_a_real_timeout_is_retried_alone():
     first_time = f"len(Path({str(Path('ann.log').absolute())!r}).read_text().split()) == 1"
     write({"all/ann.py": solution(f"SLOW = {first_time}").replace("Reply(", "(SLOW and hang()) or Reply(")})

@@ -31,6 +31,7 @@ def solution(q, id, right="", wrong=""):
     return run_source(program, f"<{id} with {wrong}>")[q.lesson.questions()[id].defines]
 
 
+@pytest.mark.full_after(2)
 @pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("lesson", "id", "right", "wrong", "cause"),
@@ -51,6 +52,7 @@ def test_misuse_in_a_sandbox_is_shown_first_and_once(cluster, lesson, id, right,
     assert shown.verdict.mistake is None
 
 
+@pytest.mark.full_after(3)
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("lesson", "id", "right", "wrong", "cause"),

@@ -218,7 +218,7 @@ def real_learner():
         yield Learner(cluster, tour)
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_a_restore_from_the_shared_directory_is_not_called_safe(real_learner, monkeypatch):
     learner = real_learner
     cluster = learner.cluster

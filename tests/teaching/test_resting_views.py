@@ -132,9 +132,9 @@ def test_each_experiment_rests_on_its_answer(cluster, number):
         assert state["faults"] or number != "11", "the partition has not healed yet"
 
 
+@pytest.mark.full_after(1)
 @pytest.mark.slow
 @pytest.mark.browser
-@pytest.mark.full_after(2)
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
 @pytest.mark.parametrize("number", POINTS)
 def test_the_cause_is_in_view_and_play_starts_over(cluster, number):

@@ -152,6 +152,7 @@ def test_work_from_an_earlier_release_is_imported_whole(site, work):
             assert json.loads(files[name]) == json.loads(archive.read(name))
 
 
+@pytest.mark.full
 def test_a_bad_file_imports_nothing(site):
     good = MANIFEST | {"notes.txt": "my notes"}
     refusals = [
@@ -241,6 +242,7 @@ def expose_app(route):
     route.fulfill(json=config)
 
 
+@pytest.mark.full
 def test_a_slow_save_is_not_taken_for_a_conflict(site):
     with visiting(site) as open_tab:
         open_tab("index.html").context.route("**/jupyter-lite.json", expose_app)
@@ -251,6 +253,7 @@ def test_a_slow_save_is_not_taken_for_a_conflict(site):
         assert page.locator(".jp-Dialog").all_inner_texts() == []
 
 
+@pytest.mark.full
 def test_a_full_storage_is_explained_and_saving_resumes(site):
     with visiting(site, python=True) as open_tab:
         landing = open_tab("read/index.html")

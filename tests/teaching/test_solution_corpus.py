@@ -52,7 +52,7 @@ SUBTLE = (
 #: One wrong solution of each exercise, by the exercise's folder.
 ONE_WRONG_OF_EACH = {path.parent: path for path in FILES if path.name.startswith("wrong_")}
 #: The standard CI run takes this many turns to judge all of these.
-TURNS = 3
+TURNS = 6
 
 
 def name_of(path):

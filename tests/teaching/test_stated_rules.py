@@ -26,6 +26,7 @@ def solutions(*, directed):
 SAMPLE = {broken.lesson: broken for broken in solutions(directed=True) if broken.halfway}
 
 
+@pytest.mark.full_after(2)
 @each_lesson
 def test_each_rule_is_broken_in_three_ways_and_once_halfway(lesson):
     for rule in LISTED[lesson]:

@@ -73,6 +73,7 @@ def graded(tmp_path):
 # -- Reading ----------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.full_after(8)
 @each_lesson
 def test_a_solved_starter_and_a_solved_notebook_define_all_that_they_use(lesson: Lesson):
     blank = statements({0: run("starter", lesson.name).stdout})

@@ -117,6 +117,7 @@ def test_a_stored_reply_does_not_come_from_a_dead_process():
     assert "Hall is down, but its sandbox" in transcript(view)
 
 
+@pytest.mark.full_after(1)
 @pytest.mark.slow
 @pytest.mark.parametrize("mistake", ["reset", "empty-seat"])
 def test_the_picture_counts_the_seats_that_the_verdict_counts(mistake):

@@ -438,7 +438,7 @@ def run_all(lesson: Lesson, work: Path, solved: Lesson | None = None, *more: str
     ]
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_run_all_passes_the_cells_that_need_a_solution(own, tmp_path):
     cells = (
         "1 / 0",

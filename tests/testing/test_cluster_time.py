@@ -23,6 +23,7 @@ MANAGERS = [
 ]
 
 
+@pytest.mark.full_after(2)
 @pytest.mark.parametrize("manager", MANAGERS)
 def test_sleep_advances_the_clusters_time(manager):
     with manager() as cluster:

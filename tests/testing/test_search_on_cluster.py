@@ -46,6 +46,7 @@ def in_one_process(network, runs):
     return summary(explore(network, runs=runs))
 
 
+@pytest.mark.full
 def test_the_lowest_numbered_failure_is_reported(cluster):
     network = replace(GREETERS, always=[lambda run: run.seed < 74 or not run.steps])
     report = explore(network, runs=1_000_000, cluster=cluster)

@@ -77,6 +77,7 @@ def delivered(run):
     return [report.text for report in run.messages if report.phase == "delivered"]
 
 
+@pytest.mark.full
 def test_the_same_cell_can_be_recorded_again_and_again(either):
     for _ in range(2):
         with either.record() as run:

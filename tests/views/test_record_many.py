@@ -519,7 +519,7 @@ def test_the_unfolded_replay_has_the_calls_that_the_actors_logged(seed, tmp_path
             assert drawn == logged, run.transcript()
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.browser
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
 def test_the_viewer_unfolds_searches_and_scrolls(cluster):

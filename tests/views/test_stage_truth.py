@@ -139,7 +139,7 @@ def test_replay_explains_the_seats_that_were_sold_twice(real):
     assert "Seats 4 and 5 were sold twice." in transcript(view)
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_restore_names_the_state_directory_if_no_node_had_the_checkpoint():
     with sl.Cluster() as cluster, Recording(cluster) as recording:
         shop = open_shop(cluster, sl.Checkpoint(every=0.2))

@@ -105,6 +105,7 @@ def show(page, html):
     return page.locator(".sl-viewer")
 
 
+@pytest.mark.full_after(1)
 @pytest.mark.parametrize("name", VIEWERS)
 def test_a_viewer_looks_the_same_under_a_pages_styles(page, pages, name):
     viewer = show(page, pages[name])

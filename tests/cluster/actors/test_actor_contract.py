@@ -321,6 +321,7 @@ def test_broken_patterns_fail_alike_on_both(cluster, cls):
     assert (report.outcome, type(report.counterexample.error)) == ("fails_without_faults", real.type)
 
 
+@pytest.mark.full_after(1)
 @pytest.mark.parametrize(("cls", "alternative"), UNSUPPORTED.items())
 def test_the_simulation_neither_passes_nor_blames_what_it_cannot_run(cluster, cls, alternative):
     scenario(cls, cluster)

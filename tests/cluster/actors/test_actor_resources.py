@@ -177,6 +177,7 @@ class Table:
         return len(self.rows) - 1000
 
 
+@pytest.mark.full
 def test_a_polars_frame_is_checkpointed_and_stalls_at_most_once(cluster, fresh):
     table, sandbox = cluster.actor(Table, name=fresh), cluster.sandbox(fresh)
     for count in range(1, 5):

@@ -94,8 +94,7 @@ def assert_not_retried(error):
     assert "cancelled, so it was not retried. It may have taken effect" in str(error)
 
 
-@pytest.mark.full_after(1)
-@pytest.mark.slow
+@pytest.mark.full
 def test_cancel_and_one_restart_free_a_stuck_actor(cluster, fresh, caller_on, log):
     fetcher = cluster.actor(Fetcher, name=fresh, durable=True)
     caller = caller_on(cluster)

@@ -103,6 +103,7 @@ print("done")
 """
 
 
+@pytest.mark.full_after(1)
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", ["real", "simulated"])
 def test_a_script_finds_exceptions_and_output_in_the_documented_logs(kind):

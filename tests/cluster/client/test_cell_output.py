@@ -153,7 +153,7 @@ def test_a_flood_is_cut_and_the_next_cell_has_room_again(notebook):
     assert notebook.shown("talker.say('calm')") == "[talker] calm\n"
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_two_connections_show_each_line_once(kernel):
     code = """
 with sl.Cluster(nodes=1) as first, sl.connect(first.address, security=first.security) as second:
@@ -281,7 +281,7 @@ threading.Timer({scaled(2 * GRACE)}, talk_late).start()
     assert kernel.run("local.close()") == ""
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_another_clients_sandbox_is_shown_only_once_it_is_called(kernel):
     code = """
 from superlearner.cluster.client.observer import Observer, observed_by

@@ -82,7 +82,7 @@ async def test_a_connect_whose_start_failed_can_be_repeated(tmp_path, monkeypatc
             assert await counter.add() == 1
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize("returns", [True, pytest.param(False, marks=pytest.mark.full)])
 @in_a_loop
 async def test_unnamed_actors_last_as_long_as_their_client_may_reconnect(tmp_path, returns):

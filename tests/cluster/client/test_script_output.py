@@ -104,6 +104,7 @@ def test_every_line_of_a_flood_is_shown_or_counted_and_the_allowance_renews(clus
     assert omitted + len(re.findall(r"^\[flood\] [\w ]*$", err, re.MULTILINE)) == 100_000 + greetings
 
 
+@pytest.mark.full_after(1)
 @pytest.mark.slow
 @pytest.mark.parametrize("stream", ["read", "blocked", "closed"])
 def test_a_script_exits_without_closing_whatever_becomes_of_its_stream(stream):

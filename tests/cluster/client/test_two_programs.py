@@ -78,6 +78,7 @@ shop = cluster.actor(SlowShop, name={name!r}, durable=True, if_exists="reload")
 """
 
 
+@pytest.mark.full
 def test_simultaneous_declarations_of_the_same_code_make_one_version(cluster, programs, fresh):
     programs[0].run(SLOW_SHOP.format(release=1, name=fresh))
     programs[0].run("busy = shop.release(2)")  # so that both compare their code before either has reloaded

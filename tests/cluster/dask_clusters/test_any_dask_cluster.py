@@ -35,7 +35,7 @@ def retire(cluster, client, name):
         forgotten()
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_actor_and_quorum_survive_planned_worker_exits(tmp_path):
     with (
         dask_by_hand(tmp_path, ["a", "b", "c"]) as address,

@@ -234,6 +234,7 @@ def test_a_job_that_leaves_without_saving_is_reported(queue, tmp_path, caplog, m
 # -- Demand -----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "queue",
     [{}, pytest.param({"group": ["-0", "-1"]}, marks=pytest.mark.full)],

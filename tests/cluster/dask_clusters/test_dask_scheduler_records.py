@@ -21,6 +21,7 @@ def address(tmp_path_factory):
         yield address
 
 
+@pytest.mark.full
 def test_destroyed_actors_leave_no_series_or_task_groups(address):
     class Cart:
         pass

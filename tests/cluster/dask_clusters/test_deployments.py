@@ -27,6 +27,7 @@ class Counter:
         return self.n, data
 
 
+@pytest.mark.full
 def test_client_scheduler_and_worker_run_on_uvloop(tmp_path):
     async def loop_module():
         return type(asyncio.get_running_loop()).__module__

@@ -187,10 +187,9 @@ def test_acknowledged_state_survives_node_loss():
     run(work())
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @ALL_ROUNDS
 @pytest.mark.parametrize("names", [["left", "middle", "right"], ["only"]], ids=len)
-@pytest.mark.full_after(1)
 def test_acknowledged_state_survives_without_state_directory(tmp_path, names, request):
     if len(names) > 1:
         request.getfixturevalue("no_unix_socket")

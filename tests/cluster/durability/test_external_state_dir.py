@@ -23,7 +23,7 @@ class Counter:
         return self.n
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_backup_recipe(tmp_path):
     state = tmp_path / "state"
     backup = tmp_path / "backup"

@@ -168,6 +168,7 @@ def test_a_replica_whose_source_has_gone_is_not_stored(tmp_path, far_apart):
     run(work())
 
 
+@pytest.mark.full_after(1)
 @pytest.mark.slow
 @pytest.mark.parametrize("trouble", ["lost", "full", "source"])
 def test_the_file_of_a_dropped_state_is_deleted_immediately_after_an_error(

@@ -48,7 +48,7 @@ def test_a_generated_plan_breaks_no_rule(deployment, seed):
         assert not violations(play(plan)), plan
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_a_retired_worker_counts_its_dropped_casts_exactly():
     backlog = Stream(0, "a", "cast", 100, 0)
     plan = Plan(0, (Box("a", "async_server", 0, 0.2),), (backlog,), (Op(0.5, 0, "retire", "a"),))

@@ -242,7 +242,7 @@ def test_dask_deletes_the_folder_only_after_its_nanny_is_killed(folder):
     assert not folder.exists()
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_replies_survive_a_restart_of_all_workers(tmp_path):
     def files():
         return list(tmp_path.glob("*/superlearner-replicas-*/*"))

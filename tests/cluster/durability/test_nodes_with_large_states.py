@@ -34,8 +34,8 @@ class Large(GenServer):
         return Reply(state["calls"] + 1, {**state, "calls": state["calls"] + 1})
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("kind", "size"), [("bytes", 300), ("objects", 10**6)])
-@pytest.mark.full_after(1)
 def test_large_state_keeps_lease_and_survives_its_node(cluster, fresh, kind, size):
     shop = cluster.create_sandbox(fresh, child(Large, kind, size, name="shop"), start_timeout=120)
     calls, before = itertools.count(1), cluster.events()[-1].seq
@@ -51,6 +51,7 @@ def test_large_state_keeps_lease_and_survives_its_node(cluster, fresh, kind, siz
     assert shop.call("shop", "sum", timeout=60, idempotent=True) == content
 
 
+@pytest.mark.full
 def test_stop_for_restart_waits_for_large_states(monkeypatch, tmp_path):
     monkeypatch.setenv("SUPERLEARNER_STATE_DIR", str(tmp_path / "state"))
     monkeypatch.setenv("SUPERLEARNER_RUNTIME_DIR", str(tmp_path))

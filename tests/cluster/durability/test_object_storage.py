@@ -73,6 +73,7 @@ def url():
     return f"s3://{BUCKET}/{uuid.uuid4().hex}"
 
 
+@pytest.mark.full
 def test_the_examples_of_the_manual_find_the_counter_on_each_new_cluster(dask, url, s3_endpoint, monkeypatch):
     class Counter:
         count = 0
@@ -220,8 +221,8 @@ def test_outage_gives_not_durable_and_hides_credentials(dask, url, s3_endpoint):
     assert not any(secret in repr(shown) for secret in (KEY, SECRET))
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("place", ["directory", "bucket"])
-@pytest.mark.full_after(1)
 def test_stored_checkpoints_are_listed_when_no_node_has_them(dask, url, s3_endpoint, tmp_path, place):
     class Fragile:
         value = None
@@ -255,6 +256,7 @@ def test_stored_checkpoints_are_listed_when_no_node_has_them(dask, url, s3_endpo
         assert all(one.epoch > 1 for one in cluster.sandbox("reset").checkpoints().found)
 
 
+@pytest.mark.full
 def test_long_outage_suspends_and_resumes_sandboxes(dask, url, s3_endpoint):
     with (
         Proxy(s3_endpoint) as proxy,
@@ -280,6 +282,7 @@ def test_long_outage_suspends_and_resumes_sandboxes(dask, url, s3_endpoint):
         assert actor.read().result()[0] == ["before", "during"]
 
 
+@pytest.mark.full
 def test_a_long_restore_reports_its_progress(dask, url, s3_endpoint):
     with (
         Proxy(s3_endpoint) as proxy,
@@ -302,6 +305,7 @@ def test_a_long_restore_reports_its_progress(dask, url, s3_endpoint):
         assert (0 < progress["bytes"] < progress["total"], sandbox.info().reason) == (True, None)
 
 
+@pytest.mark.full
 def test_the_preload_refuses_a_store_that_ignores_conditions(dask, url, s3_endpoint):
     with Proxy(s3_endpoint) as proxy:
         proxy.fault = lambda *_: "ignore conditions"
@@ -313,6 +317,7 @@ def test_the_preload_refuses_a_store_that_ignores_conditions(dask, url, s3_endpo
     assert "does not enforce conditional writes" in running.log.read_text("utf-8")
 
 
+@pytest.mark.full
 def test_worker_started_during_an_outage_joins_afterwards(dask, url, s3_endpoint):
     running = dask(env={"DASK_SUPERLEARNER__STORE_LEASE": "60"})
     with (
@@ -332,6 +337,7 @@ def test_worker_started_during_an_outage_joins_afterwards(dask, url, s3_endpoint
         wait_until(lambda: not [alert for alert in cluster.alerts("firing") if alert.node == "gamma"])
 
 
+@pytest.mark.full
 def test_a_frozen_scheduler_that_wakes_up_commits_nothing(dask, url, s3_endpoint):
     old, new, store = dask(), dask(), {"state_dir": url, "storage_options": options(s3_endpoint)}
     with sl.connect(old.address, **store) as former:

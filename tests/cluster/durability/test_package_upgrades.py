@@ -91,7 +91,7 @@ def test_an_old_client_with_a_replaced_member_is_warned(cluster, tickets):
     wait_until(lambda: any(alert.rule == "class_mismatch" for alert in cluster.alerts()))
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.usefixtures("cluster")  # for the path of the packages
 def test_the_setting_refuses_a_replaced_member_but_not_a_known_one(tickets):
     tickets.install("OPEN REFUNDED")

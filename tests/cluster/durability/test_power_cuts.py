@@ -426,7 +426,7 @@ def own_cluster(tmp_path, monkeypatch):
     cli("stop", "--yes")
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_start_reports_what_it_really_restored(own_cluster):
     with sl.connect(nodes=1) as cluster:
         for id in ("intact", "older", "empty"):
@@ -485,7 +485,7 @@ def test_start_and_an_alert_report_the_state_lost_in_a_power_cut(own_cluster, un
         wait_until(lambda: [a.sandbox for a in cluster.alerts() if a.rule == "lost_state"] == ["reply"])
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_a_power_cut_on_ext4(tmp_path, own_cluster):
     image, mount = tmp_path / "disk", tmp_path / "mount"
     mount.mkdir()

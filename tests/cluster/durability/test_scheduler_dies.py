@@ -74,6 +74,7 @@ def test_added_nodes_have_their_labels_also_after_the_scheduler_was_killed():
         }
 
 
+@pytest.mark.full
 def test_the_pages_of_a_killed_scheduler_are_served_at_the_same_address():
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
@@ -97,6 +98,7 @@ def grouped(cluster, group, *ids, **options):
     return [cluster.sandbox(id) for id in ids]
 
 
+@pytest.mark.full
 def test_groups_recover_with_scheduler():
     ids = ("web", "db", "cache")  # not in alphabetical order
     with sl.Cluster(nodes=2) as cluster:

@@ -60,7 +60,7 @@ def test_scheduler_never_runs_without_its_configured_bucket(tmp_path):
     assert not (tmp_path / "gs:").exists()
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_every_worker_proves_that_it_shares_the_directory(tmp_path):
     elsewhere, workers = tmp_path / "another machine", []
     (elsewhere / "state").mkdir(parents=True)

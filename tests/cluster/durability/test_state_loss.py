@@ -152,6 +152,7 @@ def restart_scheduler(cluster):
         reconnected()
 
 
+@pytest.mark.full
 def test_lost_state_and_its_reset_outlive_the_scheduler(cluster, name):
     actor = cluster.actor(Counter, name=name, durable=True)
     add(actor, 3)
@@ -199,6 +200,7 @@ def test_durable_actor_fails_until_reset_when_all_replicas_are_gone(tmp_path):
             end([replacement])
 
 
+@pytest.mark.full
 def test_durable_actor_survives_workers_out_of_memory(tmp_path):
     def hungry(_number):
         data = b"x" * 300 * 2**20

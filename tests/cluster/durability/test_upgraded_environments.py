@@ -141,6 +141,7 @@ cluster = sl.connect(nodes=1)
 """
 
 
+@pytest.mark.full
 def test_recipe_for_a_new_python(tmp_path, monkeypatch):
     """Set SUPERLEARNER_TEST_OTHER_PYTHON to another version that has superlearner; by default, both are this one."""
     old = sys.executable

@@ -145,7 +145,7 @@ def test_threads_and_children_never_overlap_with_a_successor(local, fresh, tmp_p
     assert not psutil.pid_exists(old.pid)
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_healing_reaches_a_lost_node_that_has_not_confirmed_the_cut():
     def record_rules(dask_worker):
         from superlearner.cluster.node.commands import Commands

@@ -42,6 +42,7 @@ def test_three_flooded_servers_spare_their_worker_and_every_cast_is_accounted_fo
         assert not cluster.events(kind="node_lost")
 
 
+@pytest.mark.full
 def test_calls_that_wait_inside_slow_actors_count_towards_the_limit_of_their_worker(tmp_path):
     go = tmp_path / "go"
     floods = {"batched": (15_000, 10_000), "medium": (1500, 100_000), "large": (150, 1_000_000)}
@@ -83,6 +84,7 @@ def test_casts_beyond_the_limit_of_a_sandbox_are_counted(tmp_path):
         until(lambda: ("overload", "sink") in firing(cluster))
 
 
+@pytest.mark.full
 def test_a_killed_worker_is_missed_until_another_joins(tmp_path):
     options = [*LOOPBACK, "--no-nanny"]
     with dask_by_hand(tmp_path, ["a", "doomed"], worker=options) as address, sl.connect(address) as cluster:
@@ -116,6 +118,7 @@ def test_a_worker_that_is_terminated_for_its_memory_use_is_a_failure(tmp_path):
         until(lambda: any(alert.rule == "node_failure" and alert.fired_at for alert in cluster.alerts()))
 
 
+@pytest.mark.full_after(1)
 @pytest.mark.parametrize(("ballast", "size"), [(0, 50_000), (40 * 2**20, 50_000), (0, 140_000)])
 def test_a_burst_of_calls_does_not_kill_an_actor_with_a_memory_limit(cluster, tmp_path, ballast, size):
     class Pages:

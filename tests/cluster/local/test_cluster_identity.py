@@ -223,7 +223,7 @@ def test_a_guardian_is_found_without_its_lock_and_spares_the_file_of_another(own
     assert read_connection(connection_path()) == other
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_a_long_sleep_restarts_no_node_but_silence_does():
     async def is_restarted_on_waking(dask_scheduler, *, silent):
         from superlearner.cluster.dask_compat import local_cluster

@@ -129,7 +129,7 @@ def own_temporary_folder(monkeypatch):
         yield
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.usefixtures("own_temporary_folder")
 def test_the_script_of_the_manual_remembers_its_runs_after_kills_and_edits(tmp_path):
     (script,) = (code for code in blocks(ROOT / "docs" / "actors.md", "python") if "state_dir=" in code)
@@ -218,7 +218,7 @@ def test_edited_constants_and_helpers_are_named_until_a_reload(tmp_path):
     assert run(SHOP) == (800, ["PRICES, RATE, Shop.limit, fee"])
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_groups_and_children_are_restored_and_a_failed_restore_keeps_its_state(tmp_path, caplog):
     file = tmp_path / "weights"
     file.touch()
@@ -265,6 +265,7 @@ def test_closing_reports_an_actor_that_could_not_be_saved(tmp_path, caplog, monk
     assert "'busy' was not saved when it was closed" in caplog.text
 
 
+@pytest.mark.full_after(1)
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "start", [sl.LocalSandboxManager, partial(sl.Cluster, nodes=1)], ids=["local", "cluster"]
@@ -280,7 +281,7 @@ def test_closing_counts_the_casts_that_it_drops(start, tmp_path, caplog):
     assert re.findall(r"'(\w+)' was closed before it had handled (\d+)", caplog.text) == [("busy", "3")]
 
 
-@pytest.mark.full_after(2)
+@pytest.mark.full_after(1)
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "start", [sl.LocalSandboxManager, partial(sl.Cluster, nodes=2)], ids=["local", "cluster"]
@@ -308,7 +309,7 @@ def test_closing_warns_about_a_state_that_cannot_be_pickled(tmp_path, caplog):
     assert re.search(r"'shop' is at risk.*generator", caplog.text)
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_closing_warns_about_a_durable_sandbox_that_is_busy_with_casts(tmp_path, caplog):
     entered = tmp_path / "entered"
     durable = sl.Checkpoint(durability="reply")

@@ -105,7 +105,7 @@ with sl.Cluster(nodes=1, state_dir="state") as cluster:
 """
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_memory_addresses_and_the_order_of_sets_are_not_edits(tmp_path):
     (tmp_path / "script.py").write_text(VALIDATING_SCRIPT, "utf-8")
 

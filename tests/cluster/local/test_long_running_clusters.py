@@ -45,6 +45,7 @@ def test_temp_file_cleanup_spares_running_cluster(cluster):
         os.close(descriptor)
 
 
+@pytest.mark.full
 def test_large_state_survives_faults_after_temporary_files_were_deleted():
     class Model:
         def grow(self):

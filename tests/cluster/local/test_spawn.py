@@ -199,7 +199,7 @@ def test_a_file_named_like_a_standard_module_breaks_no_restart(tmp_path, monkeyp
         assert counter.increment().result() == 2
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_the_shared_cluster_is_no_descendant_where_a_kernel_would_kill_it(tmp_path, monkeypatch):
     monkeypatch.setattr("superlearner.cluster.local.launch._needs_relay", lambda **_: True)
     for name in ("RUNTIME", "STATE"):

@@ -129,7 +129,7 @@ def test_every_cast_during_a_migration_is_handled_or_counted(cluster, fresh, cap
     until(lambda: "were dropped" in caplog.text)
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_the_queue_behind_a_blocked_event_loop_is_measured(cluster, fresh, tmp_path):
     sink = cluster.create_sandbox(fresh, Sink, unresponsive_after=600)
     for message in (tmp_path / "go", *range(7)):
