@@ -2,10 +2,13 @@
 
 import pytest
 
+from superlearner.errors import Unsupported
+from superlearner.otp import GenServer
 from superlearner.teaching import Progress, lesson
 from superlearner.teaching.content.goodput_chart import simulate
 from superlearner.teaching.content.retry_storm import Scenario
-from superlearner.testing import VirtualCluster
+from superlearner.testing import Network, VirtualCluster
+from tests.support.teaching.live_kit import subject_of
 
 BASE = """
 class Base:
@@ -62,3 +65,23 @@ def test_simulate_shows_what_the_client_prints(capsys):
 
     simulate(Scenario(seconds=1), client=Client)
     assert "paying" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("is_exercise", [True, False])
+def test_start_names_the_cell_to_run_again_after_a_base_class_was_edited(is_exercise):
+    base = "class Stage(GenServer):\n    def init(self, *_): return {version}"
+    heir = "class Raft(Stage):\n    def handle_cast(self, message, state): return state"
+    names = {"__name__": "__main__", "GenServer": GenServer}
+    for cell in (base.format(version=1), heir, base.format(version=2)):
+        exec(cell, names)
+    with VirtualCluster() as cluster:
+        subject = subject_of(cluster, "21", "backtrack", names["Raft"])
+        if not is_exercise:
+            subject.network = Network(names["Raft"], 1)
+        with pytest.raises(
+            Unsupported, match=r"earlier version of Stage\. Run the cell that defines Raft again"
+        ):
+            subject.start()
+        assert cluster.sandboxes() == []
+        exec(heir, names)
+        assert subject.plan().network.classes["alpha"].init(None) == 2

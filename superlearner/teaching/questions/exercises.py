@@ -58,8 +58,10 @@ def check(
         verdict = _judge(context, exercise, given, seen)
         if verdict.outcome == "passed":
             verdict = replace(verdict, costs=_costs(context, exercise, seen, cluster))
-    if verdict.outcome != "passed" and (outdated := _outdated_base(context, given)):
-        return show(context, Verdict(exercise.id, "not tried", outdated), exercise, [], real=context.real)
+    if verdict.outcome != "passed" and (outdated := outdated_base(context, given)):
+        problem, advice = outdated
+        text = f"{problem}, so its failure was not recorded. {advice}, and then this one."
+        return show(context, Verdict(exercise.id, "not tried", text), exercise, [], real=context.real)
     saved = results.record(context, exercise.id, verdict)
     if isinstance(exercise, Challenge):
         return challenges.present(context, exercise, seen, verdict, saved, show)
@@ -217,8 +219,8 @@ def is_borrowed(context: LessonContext, exercise: Exercise, given: Any) -> bool:
     )
 
 
-def _outdated_base(context: LessonContext, given: Any) -> str | None:
-    """Say which cells to run again if a class extends one that has been redefined since; None if it does not."""
+def outdated_base(context: LessonContext, given: Any) -> tuple[str, str] | None:
+    """Return the problem and the advice, as clauses, if a class extends one that has been redefined since."""
     from superlearner.testing.network.simulation.spec import newest
 
     lineage = given.__mro__ if isinstance(given, type) else ()
@@ -229,8 +231,8 @@ def _outdated_base(context: LessonContext, given: Any) -> str | None:
         if is_replaced and not any(base in classes for classes in borrowed):
             heirs = [one.__name__ for one in reversed(lineage[:position]) if issubclass(one, base)]
             return (
-                f"{given.__name__} still extends an earlier version of {base.__name__}, so its failure was not "
-                f"recorded. Run the cell that defines {', then '.join(heirs)} again, and then this one."
+                f"{given.__name__} still extends an earlier version of {base.__name__}",
+                f"Run the cell that defines {', then '.join(heirs)} again",
             )
     return None
 

@@ -82,13 +82,23 @@ class LessonProtocol:
         """Return the newest version of the learner's code, passed or not, or else the worked solution."""
         exercise = self.exercise
         if self.network is not None:
-            return Plan(self.network.redefined(), _classes_of(self.network))
+            network = self.network.redefined()
+            self._refuse_outdated(*network.classes.values(), *network.clients.values())
+            return Plan(network, _classes_of(network))
         own = exercises.own_solution(self.context, exercise, self.given)
+        self._refuse_outdated(own)
         solution = worked_solution(self.context.lesson, exercise) if own is None else own
         finale = exercise.finale
         build = (finale.by_hand or finale.network) if finale else exercise.network
         assert build is not None
         return Plan(build(solution), _whose(exercise, is_worked=own is None), finale)
+
+    def _refuse_outdated(self, *classes: Any) -> None:
+        """Refuse to run other code than the notebook shows."""
+        for cls in classes:
+            if outdated := exercises.outdated_base(self.context, cls):
+                problem, advice = outdated
+                raise Unsupported(f"{problem}. {advice}, and then press Start.")
 
     def start(self) -> LiveRun:
         """Start a run by hand."""
