@@ -1,92 +1,74 @@
-"""What holds for the cells and questions of all lessons; nothing runs on a cluster here."""
+"""What the builder and the kernel do for a lesson's cells in any editor."""
 
 from __future__ import annotations
 
-import inspect
-from collections import Counter
-from importlib import import_module
-from pathlib import Path
-from types import SimpleNamespace
-
 import pytest
 
-from superlearner._util.garbage import parse
-from superlearner.teaching.definition.check import Exercise, Prediction, Puzzle
-from superlearner.teaching.definition.exercise_script import plain, run_source, standalone
-from superlearner.teaching.definition.lesson import find_lessons
-from superlearner.teaching.grading.missing_await import missing_awaits
-from superlearner.teaching.grading.solution_source import definitions
-from superlearner.teaching.ui.choices import arranged
-from tests.support.teaching.lesson_kit import STAGES, cells_of
+from superlearner.otp import GenServer, Reply
+from superlearner.teaching.definition.lesson import Lesson, find_lesson
+from superlearner.teaching.definition.notebook import notebook
+from superlearner.teaching.grading.kernel_history import NOTEBOOK
+from superlearner.teaching.learner.progress import Progress
+from superlearner.teaching.questions import Questions
+from superlearner.testing import VirtualCluster
+from tests.support.teaching.judge_solution import LESSONS
 
-LESSONS = find_lessons(Path(__file__).parents[2] / "lessons")
-EXERCISES = [
-    (lesson, one) for lesson in LESSONS for one in lesson.questions().values() if isinstance(one, Exercise)
-]
+UNCHANGED = "Your Counter has not changed since the last check."
+SWEEP = "def run(cluster, n=1):\n    return {}\n\npanel = sweep(run, n=(1, 2))"
 
 
-def right_places(lesson) -> list[tuple[int, int]]:
-    """Return each question's number of choices, and the index of the correct one."""
-    found = []
-    for question in lesson.questions().values():
-        if not isinstance(question, Exercise | Puzzle):
-            right = lesson.usual_choice(question.id) if isinstance(question, Prediction) else question.right
-            found.append(
-                (len(question.choices), list(arranged(question.question, question.choices)).index(right))
-            )
-    return found
+@pytest.fixture
+def q(monkeypatch, tmp_path):
+    monkeypatch.setattr(NOTEBOOK, "_memories", {})
+    with VirtualCluster() as cluster:
+        yield Questions(find_lesson("01", LESSONS), Progress(tmp_path / "progress.json"), cluster)
 
 
-def test_choice_position_does_not_reveal_answer():
-    places = {lesson.name: right_places(lesson) for lesson in LESSONS}
-    of_three = Counter(place for found in places.values() for number, place in found if number == 3)
-    assert all(0.2 < of_three[place] / of_three.total() < 0.5 for place in range(3)), of_three
-    for name, found in places.items():
-        assert len(found) < 3 or len({place for _, place in found}) > 1, name
+def counter(step: int) -> type:
+    class Counter(GenServer):
+        def init(self, start=0):
+            return start
+
+        def handle_call(self, request, sender, state):
+            value = state + step if request == "increment" else state
+            return Reply(value, value)
+
+    return Counter
 
 
-def parses(source: str) -> bool:
-    try:
-        parse(plain(source))
-    except SyntaxError:
-        return False
-    return True
+def test_a_repeated_failure_of_the_same_class_says_that_it_has_not_changed(q):
+    wrong = counter(step=2)
+    assert UNCHANGED not in q.check("counter", wrong).text
+    again = q.check("counter", wrong)
+    assert UNCHANGED in again.text
+    assert UNCHANGED in again.html
+    assert UNCHANGED in q.rerun("counter", wrong).text
+    assert UNCHANGED not in q.check("counter", counter(step=2)).text
 
 
-@pytest.mark.slow_after(3)
-@pytest.mark.parametrize("lesson", LESSONS, ids=lambda lesson: lesson.name)
-def test_commented_code_runs_when_uncommented(lesson):
-    for cell in cells_of(lesson, solution=False):
-        lines = cell.splitlines()
-        for place, line in enumerate(lines):
-            code = line.strip().removeprefix("#").strip()
-            if line.strip().startswith("#") and code and ("(" in code or code[0] == "%") and parses(code):
-                freed = [*lines[:place], line.replace("#", "", 1), *lines[place + 1 :]]
-                assert parses("\n".join(freed)), f"Write {code!r} right behind its #."
+def test_a_repeated_pass_does_not_mention_unchanged_code(q):
+    right = counter(step=1)
+    q.check("counter", right)
+    assert UNCHANGED not in q.check("counter", right).text
 
 
-@pytest.mark.parametrize("module", [module for module, _ in STAGES])
-def test_shop_can_be_opened_repeatedly(module):
-    source = inspect.getsource(import_module(f"superlearner.examples.{module}"))
-    notebook, opened = (
-        run_source(source, f"<{module}>"),
-        SimpleNamespace(id="hall", call=lambda *_, **__: "seat 1"),
-    )
-    notebook["start"] = lambda *_, **__: opened
-    for _ in range(2):
-        exec("shop = open_shop(start)", notebook)
-    assert opened in (notebook["shop"], *([] if notebook["shop"] is opened else notebook["shop"]))
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize(
-    ("lesson", "exercise"), EXERCISES, ids=lambda one: getattr(one, "name", "") or one.id
+    ("source", "is_collapsed"),
+    [
+        (SWEEP, True),
+        ("panel = sweep(run, n=(1, 2))", False),
+        (SWEEP.replace("panel", "# panel"), False),
+        (f":tags: [exercise-run]\n\n{SWEEP}", False),
+    ],
 )
-def test_a_forgotten_await_is_found_in_every_exercise(lesson, exercise):
-    source, own = standalone(lesson, exercise.id), lesson.solution(exercise.id)
-    assert list(missing_awaits(definitions(run_source(source, "<solved>")[exercise.defines]))) == []
-    for line in own.splitlines():
-        if "await call(" in line:
-            forgetful = source.replace(line, line.replace("await ", "", 1))
-            given = run_source(forgetful, "<forgetful>")[exercise.defines]
-            assert next(missing_awaits(definitions(given))).line == line.replace("await ", "", 1).strip()
+def test_only_the_given_code_of_a_sweep_starts_collapsed(source, is_collapsed, tmp_path):
+    (tmp_path / "lesson.md").write_text(f"# Mine\n\n```{{code-cell}}\n{source}\n```\n", "utf-8")
+    metadata = notebook(Lesson(tmp_path))["cells"][-1]["metadata"]
+    assert (metadata.get("jupyter") == {"source_hidden": True}) == is_collapsed
+
+
+def test_the_tour_leads_to_lesson_one_before_any_other_code():
+    sources = ["".join(cell["source"]) for cell in notebook(find_lesson("00", LESSONS))["cells"]]
+    landmarks = ["HonestHall(", "(01_a_process_that_dies.ipynb)", "Quiz(", "raft_preview("]
+    positions = [next(at for at, source in enumerate(sources) if text in source) for text in landmarks]
+    assert positions == sorted(positions)

@@ -17,6 +17,9 @@ from superlearner.teaching.definition.page_markup import for_notebook
 PROOF = "proof"
 #: The summary of the folded text after an experiment.
 _READ_ON = "Open this after you have run it."
+#: Tags a cell that defines a run and sweeps it. It starts collapsed, so that the charts are in view.
+_SWEEP = "sweep"
+_DEFINES_AND_SWEEPS = re.compile(r"^def .*^ *(\w+ = )?sweep\(", re.MULTILINE | re.DOTALL)
 _METADATA: dict[str, Any] = {
     "kernelspec": {"display_name": "Python 3 (ipykernel)", "language": "python", "name": "python3"},
     "language_info": {"name": "python"},
@@ -56,8 +59,11 @@ def notebook(
         elif after_experiment:
             source = folded(source)
             after_experiment = False
-        metadata: dict[str, Any] = {"tags": sorted(cell.tags)} if cell.tags else {}
-        if "hide-input" in cell.tags:
+        tags = set(cell.tags)
+        if cell.kind == "code" and not cell.exercise and _DEFINES_AND_SWEEPS.search(source):
+            tags.add(_SWEEP)
+        metadata: dict[str, Any] = {"tags": sorted(tags)} if tags else {}
+        if tags & {"hide-input", _SWEEP}:
             metadata["jupyter"] = {"source_hidden": True}
         plain: dict[str, Any] = {
             "cell_type": cell.kind,
@@ -75,7 +81,8 @@ def notebook(
 def folded(text: str) -> str:
     r"""Fold the text after an experiment, up to its first heading, because it gives the result away.
 
-    A last paragraph that ends in a colon stays: it leads to the next cell.
+    A last paragraph that ends in a colon stays: it leads to the next cell. JupyterLab opens the fold once the
+    experiment has run; ``frontend/lab/explanations.js`` finds it by its position.
 
     >>> print(folded("Nobody noticed.\n\n## 2. A rope\n\nSo somebody must."))
     <details><summary><b>Open this after you have run it.</b></summary>

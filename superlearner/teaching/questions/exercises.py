@@ -46,6 +46,7 @@ def check(
     if is_borrowed(context, exercise, given):
         text = f"This {exercise.defines} is the worked solution from q.use. Run your own cell, then this one."
         return show(context, Verdict(exercise.id, "not tried", text), exercise, [], real=context.real)
+    is_unchanged = _has_failed_before(context, exercise, given)
     with interruptible():
         if exercise.script:
             seen = _run(context, exercise, given, cluster)
@@ -63,6 +64,8 @@ def check(
         text = f"{problem}, so its failure was not recorded. {advice}, and then this one."
         return show(context, Verdict(exercise.id, "not tried", text), exercise, [], real=context.real)
     saved = results.record(context, exercise.id, verdict)
+    if is_unchanged:
+        show = _noting_unchanged_code(show, seen)
     if isinstance(exercise, Challenge):
         return challenges.present(context, exercise, seen, verdict, saved, show)
     return _present(context, exercise, given, seen, verdict, saved, show)
@@ -92,7 +95,31 @@ def rerun(context: LessonContext, about: str | None, given: Any) -> Shown:
         text = f"This case no longer fails. To try all the others, run {again}."
         verdict = replace(verdict, outcome="not tried", label="this case passes", message=text)
     memory.verdicts[about] = verdict
-    return _present(context, exercise, given, seen, verdict, "", results.show)
+    show = _noting_unchanged_code(results.show, seen) if given is before else results.show
+    return _present(context, exercise, given, seen, verdict, "", show)
+
+
+def _has_failed_before(context: LessonContext, exercise: Exercise, given: Any) -> bool:
+    """Return whether this very class or function was checked last, and did not pass."""
+    checked, _ = context.memory.judged.get(exercise.id, (None, 0))
+    is_code = isinstance(given, type | FunctionType)
+    return is_code and checked is given and context.memory.passed.get(exercise.id) is not given
+
+
+def _noting_unchanged_code(show: Callable[..., Shown], seen: Observation) -> Callable[..., Shown]:
+    """Return a `show` that suggests running the exercise's cell: the kernel cannot see whether it was edited."""
+
+    def noting(
+        context: LessonContext, verdict: Verdict, exercise: Exercise, notes: list[str | None], *, real: bool
+    ) -> Shown:
+        has_failed = verdict.outcome in ("wrong", "crashed") or seen.blank or seen.untouched
+        note = (
+            f"Your {exercise.defines} has not changed since the last check. "
+            "If you have edited it, run its cell, then this one."
+        )
+        return show(context, verdict, exercise, [note if has_failed else None, *notes], real=real)
+
+    return noting
 
 
 @await_warnings()  # showing a protocol's run repeats it, and the verdict has named the missing await

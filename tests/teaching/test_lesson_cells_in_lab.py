@@ -1,0 +1,165 @@
+"""Explanations, unrun edits and collapsed sweeps in JupyterLab, with the keyboard in a small laptop's window.
+
+With ``--basetemp DIR``, a screenshot of each explanation stays in that directory.
+"""
+
+from __future__ import annotations
+
+import json
+import shutil
+
+import pytest
+
+from superlearner.teaching.definition.lesson import find_lesson
+from superlearner.teaching.definition.notebook import notebook
+from superlearner.teaching.learner.copy_versions import fingerprint
+from tests.support.pace import scaled
+from tests.support.teaching.course_lab import IN_VIEW, running_lab, wait_until_in_view
+from tests.support.views import lab
+
+pytestmark = lab.marks()
+
+NOTEBOOK = "jupyterapp.shell.currentWidget.content"
+ACTIVE = f"{NOTEBOOK}.activeCellIndex"
+OPEN_EXPLANATIONS = "details[data-sl-fold=ready][open]"
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory):
+    with running_lab(tmp_path_factory.mktemp("lab")) as found:
+        yield found
+
+
+@pytest.fixture
+def page():
+    with lab.browser_page(1366, 650) as page:
+        page.set_default_timeout(scaled(60_000))
+        page.on("dialog", lambda dialog: dialog.accept())  # on leaving a notebook that is not saved
+        yield page
+        page.evaluate("window.jupyterapp?.serviceManager.sessions.shutdownAll()")
+
+
+def open_notebook(page, url: str, name: str) -> None:
+    page.goto(f"{url.replace('00_start_here', name)}&reset")
+    lab.wait_for_kernel(page, 60_000)
+
+
+def select(page, index: int):
+    cell = page.locator(".jp-Notebook .jp-Cell").nth(index)
+    page.evaluate(f"{NOTEBOOK}.mode = 'command'; {ACTIVE} = {index}")
+    cell.focus()
+    return cell
+
+
+def advance(page) -> None:
+    """Press Shift + Enter, and wait until the cell has run and the next one has the focus."""
+    index = page.evaluate(ACTIVE)
+    model = f"{NOTEBOOK}.widgets[{index}].model"
+    page.keyboard.press("Shift+Enter")
+    page.wait_for_function(f"{ACTIVE} > {index} && document.activeElement === {NOTEBOOK}.activeCell.node")
+    page.wait_for_function(f"{model}.type !== 'code' || {model}.executionCount")
+
+
+def read_explanation(page, screenshot) -> None:
+    """Press Shift + Enter until the end of the active cell's explanation has been in view."""
+    index = page.evaluate(ACTIVE)
+    fold = page.locator(f".jp-mod-active {OPEN_EXPLANATIONS}")
+    fold.wait_for()
+    page.wait_for_timeout(1000)  # the replay is kept in view first
+    for part in (fold.locator("> summary"), fold.locator("> :last-child")):
+        if not (fold if part.evaluate("part => part.matches('summary')") else part).evaluate(IN_VIEW):
+            page.keyboard.press("Shift+Enter")
+            page.wait_for_timeout(500)  # nothing may scroll it away again
+        wait_until_in_view(part)
+    page.screenshot(path=screenshot)
+    assert page.evaluate(ACTIVE) == index
+
+
+def play(page, screenshots) -> int:
+    """Press only Shift + Enter, up to the last explanation; return how many were read."""
+    sources = page.evaluate(f"{NOTEBOOK}.widgets.map(cell => cell.model.sharedModel.getSource())")
+    folds = [index for index, source in enumerate(sources) if "Open this after" in source]
+    assert page.locator(OPEN_EXPLANATIONS).count() == 0
+    select(page, 0)
+    for index in folds:
+        while page.evaluate(ACTIVE) < index:
+            advance(page)
+        read_explanation(page, screenshots / f"{index}.png")
+    return len(folds)
+
+
+def test_edits_are_run_before_a_check_and_an_explanation_opens_for_good(served, page, tmp_path):
+    url, _ = served
+    content = notebook(find_lesson("01", lab.ROOT))
+    sources = ["".join(cell["source"]) for cell in content["cells"]]
+
+    def position(text: str) -> int:
+        return next(index for index, source in enumerate(sources) if text in source)
+
+    exercise = position("class Counter")
+    check = position("q.check(")
+    fold = position("Open this after")
+    open_notebook(page, url, "01_a_process_that_dies")
+    select(page, 0)
+    while page.evaluate(ACTIVE) < check:
+        advance(page)
+
+    model = f"{NOTEBOOK}.widgets[{exercise}].model.sharedModel"
+    solved = sources[exercise].replace("..., state", "state + 1, state + 1")
+    page.evaluate(f"source => {model}.setSource(source)", solved)
+    page.keyboard.press("Shift+Enter")
+    notice = page.locator(".sl-stale", has_text="You edited class Counter above")
+    notice.locator("button:focus", has_text="Run it and check").wait_for()
+    wait_until_in_view(notice)
+    page.screenshot(path=tmp_path / "notice.png")
+    assert page.evaluate(f"{NOTEBOOK}.widgets[{check}].model.executionCount") is None
+    page.keyboard.press("Shift+Enter")
+    page.locator(".sl-verdict", has_text="passed").wait_for()
+    assert notice.count() == 0
+
+    while page.evaluate(ACTIVE) < fold:
+        assert page.locator(OPEN_EXPLANATIONS).count() == 0
+        advance(page)
+    read_explanation(page, tmp_path / "explanation.png")
+    advance(page)
+    after = page.evaluate(f"{NOTEBOOK}.widgets.map(cell => cell.model.sharedModel.getSource())")
+    assert after == [solved if index == exercise else source for index, source in enumerate(sources)]
+
+    # Nothing was saved: the page has the starter again, while the kernel has the solution.
+    page.reload()
+    lab.wait_for_kernel(page, 60_000)
+    select(page, fold).locator(OPEN_EXPLANATIONS).wait_for()
+    assert page.locator(OPEN_EXPLANATIONS).count() == 1
+    page.evaluate(f"source => {model}.setSource(source)", sources[exercise])
+    select(page, check).press("Shift+Enter")
+    notice.wait_for()
+    notice.locator("button:focus").wait_for()
+    notice.get_by_role("button", name="class Counter").press("Enter")
+    page.wait_for_function(f"document.activeElement === {NOTEBOOK}.widgets[{exercise}].node")
+    page.keyboard.press("Shift+Enter")
+    notice.wait_for(state="detached")
+
+    sweep = select(page, position("sweep(run"))
+    sweep.get_by_text("The code behind the charts").wait_for()
+    page.screenshot(path=tmp_path / "sweep.png")
+    page.keyboard.press("Enter")
+    sweep.get_by_text("Six halls: how many").wait_for()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("number", ["01", "06", "10"])
+def test_shift_enter_alone_shows_every_explanation(number, served, page, tmp_path):
+    open_notebook(page, served[0], find_lesson(number, lab.ROOT).name)
+    assert play(page, tmp_path) == 3
+
+
+@pytest.mark.full
+def test_a_released_copy_opens_its_explanations_and_keeps_its_fingerprint(served, page, tmp_path):
+    url, folder = served
+    released = lab.ROOT / "tests/released/0.7.0/notebooks/05_storm_and_alarm.ipynb"
+    copy = shutil.copy(released, folder / "older.ipynb")
+    open_notebook(page, url, "older")
+    assert play(page, tmp_path) == 3
+    page.evaluate("jupyterapp.shell.currentWidget.context.save()")
+    assert any(cell.get("outputs") for cell in json.loads(copy.read_bytes())["cells"])
+    assert fingerprint(copy.name, copy.read_bytes()) == fingerprint(copy.name, released.read_bytes())
