@@ -1,7 +1,9 @@
-"""The Jupyter server extension behind "Download my work" and "Import work", on Binder and in ``superlearner lab``.
+"""The Jupyter server extension behind the Course panel, "Download my work" and "Import work".
 
 The page packs and merges the files, with the static site's code, and transfers them through Jupyter's contents API.
-This adds what that API lacks: which files are the learner's work, and the progress file, which is outside its root.
+This adds what that API lacks: which files are the learner's work, the outline of the course, and the progress file,
+which is outside its root.
+
 `superlearner.teaching` is imported with the first request, so that it does not delay the server's start. That happens
 on the event loop: two threads that import it concurrently may see its modules half initialised.
 """
@@ -19,6 +21,7 @@ from jupyter_server.utils import url_path_join
 from tornado.web import HTTPError, authenticated
 
 from superlearner._util.container import on_binder
+from superlearner.errors import SuperlearnerError
 
 
 class WorkHandler(APIHandler):
@@ -49,6 +52,28 @@ class FilesHandler(WorkHandler):
             started = self.settings["started"].timestamp()
             outside = await asyncio.to_thread(changed_outside, self._folder, self._root, started)
         await self.finish({"work": work, "untouched": untouched, "outside": outside})
+
+
+class CourseHandler(WorkHandler):
+    """Sends the outline of the course."""
+
+    def initialize(self, folder: Path, lock: asyncio.Lock) -> None:
+        """Take the learner's folder, and a lock with which concurrent requests read the lessons only once."""
+        self._folder = folder
+        self._lock = lock
+
+    @authenticated
+    @authorized
+    async def get(self) -> None:
+        """Send the lessons whose notebooks are in the folder."""
+        from superlearner.cli.course_outline import cached_outline
+
+        try:
+            async with self._lock:
+                outline = await asyncio.to_thread(cached_outline, self._folder)
+        except SuperlearnerError as error:
+            raise HTTPError(500, "%s", str(error)) from error
+        await self.finish(outline)
 
 
 class ProgressHandler(WorkHandler):
@@ -87,7 +112,9 @@ def _load_jupyter_server_extension(server: Any) -> None:
     root = Path(server.root_dir).resolve()
     folder = (root / Path(named).expanduser()).resolve()
     if not folder.is_relative_to(root):
-        server.log.warning('"Download my work" is off: SUPERLEARNER_WORK_DIR must be inside %s.', root)
+        server.log.warning(
+            'The Course panel and "Download my work" are off: SUPERLEARNER_WORK_DIR must be inside %s.', root
+        )
         return
     settings = server.web_app.settings
     settings.setdefault("page_config_data", {})["superlearnerWork"] = {
@@ -98,6 +125,7 @@ def _load_jupyter_server_extension(server: Any) -> None:
     base = url_path_join(settings["base_url"], "superlearner-work")
     routes = [
         (f"{base}/files", FilesHandler, {"root": root, "folder": folder}),
+        (f"{base}/course", CourseHandler, {"folder": folder, "lock": asyncio.Lock()}),
         (f"{base}/progress", ProgressHandler),
     ]
     server.web_app.add_handlers(".*$", routes)

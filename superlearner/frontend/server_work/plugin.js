@@ -1,10 +1,10 @@
 // The JupyterLab plugin that offers the site's "Download my work" and "Import work" on Binder and on a laptop.
+import { addBar } from "../shared/notebook_bar.js";
 import { create, workControls } from "../site/work/controls.js";
 import { Work } from "../site/work/transfer.js";
+import { workRequests } from "./requests.js";
 import { ServerStore } from "./store.js";
 
-/** Milliseconds that the server has to reply. */
-const PATIENCE = 30_000;
 const STYLE = `
   .sl-binder { display: flex; flex-wrap: wrap; gap: 2px 8px; align-items: center; padding: 2px 8px;
     border-left: 4px solid var(--jp-warn-color1); background: var(--jp-layout-color2);
@@ -30,35 +30,17 @@ export async function serverWorkPlugin(module, { prefix, binder, idleSeconds }) 
   const { ServerConnection } = await module("@jupyterlab/services");
   const { Widget } = await module("@lumino/widgets");
   const { addCommands, addTopBar, buttons } = await workControls(module);
-  const settings = ServerConnection.makeSettings();
-
-  /** @type {(route: string, options?: RequestInit) => Promise<any>} */
-  async function request(route, options) {
-    const url = `${settings.baseUrl}superlearner-work/${route}`;
-    const signal = AbortSignal.timeout(PATIENCE);
-    const response = await ServerConnection.makeRequest(url, { ...options, signal }, settings);
-    if (!response.ok) throw await ServerConnection.ResponseError.create(response);
-    return response.json();
-  }
+  const request = workRequests(ServerConnection);
 
   /**
-   * Show the warning above a notebook. Unlike a cell's output, it is there before anything runs, and is not saved.
+   * Show the warning above a notebook.
    * @param {any} app
    * @param {any} panel
    */
   function addWarning(app, panel) {
     const line = create("div", { className: "sl-binder", role: "note" });
     line.append(create("span", { textContent: warning(idleSeconds) }), ...buttons(app));
-    const header = new Widget();
-    header.node.append(line);
-    panel.contentHeader.addWidget(header);
-    // The panel's layout goes by minimum heights, and the line wraps in a narrow window.
-    const observer = new ResizeObserver(() => {
-      header.node.style.minHeight = `${line.offsetHeight}px`;
-      panel.contentHeader.fit();
-    });
-    observer.observe(line);
-    panel.disposed.connect(() => observer.disconnect());
+    addBar(Widget, panel, line);
   }
 
   return {
@@ -68,7 +50,7 @@ export async function serverWorkPlugin(module, { prefix, binder, idleSeconds }) 
     activate(/** @type {any} */ app, /** @type {any} */ notebooks, /** @type {any} */ menu) {
       const { contents } = app.serviceManager;
       const store = new ServerStore(contents, prefix, request);
-      addCommands(app, menu, new Work(app, settings.baseUrl, store));
+      addCommands(app, menu, new Work(app, ServerConnection.makeSettings().baseUrl, store));
       if (!binder) return addTopBar(app, "");
       // For a download after the machine has gone. No timer: a hub may count any request as activity.
       const remember = () => store.readProgress().catch(console.warn);

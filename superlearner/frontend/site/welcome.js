@@ -1,19 +1,19 @@
 // The static site's landing page: plays its recordings, shows the learner's progress, and warns if it cannot be saved.
 import { canStore, installServiceWorker, NOT_SAVED, storedJson } from "./storage.js";
 import { followTheme } from "./theme.js";
+import { countDone } from "./work/progress.js";
 
 async function showProgress() {
   const stored = await storedJson(new URL(".", location.href).pathname, "progress.json");
   for (const item of document.querySelectorAll("li")) {
-    /** @type {[string, string[]][]} Each required question, with the outcomes that count as done. */
-    const steps = Object.entries(JSON.parse(item.dataset.steps ?? "{}"));
-    if (!steps.length) continue;
-    const entries = stored?.lessons?.[item.dataset.lesson ?? ""] ?? {};
-    const done = steps.filter(([id, outcomes]) => outcomes.includes(entries[id]?.outcome)).length;
-    const bar = Object.assign(document.createElement("progress"), { max: steps.length, value: done });
+    const required = JSON.parse(item.dataset.steps ?? "{}");
+    const all = Object.keys(required).length;
+    if (!all) continue;
+    const done = countDone(required, stored?.lessons?.[item.dataset.lesson ?? ""] ?? {});
+    const bar = Object.assign(document.createElement("progress"), { max: all, value: done });
     bar.ariaHidden = "true";
     const label = Object.assign(document.createElement("span"), { className: "done" });
-    label.append(`${done === steps.length ? "✓ " : ""}${done} of ${steps.length} `, bar);
+    label.append(`${done === all ? "✓ " : ""}${done} of ${all} `, bar);
     item.querySelector(".done")?.remove();
     item.querySelector(".actions")?.prepend(label);
   }

@@ -57,12 +57,22 @@ def is_done(question: Question, entry: Entry | None) -> bool:
     return outcome == "passed" or (outcome == "wrong" and not isinstance(question, Exercise | Puzzle))
 
 
-def completion(questions: Mapping[str, Question], entries: Mapping[str, Entry]) -> tuple[int, int]:
-    """Return how many of a lesson's required questions are done, and how many there are.
+def done_outcomes(question: Question) -> list[Outcome]:
+    """Return `is_done` as a table, for pages that show progress without Python."""
+    return [outcome for outcome in get_args(Outcome) if is_done(question, Entry(outcome))]
+
+
+def is_required(question: Question) -> bool:
+    """Return whether a lesson is incomplete without this question.
 
     Chart questions and challenges are optional: a learner's copy of the notebook may be older than they are.
     """
-    required = [one for one in questions.values() if not isinstance(one, ChartQuestion | Challenge)]
+    return not isinstance(question, ChartQuestion | Challenge)
+
+
+def completion(questions: Mapping[str, Question], entries: Mapping[str, Entry]) -> tuple[int, int]:
+    """Return how many of a lesson's required questions are done, and how many there are."""
+    required = list(filter(is_required, questions.values()))
     return sum(is_done(question, entries.get(question.id)) for question in required), len(required)
 
 

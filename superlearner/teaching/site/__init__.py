@@ -1,1 +1,1 @@
-"""Builds the static JupyterLite site, on which lessons run against a simulated cluster."""
+"""Builds the static JupyterLite site, on which lessons run against a simulated cluster, and the course's outline."""

@@ -27,6 +27,7 @@ from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.definition.lesson_files import clashes, notebook_files
 from superlearner.teaching.definition.notebook import notebook as to_notebook
 from superlearner.teaching.site.broken_references import broken_references
+from superlearner.teaching.site.outline import outline
 from superlearner.teaching.site.packages import (
     SiteNotBuilt,
     add_bytecode,
@@ -144,6 +145,7 @@ def build_site(
         progress("Writing the readable pages")
         write_edition(Path(work) / "read", lessons, recordings, needed, solutions=solutions)
         welcome = welcome_page(lessons, manual=manual is not None)
+        course = outline(lessons, simulated=True)
         progress("Building JupyterLite")
         _write(lite / "jupyter-lite.json", _settings(names, list(notebooks)))
         _write(lite / "overrides.json", _OVERRIDES)
@@ -152,6 +154,7 @@ def build_site(
     config = json.loads((folder / "jupyter-lite.json").read_bytes())["jupyter-config-data"]
     warnings.append(start_early(folder, config["appVersion"]))
     write_static(folder / "static")
+    (folder / "static/superlearner/course.json").write_text(json.dumps(course), "utf-8")
     for name, content in {**_HOSTING, "index.html": welcome}.items():
         (folder / name).write_text(content, "utf-8")
     if manual is not None:

@@ -7,13 +7,12 @@ from collections.abc import Iterator
 from html import escape
 from importlib.resources import files
 from string import Template
-from typing import get_args
 
 from superlearner.teaching.definition.check import Outcome, Puzzle
 from superlearner.teaching.definition.course import RAFT_ROUTE, REAL_ONLY
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.definition.walkthroughs import walkthroughs_of
-from superlearner.teaching.learner.progress import Entry, completion, is_done
+from superlearner.teaching.learner.progress import done_outcomes, is_required
 from superlearner.teaching.questions.walkthroughs import show_walkthrough
 from superlearner.teaching.site.content_names import asset_url
 from superlearner.teaching.site.links import notebook_url, page_url, puzzle_url
@@ -116,12 +115,10 @@ def _item(lesson: Lesson, course: list[Lesson]) -> str:
     )
 
 
-def _steps(lesson: Lesson) -> dict[str, list[str]]:
+def _steps(lesson: Lesson) -> dict[str, list[Outcome]]:
     """Return, for each required question, the outcomes that count as done."""
     return {
-        id: [outcome for outcome in get_args(Outcome) if is_done(question, Entry(outcome))]
-        for id, question in lesson.questions().items()
-        if completion({id: question}, {}) != (0, 0)
+        id: done_outcomes(question) for id, question in lesson.questions().items() if is_required(question)
     }
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import csv
 import io
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import astuple, fields, replace
@@ -47,6 +48,7 @@ class CourseMap:
     def __init__(self, lessons: list[Lesson], progress: Progress) -> None:
         self._progress = progress
         self._course = load_course(lessons)
+        self._has_playground = any(lesson.name == "playground" for lesson in lessons)
         self._lessons = [(one, questions) for one in lessons if (questions := self._course.get(one.name))]
 
     def rows(self) -> Iterator[Row]:
@@ -139,6 +141,16 @@ class CourseMap:
         route = " → ".join(map(shown, RAFT_ROUTE))
         return f"Only here for Raft? The short route is {route}. It explains what you need from the rest."
 
+    def _explore(self, shown: Callable[[str], str]) -> str:
+        """Return the way to the notebooks that have no questions, and so no row, with each as `shown`."""
+        if not self._has_playground:
+            return ""
+        # The static site has no dashboard notebook.
+        dashboard = (
+            "" if sys.platform == "emscripten" else f", or investigate an outage on the {shown('dashboard')}"
+        )
+        return f"Try your own ideas in the {shown('playground')}{dashboard}."
+
     def __repr__(self) -> str:
         lines = [DELETED_BY_BINDER, ""] if on_binder() else []
         for heading, summaries in self._sections():
@@ -151,6 +163,8 @@ class CourseMap:
                 )
         if self._has_challenges():
             lines += ["", _STARS]
+        if explore := self._explore(str):
+            lines += ["", explore]
         if route := self._route(_number):
             lines += ["", route]
         gains = self._gains()
@@ -169,10 +183,12 @@ class CourseMap:
             )
         gains = self._gains()
         route = self._route(lambda name: f'<a href="{name}.ipynb">{_number(name)}</a>')
+        explore = self._explore(lambda name: f'<a href="{name}.ipynb">{name}</a>')
         legend = f"<p>{_STARS}</p>" if self._has_challenges() else ""
         warning = f"<p>{escape(DELETED_BY_BINDER)}</p>" if on_binder() else ""
         table = f"{warning}<table>{rows}</table>"
-        return f"{table}{legend}{route and f'<p>{route}</p>'}{gains.html if gains else ''}"
+        pointers = "".join(f"<p>{text}</p>" for text in (explore, route) if text)
+        return f"{table}{legend}{pointers}{gains.html if gains else ''}"
 
     def _repr_mimebundle_(self, **_: Any) -> dict[str, str]:
         shown = Shown(repr(self), self._repr_html_())

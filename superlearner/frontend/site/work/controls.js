@@ -1,6 +1,8 @@
 // The commands and buttons that download and import a learner's work, on the site and with a Jupyter server.
 
 export const DOWNLOAD = "Download my work";
+/** An event of the document. */
+export const IMPORTED = "superlearner:imported";
 const IMPORT = "Import work";
 const DOWNLOAD_COMMAND = "superlearner:download-work";
 const IMPORT_COMMAND = "superlearner:import-work";
@@ -48,7 +50,9 @@ export async function workControls(module) {
   function addCommands(app, menu, work) {
     const chooser = create("input", { type: "file", accept: ".zip", hidden: true });
     chooser.addEventListener("change", () => {
-      for (const file of chooser.files ?? []) follow(IMPORT, work.import(file));
+      for (const file of chooser.files ?? []) {
+        follow(IMPORT, work.import(file)).then(() => document.dispatchEvent(new Event(IMPORTED)));
+      }
       chooser.value = ""; // or the same file could not be chosen again
     });
     document.body.append(create("style", { textContent: STYLE }), chooser);

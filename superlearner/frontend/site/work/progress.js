@@ -37,6 +37,17 @@ export function isProgress(progress) {
 }
 
 /**
+ * Return how many questions are done.
+ * @param {Record<string, string[]>} questions By id, the outcomes that count as done, from Python's `done_outcomes`.
+ * @param {Record<string, Fields>} entries One lesson's.
+ */
+export function countDone(questions, entries) {
+  // In files of the first release, a later failure may have overwritten a pass, but not its time.
+  const outcome = (/** @type {string} */ id) => (entries[id]?.passed_at ? "passed" : entries[id]?.outcome);
+  return Object.entries(questions).filter(([id, outcomes]) => outcomes.includes(outcome(id))).length;
+}
+
+/**
  * Return the keys of both objects; `combine` decides those that they share.
  * @param {Fields | undefined} a
  * @param {Fields | undefined} b

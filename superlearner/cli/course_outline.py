@@ -1,0 +1,101 @@
+"""The outline of the lessons in a learner's folder, for the Course panel.
+
+Reading a lesson's questions runs its ``check.py``, which takes seconds for the whole course. A subprocess does that,
+so that a teacher's code neither runs in the Jupyter server nor stays in its memory, and the result is cached.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import subprocess
+import sys
+import tempfile
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import superlearner
+from superlearner._util.os_compat.process_trees import module_arguments
+from superlearner._util.paths import write_private
+from superlearner._util.simulated_mode import simulated_mode
+from superlearner.errors import SuperlearnerError
+from superlearner.teaching.definition.lesson import Lesson, all_lessons
+from superlearner.teaching.definition.progress_path import default_path
+from superlearner.teaching.site.outline import DASHBOARD, outline
+
+#: Seconds in which the lessons must be read.
+PATIENCE = 120
+
+
+class NoOutline(SuperlearnerError):
+    """The lessons could not be read."""
+
+    code = "no_outline"
+    advice = "Run `superlearner lessons list` to find the lesson that is broken."
+
+
+def cached_outline(folder: Path) -> dict[str, Any]:
+    """Return the outline of the lessons that have their notebooks in `folder`.
+
+    Raises
+    ------
+    NoOutline
+        If reading them crashes Python, or takes too long.
+    """
+    lessons = _lessons_in(folder)
+    if not lessons:
+        return {"parts": []}
+    cache = default_path().with_name("course-outline.json")
+    digest = _digest(folder, lessons)
+    with suppress(OSError, ValueError, LookupError, TypeError):
+        return dict(json.loads(cache.read_bytes())[digest])
+    read = _read_in_subprocess(folder)
+    with suppress(OSError):  # then it is read again next time
+        cache.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
+        write_private(cache, json.dumps({digest: read}))
+    return read
+
+
+def _lessons_in(folder: Path) -> list[Lesson]:
+    return [lesson for lesson in all_lessons(folder) if _has_notebook(folder, lesson.name)]
+
+
+def _has_notebook(folder: Path, name: str) -> bool:
+    return (folder / f"{name}.ipynb").is_file()
+
+
+def _digest(folder: Path, lessons: list[Lesson]) -> str:
+    """Return a hash of everything that the outline depends on."""
+    setting = superlearner.__version__, simulated_mode(), _has_notebook(folder, DASHBOARD)
+    digest = hashlib.sha256(repr(setting).encode())
+    for lesson in lessons:
+        digest.update(bytes(lesson.folder))
+        for path in (lesson.folder / "lesson.md", *sorted(lesson.folder.glob("*.py"))):
+            with suppress(OSError):
+                digest.update(path.read_bytes())
+    return digest.hexdigest()
+
+
+def _read_in_subprocess(folder: Path) -> dict[str, Any]:
+    with tempfile.TemporaryDirectory(prefix="superlearner-outline-") as work:
+        result = Path(work, "outline.json")  # not the standard output, to which a lesson may print
+        command = [sys.executable, *module_arguments(__name__), str(folder), str(result)]
+        try:
+            subprocess.run(
+                command, stdin=subprocess.DEVNULL, capture_output=True, timeout=PATIENCE, check=True
+            )
+            return dict(json.loads(result.read_bytes()))
+        except (subprocess.SubprocessError, OSError) as error:
+            raise NoOutline("The lessons could not be read.") from error
+
+
+def _write(folder: Path, result: Path) -> None:
+    read = outline(
+        _lessons_in(folder), simulated=simulated_mode(), dashboard=_has_notebook(folder, DASHBOARD)
+    )
+    result.write_text(json.dumps(read), "utf-8")
+
+
+if __name__ == "__main__":
+    _write(*map(Path, sys.argv[1:]))

@@ -1,0 +1,35 @@
+// Notices when progress may have changed. There is no timer, because a hub may count any request as activity.
+import { closest } from "../../shared/elements.js";
+import { IMPORTED } from "../../site/work/controls.js";
+
+/** Milliseconds after an input to a widget during which the kernel may still be handling it. */
+const HANDLING = 3000;
+
+/**
+ * Call `changed` after a cell has run, a widget has handled an input, or work has been imported.
+ * @param {any} notebooks JupyterLab's notebook tracker.
+ * @param {any} NotebookActions
+ * @param {() => void} changed
+ */
+export function onProgress(notebooks, NotebookActions, changed) {
+  NotebookActions.executed.connect(changed);
+  document.addEventListener(IMPORTED, changed);
+
+  // Live views keep a kernel busy all the time, so only the replies that follow an input count. A kernel that is
+  // running a cell may reply late, so the first one always does.
+  /** @type {number | undefined} */
+  let inputAt;
+  const onInput = (/** @type {Event} */ event) => {
+    if (closest(event, ".jp-OutputArea")) inputAt = performance.now();
+  };
+  for (const type of ["click", "keydown", "change"])
+    document.addEventListener(type, onInput, { capture: true });
+  const onMessage = (/** @type {any} */ _, /** @type {any} */ { content }) => {
+    if (inputAt === undefined || content.execution_state !== "idle") return;
+    if (performance.now() > inputAt + HANDLING) inputAt = undefined;
+    changed();
+  };
+  const follow = (/** @type {any} */ panel) => void panel.sessionContext.iopubMessage.connect(onMessage);
+  notebooks.forEach(follow);
+  notebooks.widgetAdded.connect((/** @type {any} */ _, /** @type {any} */ panel) => follow(panel));
+}

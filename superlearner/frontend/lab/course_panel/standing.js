@@ -1,0 +1,72 @@
+// Combines the outline with the learner's progress. What counts as done is Python's rule, which the outline carries.
+import { countDone } from "../../site/work/progress.js";
+
+/** @import {Goal, Notebook, Outline, Part, Standing, Step, StepStanding} from "./types.js" */
+
+/**
+ * @param {Notebook} notebook
+ * @param {Record<string, any>} entries Its entries in the progress file.
+ * @returns {Standing}
+ */
+function standing(notebook, entries) {
+  const isDone = (/** @type {Step["required"]} */ questions) =>
+    countDone(questions, entries) === Object.keys(questions).length;
+  const next = notebook.steps.find((step) => !isDone(step.required));
+  /** @type {(step: Step) => StepStanding["state"]} */
+  const state = (step) => {
+    if (step === next) return "next";
+    const counted = [step.required, step.optional].find((questions) => Object.keys(questions).length);
+    if (!counted) return "reading";
+    return isDone(counted) ? "done" : "open";
+  };
+  const required = Object.assign({}, ...notebook.steps.map((step) => step.required));
+  return {
+    ...notebook,
+    steps: notebook.steps.map((step) => ({ ...step, state: state(step) })),
+    done: countDone(required, entries),
+    all: Object.keys(required).length,
+    passedAt: Math.max(0, ...Object.values(entries).map((entry) => entry.passed_at ?? 0)),
+  };
+}
+
+/**
+ * @param {Outline} outline
+ * @param {any} progress The content of the progress file.
+ * @returns {Part[]}
+ */
+export function withProgress(outline, progress) {
+  return outline.parts.map(({ title, notebooks }) => ({
+    title,
+    notebooks: notebooks.map((one) => standing(one, progress.lessons?.[one.progressKey] ?? {})),
+  }));
+}
+
+/** @param {Standing} notebook */
+export const isComplete = ({ done, all }) => all > 0 && done === all;
+
+/** Return the notebooks that count: the lessons, or the extras where there is no lesson. @param {Standing[]} notebooks */
+export function counted(notebooks) {
+  const graded = (/** @type {string} */ role) => notebooks.filter((one) => one.role === role && one.all);
+  return graded("lesson").length ? graded("lesson") : graded("extra");
+}
+
+/**
+ * Return the first unfinished step, from the open notebook onwards, or else from the lesson that was worked on last.
+ * @param {Standing[]} notebooks
+ * @param {Standing | undefined} open
+ * @param {boolean} hasRun Whether a cell of the open notebook has been run.
+ * @returns {Goal | undefined} Undefined when everything is done.
+ */
+export function goalOf(notebooks, open, hasRun) {
+  const lessons = counted(notebooks);
+  const started = lessons.filter((one) => one.done);
+  const tour = notebooks.find((one) => one.role === "tour");
+  if (tour && !started.length && (!open || (open === tour && !hasRun))) return { notebook: tour };
+
+  const isAnchor = open?.all && open.role !== "quiz";
+  const anchor = isAnchor ? open : started.toSorted((a, b) => b.passedAt - a.passedAt)[0];
+  const onwards = lessons.slice(Math.max(0, lessons.indexOf(anchor)));
+  const notebook = [anchor, ...onwards, ...lessons].find((one) => one && !isComplete(one));
+  if (!notebook) return undefined;
+  return { notebook, step: notebook.done ? notebook.steps.find((step) => step.state === "next") : undefined };
+}

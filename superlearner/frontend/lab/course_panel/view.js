@@ -1,0 +1,172 @@
+// Draws the Course panel.
+import { button, html, isOutdated } from "../../shared/elements.js";
+import { counted, isComplete } from "./standing.js";
+
+/** @import {Goal, Part, Standing, Step, StepStanding} from "./types.js" */
+
+/**
+ * @typedef {object} Actions
+ * @property {(notebook: Standing, step?: Step) => void} open
+ * @property {(goal: Goal) => void} resume
+ * @property {() => void} retry
+ */
+
+const STATES = { done: "done", next: "next to do", open: "not done", reading: "reading" };
+
+/** @type {(name: string, ...children: (Node | string)[]) => HTMLElement} */
+const span = (name, ...children) => html("span", { class: `sl-course-${name}` }, ...children);
+
+/** @type {(done: number, all: number) => string} */
+const share = (done, all) => `--share: ${all ? done / all : 0}`;
+
+/** @param {Standing[]} lessons */
+const completed = (lessons) => `${lessons.filter(isComplete).length} of ${lessons.length}`;
+
+export class CourseView {
+  /** @type {Map<string, boolean>} By title, the parts that the learner has opened or closed. */
+  #unfolded = new Map();
+  /** @type {string | undefined} */
+  #openName;
+
+  /**
+   * @param {HTMLElement} node
+   * @param {Actions} actions
+   */
+  constructor(node, actions) {
+    this.node = node;
+    this.actions = actions;
+  }
+
+  /** Show a message in place of the course. @param {string} text */
+  say(text, { retry = false } = {}) {
+    if (!isOutdated(this.node, text)) return;
+    const header = html("header", {}, html("h2", {}, "Course"), html("p", { role: "status" }, text));
+    if (retry) header.append(button("Try again", this.actions.retry, { class: "sl-course-continue" }));
+    this.node.replaceChildren(header);
+  }
+
+  /**
+   * @param {Part[]} parts
+   * @param {Standing | undefined} open
+   * @param {Goal | undefined} goal
+   */
+  draw(parts, open, goal) {
+    if (!isOutdated(this.node, [parts, open?.name, goal?.notebook.name])) return;
+    const hasMoved = open?.name !== this.#openName;
+    this.#openName = open?.name;
+    const shown = open ?? goal?.notebook ?? parts[0].notebooks[0];
+    const list = html("nav", { "aria-label": "Lessons" });
+    for (const part of parts) {
+      const hasShown = part.notebooks.includes(shown);
+      if (hasShown && hasMoved) this.#unfolded.delete(part.title);
+      list.append(this.#part(part, open, this.#unfolded.get(part.title) ?? hasShown));
+    }
+
+    const focused = this.node.querySelector(":focus")?.getAttribute("data-key");
+    const scrolled = this.node.querySelector("nav")?.scrollTop ?? 0;
+    this.node.replaceChildren(this.#header(counted(parts.flatMap((part) => part.notebooks)), goal), list);
+    list.scrollTop = scrolled;
+    if (hasMoved) this.reveal();
+    const successor = focused && this.node.querySelector(`[data-key="${CSS.escape(focused)}"]`);
+    if (successor instanceof HTMLElement) successor.focus({ preventScroll: true });
+  }
+
+  /** Scroll to the open notebook. */
+  reveal() {
+    this.node.querySelector(".sl-course-current")?.scrollIntoView({ block: "nearest" });
+  }
+
+  /**
+   * @param {Standing[]} lessons
+   * @param {Goal | undefined} goal
+   */
+  #header(lessons, goal) {
+    const heading = html("div", { class: "sl-course-heading" }, html("h2", {}, "Course"));
+    const header = html("header", {}, heading);
+    if (lessons.length) {
+      heading.append(
+        span("aside", `${completed(lessons)} ${lessons.length > 1 ? "lessons" : "lesson"} done`),
+      );
+      const bars = lessons.map(({ done, all }) => html("i", { style: share(done, all) }));
+      header.append(html("div", { class: "sl-course-meter", "aria-hidden": true }, ...bars));
+    }
+    if (goal) {
+      const { notebook, step } = goal;
+      const verb = notebook.done || lessons.some((one) => one.done) ? "Continue" : "Start";
+      const label = html("b", {}, verb);
+      if (notebook.number) label.append(html("span", {}, ` · lesson ${notebook.number}`));
+      const place = notebook.role === "tour" ? "The tour" : (step ?? notebook).title;
+      const onclick = () => this.actions.resume(goal);
+      const attributes = { class: "sl-course-continue", "data-key": "continue", onclick };
+      header.append(html("button", attributes, label, " ", html("span", {}, place)));
+    }
+    return header;
+  }
+
+  /**
+   * @param {Part} part
+   * @param {Standing | undefined} open
+   * @param {boolean} isUnfolded
+   */
+  #part({ title, notebooks }, open, isUnfolded) {
+    const [label, name] = title.split(": ");
+    const words = name ? [html("small", {}, label), " ", name[0].toUpperCase() + name.slice(1)] : [label];
+    const lessons = counted(notebooks);
+    const summary = html(
+      "summary",
+      { "data-key": title, onclick: () => this.#unfolded.set(title, !details.open) },
+      span("title", ...words),
+      span("aside", lessons[0]?.role === "lesson" ? completed(lessons) : ""),
+    );
+    const rows = notebooks.map((notebook) => this.#notebook(notebook, notebook === open));
+    const details = html("details", { open: isUnfolded }, summary, html("ol", {}, ...rows));
+    return details;
+  }
+
+  /**
+   * @param {Standing} notebook
+   * @param {boolean} isOpen
+   */
+  #notebook(notebook, isOpen) {
+    const { name, title, number, note, done, all } = notebook;
+    const isDone = isComplete(notebook);
+    const sign = notebook.role === "quiz" ? "?" : `${number ?? ""}`;
+    const ring = html(
+      "span",
+      { class: `sl-course-mark ring ${isDone ? "done" : ""}`, style: share(done, all), "aria-hidden": true },
+      isDone ? "" : sign,
+    );
+    const progress = `${done} of ${all}`;
+    const spoken = [number ? `${number}. ${title}` : title, note, all ? `${progress} done` : ""];
+    const attributes = {
+      class: "sl-course-notebook",
+      "data-key": name,
+      "aria-current": isOpen ? "page" : undefined,
+      "aria-label": spoken.filter(Boolean).join(", "),
+      onclick: () => this.actions.open(notebook),
+    };
+    const aside = span("aside", done && !isDone ? progress : note);
+    const row = html("li", {}, html("button", attributes, ring, span("title", title), aside));
+    if (isOpen) row.className = "sl-course-current";
+    if (isOpen && !notebook.quiz && notebook.steps.length) {
+      row.append(html("ol", {}, ...notebook.steps.map((step) => this.#step(notebook, step))));
+    }
+    return row;
+  }
+
+  /**
+   * @param {Standing} notebook
+   * @param {StepStanding} step
+   */
+  #step(notebook, step) {
+    const { state, title, activity } = step;
+    const attributes = {
+      class: `sl-course-step ${state}`,
+      "data-key": `${notebook.name}/${step.heading}`,
+      onclick: () => this.actions.open(notebook, step),
+    };
+    const mark = html("span", { class: `sl-course-mark ${state}`, role: "img", "aria-label": STATES[state] });
+    const aside = span("aside", state === "done" ? "" : activity);
+    return html("li", {}, html("button", attributes, mark, span("title", title), aside));
+  }
+}

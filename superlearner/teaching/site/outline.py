@@ -1,0 +1,125 @@
+"""The course as plain data for the Course panel, on the site and in the lab. It holds no learner's progress."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from superlearner.teaching.definition.check import Exercise, Prediction, Puzzle, Question
+from superlearner.teaching.definition.course import PART_TITLES, REAL_ONLY, course_folder
+from superlearner.teaching.definition.lesson import InvalidLesson, Lesson
+from superlearner.teaching.definition.lesson_text import prose
+from superlearner.teaching.definition.notebook import notebook
+from superlearner.teaching.definition.quiz_questions import ROUNDS, quiz_questions
+from superlearner.teaching.learner.progress import done_outcomes, is_required
+from superlearner.teaching.loader.asking import asked, skippable
+from superlearner.teaching.loader.source import Statement, statements
+from superlearner.teaching.site.syllabus import TOUR, by_part, duration, number, topics_and_minutes
+
+#: The one notebook of the course that is not built from a lesson.
+DASHBOARD = "dashboard"
+#: What a step asks of the learner, by its first required question.
+_ACTIVITIES = {Exercise: "code", Prediction: "predict", Puzzle: "puzzle"}
+
+
+def outline(lessons: list[Lesson], *, simulated: bool, dashboard: bool = False) -> dict[str, Any]:
+    """Return the parts of the course, each with its notebooks; ``frontend/lab/course_panel/types.d.ts`` has the fields.
+
+    If the cluster is `simulated`, a lesson that needs a real one has no steps.
+    """
+    parts = {}
+    for title, members in by_part(lessons).items():
+        parts[title] = [_lesson(lesson, simulated=simulated) for lesson in members]
+        part = members[-1].part
+        if part is not None and quiz_questions(part=part):
+            parts[title].insert(1 if members[0].name == TOUR else 0, _quiz(part, after=False))
+            parts[title].append(_quiz(part, after=True))
+    if dashboard:
+        parts.setdefault(PART_TITLES[None], []).append(_entry(DASHBOARD, "The dashboard", "extra"))
+    return {"parts": [{"title": title, "notebooks": notebooks} for title, notebooks in parts.items()]}
+
+
+def _entry(name: str, title: str, role: str) -> dict[str, Any]:
+    return {
+        "name": name,
+        "title": title,
+        "role": role,
+        "progressKey": name,
+        "number": None,
+        "note": "",
+        "steps": [],
+        "skippable": [],
+    }
+
+
+def _lesson(lesson: Lesson, *, simulated: bool) -> dict[str, Any]:
+    entry = _entry(lesson.name, lesson.name, _role(lesson)) | {"number": number(lesson)}
+    try:
+        entry["title"] = lesson.title
+        if simulated and lesson.name in REAL_ONLY:
+            return entry | {"note": "needs a real cluster"}
+        _, minutes = topics_and_minutes(lesson)
+        questions = lesson.questions()
+        cells = notebook(lesson)["cells"]
+    except InvalidLesson:  # `superlearner lessons check` says why
+        return entry | {"note": "cannot be read"}
+    code = {
+        place: "".join(cell["source"]) for place, cell in enumerate(cells, 1) if cell["cell_type"] == "code"
+    }
+    program = statements(code)
+    return entry | {
+        "note": duration(minutes) if minutes else "",
+        "steps": list(_steps(cells, program, questions)),
+        "skippable": [cells[place - 1]["id"] for place in skippable(program, questions)],
+    }
+
+
+def _role(lesson: Lesson) -> str:
+    if lesson.name == TOUR:
+        return "tour"
+    is_packaged = (course_folder() / "lessons" / lesson.name).is_dir()
+    return "extra" if is_packaged and lesson.part is None else "lesson"
+
+
+def _steps(
+    cells: list[dict[str, Any]], program: list[Statement], questions: Mapping[str, Question]
+) -> Iterator[dict[str, Any]]:
+    """Yield a step for each section, with the questions that its cells are the first to ask."""
+    unplaced = dict(questions)
+    sections: list[tuple[str, list[Question]]] = [("", [])]
+    for place, cell in enumerate(cells, 1):
+        if cell["cell_type"] == "markdown":
+            lines = (line for _, line in prose("".join(cell["source"])))
+            sections += [(line[3:].strip(), []) for line in lines if line.startswith("## ")]
+        ids = (id for statement in program if statement.cell == place for id in asked(statement))
+        sections[-1][1].extend(unplaced.pop(id) for id in ids if id in unplaced)
+    # No cell names the questions of `q.recall()`, with which a lesson opens.
+    sections[0][1].extend(unplaced.values())
+    for heading, members in sections:
+        if members or heading not in ("", "Further reading"):
+            yield _step(heading, members)
+
+
+def _step(heading: str, questions: Sequence[Question]) -> dict[str, Any]:
+    required = [question for question in questions if is_required(question)]
+    activities = (word for one in required for kind, word in _ACTIVITIES.items() if isinstance(one, kind))
+    return {
+        "heading": heading,
+        "title": re.sub(r"^\d+\. |`", "", heading) or "Warm-up",
+        "activity": next(activities, "optional" if questions and not required else ""),
+        "required": {question.id: done_outcomes(question) for question in required},
+        "optional": {one.id: done_outcomes(one) for one in questions if not is_required(one)},
+    }
+
+
+def _quiz(part: int, *, after: bool) -> dict[str, Any]:
+    """Return a quiz. It has no notebook until the panel writes one, with the cell `source`."""
+    when = "after" if after else "before"
+    source = f"from superlearner.teaching.ui.quiz import Quiz\n\nQuiz(part={part}, after={after})"
+    return _entry(f"quiz_{when}_part_{part}", f"Quiz {when} this part", "quiz") | {
+        "progressKey": ROUNDS[after],
+        "note": "optional",
+        "steps": [_step("", quiz_questions(after=after, part=part))],
+        "quiz": {"heading": f"# Quiz {when} part {part}", "source": source},
+    }
