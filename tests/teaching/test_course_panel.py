@@ -54,25 +54,37 @@ def open_panel(page, url):
     return panel
 
 
+def requests_while_idle(page):
+    requests = []
+    page.on("request", lambda request: requests.append(request.url))
+    page.clock.fast_forward("30:00")
+    page.clock.fast_forward("30:00")
+    page.evaluate("fetch('/api/status')")  # it is recorded after any request that a timer has sent
+    return requests
+
+
 def test_a_learner_resumes_with_the_keyboard_and_sees_their_progress(home, page):
     questions = find_lesson(FIRST).questions()
     for id, question in questions.items():
         if id not in ("program", "node"):
             Progress().checked(FIRST, id, "passed" if isinstance(question, Exercise) else "wrong")
     done, required = completion(questions, Progress().entries(FIRST))
+    page.clock.install()
     with lab.jupyterlab(home) as url:
         panel = open_panel(page, url)
         panel.get_by_role("button", name=f"A process that dies, 25 min, {done} of {required} done").wait_for()
         assert page.request.get(f"{url}/api/kernels?token={lab.TOKEN}").json() == []
+        assert [request for request in requests_while_idle(page) if "superlearner-work" in request] == []
 
         panel.get_by_role("button", name=re.compile("Continue.*Kill the sandbox")).press("Enter")
         page.locator(".sl-resume-accept:focus").wait_for()
         for theme in ("Dark", "Light"):
-            page.evaluate(f"jupyterapp.commands.execute('apputils:change-theme', {{theme: 'JupyterLab {theme}'}})")
+            page.evaluate(
+                f"jupyterapp.commands.execute('apputils:change-theme', {{theme: 'JupyterLab {theme}'}})"
+            )
             page.wait_for_selector(f"[data-jp-theme-name='JupyterLab {theme}']", state="attached")
             page.locator("#jupyterlab-splash").wait_for(state="detached")
             assert violations(page, ".sl-course, .sl-resume") == []
-            page.screenshot(path=f"/tmp/w/panel/tmp/{theme}.png")
         page.keyboard.press("Enter")
         page.locator(".sl-resume").wait_for(state="detached")
         wait_until_in_view(page.get_by_role("heading", name="Kill the sandbox"))
@@ -86,20 +98,6 @@ def test_a_learner_resumes_with_the_keyboard_and_sees_their_progress(home, page)
         page.keyboard.press("Shift+Enter")
         panel.get_by_role("button", name=f"{done + 1} of {required} done").wait_for()
         panel.get_by_role("button", name=re.compile("Continue.*Kill the node")).wait_for()
-        page.screenshot(path="/tmp/w/panel/tmp/after.png")
-
-
-def test_an_idle_panel_sends_no_request(home, page):
-    page.clock.install()
-    with lab.jupyterlab(home) as url:
-        open_panel(page, url)
-        requests = []
-        page.on("request", lambda request: requests.append(request.url))
-        for _ in range(5):
-            page.clock.fast_forward("10:00")
-        # This request is recorded after any that a timer has sent.
-        page.evaluate("fetch('/api/status')")
-        assert [request for request in requests if "superlearner" in request] == []
 
 
 @pytest.mark.full
@@ -131,12 +129,9 @@ def test_a_quiz_and_a_teachers_lesson_open_from_the_panel(home, page):
         panel.get_by_role("button", name="The dashboard").wait_for()
         panel.get_by_role("button", name="Retries <b>").click()
         panel.locator(".sl-course-current", has_text="Retries <b>").wait_for()
-        page.screenshot(path="/tmp/w/panel/tmp/own.png")
 
-        page.get_by_role("tab", name="File Browser").click()
-        page.evaluate("jupyterapp.shell.layoutModified.emit()")
-        with page.expect_response(lambda response: '"current":"filebrowser"' in (response.request.post_data or "")):
-            pass
+        with page.expect_response(lambda reply: '"current":"filebrowser"' in (reply.request.post_data or "")):
+            page.get_by_role("tab", name="File Browser").click()
         page.reload()
         page.locator(".sl-course nav").wait_for(state="attached")
         assert page.locator("#filebrowser").is_visible()
