@@ -5,6 +5,8 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
+from election_goals import GOALS
+
 from superlearner.teaching import Finale
 from superlearner.teaching.content import election
 from superlearner.teaching.protocols import NODES
@@ -34,4 +36,4 @@ def agreement(live: Deployment) -> str:
     return f"All five voters agree that {leader} leads term {term}, and no two reports gave a term different leaders."
 
 
-FINALE = Finale(partial(election.network, disk=True), agreement, always=one_leader_per_term)
+FINALE = Finale(partial(election.network, disk=True), agreement, always=one_leader_per_term, goals=GOALS)

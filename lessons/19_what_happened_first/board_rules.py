@@ -4,6 +4,7 @@ from contextlib import suppress
 from copy import deepcopy
 from math import inf
 
+from board_goals import GOALS
 from clock_rules import KIOSKS, no_restarts
 from kiosk_pictures import board_of, boards, reported_boards
 
@@ -314,4 +315,5 @@ FINALE = Finale(
     finale_verdict,
     always=reports_in_causal_order,
     buttons={f"Post at {kiosk}": (clerk, _post) for clerk, kiosk in CLERKS.items()},
+    goals=GOALS,
 )

@@ -5,8 +5,19 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple
 
-from gate_pictures import GATES, VALUE, add_cells, guest_lists, visitor_counts
+from gate_pictures import (
+    GATES,
+    LEGEND,
+    VALUE,
+    add_cell,
+    add_cells,
+    cancelled_by,
+    guest_lists,
+    value_text,
+    visitor_counts,
+)
 from gossip_rules import request_of
+from guest_goals import GOALS, GUEST
 
 from superlearner.errors import CallTimeout
 from superlearner.otp import GenServer, Reply, call, cast, self_, send_after
@@ -314,6 +325,17 @@ class ServingGate(GenServer):
 HOSTS = dict(zip(("ann", "bob", "cy"), GATES, strict=True))
 
 
+class Receipt:
+    """A gate's reply to an edit: the updates that had reached it, and whom it listed afterwards."""
+
+    def __init__(self, seen, listed):
+        self.seen = seen
+        self.listed = listed
+
+    def __repr__(self):
+        return f"lists {value_text(self.listed)}"
+
+
 class Host:
     """Edits the guest list at one gate, and retries while that is down."""
 
@@ -325,19 +347,23 @@ class Host:
         self.number += 1
         while True:
             with suppress(CallTimeout):
-                return await call(self.gate, (self.number, method, guest), timeout=0.5)
+                return Receipt(*await call(self.gate, (self.number, method, guest), timeout=0.5))
 
 
 def reported_guests(run):
-    """Draw whether each gate lists the guests who have been edited so far."""
-    edited = sorted({GUESTS[0], *(one.argument[1] for one in run.history)})
-    legend = {
-        "": "For example, “has [2, 0, 1]” means two of alpha's updates, none of beta's, and one of gamma's."
-    }
+    """Draw the adds that have reached each gate, in the order of their requests, beside the guests that it lists."""
+    updates = _answered_updates(run.history)
+    adds = [update for update in updates if update.method == "add"]
     for name in GATES:
-        listed = run.ask(name, "value")
-        cells = {guest: Cell("yes", tone=2) if guest in listed else Cell("no") for guest in edited}
-        yield Row(name, cells, f"has {list(run.ask(name, 'seen').values())}", heading="lists", legend=legend)
+        seen = run.ask(name, "seen")
+        is_cancelled = cancelled_by(update for update in updates if update.is_in(seen))
+        cells = {
+            number: add_cell(add, f"at {add.gate}, ", cancelled=is_cancelled(add))
+            for number, add in enumerate(adds, start=1)
+            if add.is_in(seen)
+        }
+        cells[VALUE] = Cell(value_text(run.ask(name, "value")))
+        yield Row(name, cells, heading="add", legend=LEGEND)
 
 
 def guest_network(design):
@@ -352,7 +378,9 @@ def guest_network(design):
 
 
 def _answered_updates(history):
-    return [Update(HOSTS[one.client], *one.argument, one.value[0]) for one in history if one.outcome == "ok"]
+    return [
+        Update(HOSTS[one.client], *one.argument, one.value.seen) for one in history if one.outcome == "ok"
+    ]
 
 
 def reports_follow_from_updates(run):
@@ -369,7 +397,7 @@ def reports_follow_from_updates(run):
                     if guest in listed
                     else f"does not list {guest!r}, although it has an add that no remove had seen"
                 )
-                raise Contradiction(f"{name} {problem}.", look=[(name, guest)])
+                raise Contradiction(f"{name} {problem}.", look=[(name, VALUE)])
 
 
 def guest_verdict(live):
@@ -377,8 +405,8 @@ def guest_verdict(live):
         assert one.outcome == "ok", f"{one.client}'s {one.call} was never answered."
     updates = _answered_updates(live.history)
     for one in live.history:
-        seen, listed = one.value
-        expected = set(standing_adds(update for update in updates if update.is_in(seen)))
+        listed = one.value.listed
+        expected = set(standing_adds(update for update in updates if update.is_in(one.value.seen)))
         assert listed == expected, (
             f"After {one.client}'s {one.call} the list was {listed}, and not {expected}."
         )
@@ -393,7 +421,7 @@ def guest_verdict(live):
 
 
 def _edit_ada(method, _live, _number):
-    return "edit", method, "Ada"
+    return "edit", method, GUEST
 
 
 GUEST_FINALE = Finale(
@@ -401,8 +429,9 @@ GUEST_FINALE = Finale(
     guest_verdict,
     always=reports_follow_from_updates,
     buttons={
-        f"{method.title()} Ada at {gate}": (host, partial(_edit_ada, method))
+        f"{method.title()} {GUEST} at {gate}": (host, partial(_edit_ada, method))
         for host, gate in HOSTS.items()
         for method in ("add", "remove")
     },
+    goals=GOALS,
 )

@@ -44,7 +44,7 @@ def reached(record, seen):
     return [update for update in record.updates if update.is_in(seen)]
 
 
-def _value_text(value):
+def value_text(value):
     if isinstance(value, set | frozenset):
         return ", ".join(sorted(map(str, value))) or "nobody"
     return text_of(value)
@@ -57,7 +57,7 @@ def _replicas(run, cells_of):
         if name not in run.states:
             yield Row(name, {}, "down")
             continue
-        text = _value_text(run.ask(name, "value"))
+        text = value_text(run.ask(name, "value"))
         cells = {VALUE: Cell(text, "returned"), **cells_of(reached(record, record.seen[name]))}
         yield Row(name, cells, text, legend=LEGEND)
 
@@ -87,18 +87,28 @@ def visitor_counts(run):
     return _replicas(run, _visitor_cells)
 
 
+def cancelled_by(updates):
+    """Return a function that says whether one of these updates is a remove that cancels an add."""
+    # A gate's later remove has seen all that its earlier ones had.
+    last = {(one.gate, one.argument): one for one in updates if one.method == "remove"}.values()
+    return lambda add: any(one.argument == add.argument and add.is_in(one.seen) for one in last)
+
+
+def add_cell(add, prefix="", *, cancelled):
+    if cancelled:
+        return Cell(str(add.argument), f"{prefix}cancelled", dashed=True)
+    return Cell(str(add.argument), f"{prefix}stands", TONES[add.gate])
+
+
 def add_cells(updates):
     """Return a cell for each add, in a column such as "beta 2" for beta's second add."""
-    removes = [update for update in updates if update.method == "remove"]
+    is_cancelled = cancelled_by(updates)
     numbers = dict.fromkeys(GATES, 0)
     cells = {}
     for add in updates:
         if add.method == "add":
             numbers[add.gate] += 1
-            cancelled = any(one.argument == add.argument and add.is_in(one.seen) for one in removes)
-            tone = 0 if cancelled else TONES[add.gate]
-            cell = Cell(str(add.argument), "cancelled" if cancelled else "stands", tone, dashed=cancelled)
-            cells[f"{add.gate} {numbers[add.gate]}"] = cell
+            cells[f"{add.gate} {numbers[add.gate]}"] = add_cell(add, cancelled=is_cancelled(add))
     return cells
 
 

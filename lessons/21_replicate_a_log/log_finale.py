@@ -9,6 +9,7 @@ from functools import partial
 from itertools import cycle
 from typing import Any
 
+from log_goals import GOALS
 from log_pictures import logs
 
 import superlearner as sl
@@ -128,4 +129,5 @@ FINALE = Finale(
         f"Order at {node}": (customer, partial(_offer, node))
         for customer, node in zip(_CUSTOMERS, _NODES, strict=True)
     },
+    goals=GOALS,
 )

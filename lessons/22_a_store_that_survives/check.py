@@ -6,6 +6,7 @@ from functools import partial
 import store_rules as rules
 import store_walkthroughs as scripts
 from own_raft import fitted
+from store_goals import GOALS
 from store_suites import (
     BEHIND,
     CALM,
@@ -355,7 +356,7 @@ SNAPSHOTS = exercise(
     title="Snapshots",
     defines="CompactStore",
     praise="The log stayed short, and nothing was lost in a restart or while a member caught up.",
-    finale=Finale(finale_network, members_agree, victim=leader, buttons=BUTTONS),
+    finale=Finale(finale_network, members_agree, victim=leader, buttons=BUTTONS, goals=GOALS),
     mistakes=(
         Mistake(
             "grows",

@@ -6,6 +6,7 @@ from functools import partial
 import shard_walkthroughs as scripts
 from ring_rules import Broken, check_ring
 from ring_walkthrough import join_and_leave, ring_network
+from shard_goals import GOALS
 from shard_rules import BUTTONS, audit, handover_network, owner_of_jazz, restart_network, sale_network
 from shard_scenarios import HANDOVER_SUITE, RESTART_SUITE
 
@@ -305,7 +306,7 @@ RESTART = exercise(
     title="Restarts",
     defines="DurableServer",
     praise="No restart lost a shard, a sale or a configuration, and none gave a show two owners.",
-    finale=Finale(sale_network, audit, victim=owner_of_jazz, buttons=BUTTONS),
+    finale=Finale(sale_network, audit, victim=owner_of_jazz, buttons=BUTTONS, goals=GOALS),
     mistakes=(
         Mistake(
             "half-configured",

@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 import commit_walkthroughs as scripts
+from commit_goals import GOALS
 from commit_rules import (
     commit_network,
     finale,
@@ -236,7 +237,7 @@ RECOVERY = exercise(
     title="Recovery",
     defines="DurableShop",
     praise="Every promise and every decision survived the restarts, and every order finished.",
-    finale=finale(recovery_network, always=reports_agree),
+    finale=finale(recovery_network, always=reports_agree, goals=GOALS),
     mistakes=(
         Mistake(
             "sent-before-saved",

@@ -399,13 +399,14 @@ def _same_seat(live, number):
     return "buy", number, seat, f"V{number}"
 
 
-def finale(build, always=None):
+def finale(build, always=None, goals=()):
     return Finale(
         partial(on_sale, build),
         audit,
         always=always,
         buttons={"Buy a new seat": ("ann", _new_seat), "Buy the same seat": ("bob", _same_seat)},
         by_hand=partial(_patiently_on_sale, build),
+        goals=goals,
     )
 
 

@@ -3,12 +3,17 @@
 from dataclasses import replace
 from itertools import pairwise
 
-from failover_rules import CONNECTED, network, seat_of, workload
+from failover_goals import GOALS
+from failover_rules import CONNECTED, CUSTOMERS, SERVERS, network, seat_of, workload
 
 from superlearner.teaching import Finale
+from superlearner.teaching.protocols import text_of
+from superlearner.testing import Cell, Row
 
 #: A finale has five phases of equal length. Each must be longer than the servers may take to pair up.
 _SECONDS = 5 * (CONNECTED + 1)
+#: The most missing seats that a cell names.
+_NAMED = 4
 
 
 class Hall:
@@ -31,9 +36,38 @@ def loyal_workload(random, number):
     return kind, seat if kind == "buy" else random.randint(1, seat)
 
 
+def sales(run):
+    """Draw each server's sales, and the confirmed ones that it lacks.
+
+    That needs the starter's state["sold"]. For another design, the panel shows the servers' variables instead.
+    """
+    confirmed = {seat_of(one) for one in run.history if one.value in CUSTOMERS}
+    for name in SERVERS:
+        state = run.states[name]
+        sold = state.get("sold") if isinstance(state, dict) else None
+        if not isinstance(sold, dict):
+            raise LookupError(f'{name} does not keep its sales in state["sold"]')  # noqa: TRY004
+        cells = {seat: _owner_cell(owner) for seat, owner in sold.items()}
+        cells["lacks"] = _lacking_cell(sorted(confirmed - sold.keys()))
+        yield Row(name, cells, heading="seat")
+    yield Row("witness", {"value": Cell(text_of(run.states["witness"]["value"]))})
+
+
+def _owner_cell(owner):
+    return Cell(str(owner), tone=1 + CUSTOMERS.index(owner) if owner in CUSTOMERS else 0)
+
+
+def _lacking_cell(seats):
+    if not seats:
+        return Cell("nothing")
+    if len(seats) == 1:
+        return Cell("1 sale", f"seat {seats[0]}", tone=4)
+    more = ", …" if len(seats) > _NAMED else ""
+    return Cell(f"{len(seats)} sales", f"seats {', '.join(map(str, seats[:_NAMED]))}{more}", tone=4)
+
+
 def finale_network(box_office):
-    """Without a picture, the panel shows the servers' variables, whatever the design."""
-    return replace(network(box_office), model=Hall(), workload=loyal_workload, picture=None)
+    return replace(network(box_office), model=Hall(), workload=loyal_workload, picture=sales)
 
 
 def summary(live):
@@ -44,4 +78,4 @@ def summary(live):
     return f"Seats sold: {len(seats)}. The longest pause between two answers was {pause:.1f} s."
 
 
-FINALE = Finale(finale_network, summary, seconds=_SECONDS)
+FINALE = Finale(finale_network, summary, seconds=_SECONDS, goals=GOALS)

@@ -1,4 +1,4 @@
-"""What each lesson says under "Break it yourself" happens, with two seconds between clicks."""
+"""What the explanation of each goal in the live panel says happens, with two seconds between clicks."""
 
 from __future__ import annotations
 

@@ -77,14 +77,14 @@ class _Observed:
     def __init__(self, run: LiveRun, attempt: _Attempt) -> None:
         self._live = run.live
         self._reported = run.live.reported()
-        self._began = attempt.began
+        self.since = attempt.since
         self.memo = attempt.memo
         self.faults = {name: run.live.faults_of(name) for name in run.network.classes}
         self.violation = run.camera.broken if isinstance(run.camera.broken, AssertionError) else None
 
     @property
     def delivered(self) -> list[TracedMessage]:
-        return self._live.delivered(self._began)
+        return self._live.delivered(self.since)
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._reported, name)
@@ -96,7 +96,8 @@ class _Attempt:
 
     run: LiveRun
     number: int
-    began: float
+    #: When the latest condition came true, or else when the attempt began.
+    since: float
     #: How many of the conditions have come true.
     met: int = 0
     memo: dict[Any, Any] = field(default_factory=dict)
@@ -168,10 +169,10 @@ class GoalList:
             return
 
         conditions = as_properties("reached", self.goals[number].reached)
-        observed = _Observed(run, attempt)
         try:
-            while attempt.met < len(conditions) and conditions[attempt.met](observed):
+            while attempt.met < len(conditions) and conditions[attempt.met](_Observed(run, attempt)):
                 attempt.met += 1
+                attempt.since = run.live.time
         except NotReported:
             return
         except Exception as error:  # a condition may not expect the replies of code that has not passed
