@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import contextmanager
 
 import pytest
@@ -65,9 +66,11 @@ def test_guest_list():
         press(
             run, "Add Ada at alpha", "Cut off gamma", "Add Ada at gamma", "Remove Ada at alpha", "Heal gamma"
         )
-        assert all("Ada: yes" in row for row in rows(run).values())
+        adds = r"add 1: Ada \(at alpha, cancelled\).*add 2: Ada \(at gamma, stands\).*value\(\): Ada"
+        assert all(re.search(adds, row) for row in rows(run).values())
+        assert run.film.scenes[-1].requests[0].endswith("→ lists nobody")
         press(run, "Kill gamma", "Remove Ada at alpha", "Restart gamma")
-        assert all("Ada: no" in row for row in rows(run).values())
+        assert all("value(): nobody" in row and "stands" not in row for row in rows(run).values())
 
 
 def test_log():
@@ -138,4 +141,6 @@ def test_failover():
         press(run, "Kill alpha", pause=8)
         assert any(one.kind == "buy" and one.completed for one in run.live.history[-6:])
         press(run, "Kill beta", "Restart alpha", pause=4)
+        assert re.search(r"lacks: \d+ sale", rows(run)["alpha"])
+        assert "lacks: nothing" in rows(run)["beta"]
         assert run.unanswered.total() == 3
