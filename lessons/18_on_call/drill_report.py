@@ -45,8 +45,9 @@ class Requests:
         self.rows = []
         trial.answers["rows"] = self.rows
 
-    def note(self, text, at=None, mark="·"):
-        self.rows.append((at or self.trial.now(), mark, local_names(text, self.trial.sandbox().id)))
+    def note(self, text, call=None):
+        at = call.invoked if call else self.trial.now()
+        self.rows.append((at, call, local_names(text, self.trial.sandbox().id)))
 
     def send(self, send, method, path, body, access):
         began = self.trial.now()
@@ -67,7 +68,7 @@ class Requests:
             raise
         finally:
             self.calls.append(self.trial.show_call(self.caller, "API", request, reply, began))
-            self.note(f"{request} → {reply}", began, "→")
+            self.note(f"{request} → {reply}", self.calls[-1])
         return response
 
 
@@ -75,11 +76,14 @@ def requests_made(heading, first, last):
     """Return the `traces` of an exercise: for a failure, so many of the first and of the last requests."""
 
     def traces(seen):
-        decisive = [call.invoked for call in getattr(seen.answers.get("mismatch"), "evidence", ())]
-        rows = [
-            (at - seen.began, "✕" if mark == "→" and at in decisive else mark, text)
-            for at, mark, text in seen.answers["rows"]
-        ]
+        decisive = getattr(seen.answers.get("mismatch"), "evidence", ())
+
+        def mark(call):
+            if call is None:
+                return "·"
+            return "✕" if call in decisive else "→"
+
+        rows = [(at - seen.began, mark(call), text) for at, call, text in seen.answers["rows"]]
         if len(rows) > first + last + 1:
             rows[first:-last] = [(None, "", f"({len(rows) - first - last} requests omitted)")]
         title = f"{heading} ({'real' if seen.run.real else 'simulated'})"

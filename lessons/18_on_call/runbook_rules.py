@@ -107,23 +107,28 @@ def damage(trial, shop, calls, before, foreign, result):
     cluster = trial.cluster
     broken = shop.broken_node
 
+    def writes(*words):
+        changes = [call for call in calls if not call.argument.startswith("GET")]
+        return [call for call in changes if any(word in call.argument for word in words)]
+
     def request(*words):
-        """Return the last write request that contains one of these words, or else the last request."""
-        if not calls:
-            return [trial.show_call("your runbook", "API", "no request", "nothing", trial.now())]
-        writes = [call for call in calls if not call.argument.startswith("GET")]
-        matching = [call for call in writes if any(word in call.argument for word in words)]
-        return (matching or calls)[-1:]
+        """Return the last write request with one of these words; if none is to blame, the end of the runbook."""
+        return writes(*words)[-1:] or [
+            trial.show_call("the check", "your runbook", "its result", repr(result), trial.now())
+        ]
 
     out = set(NODES) - {node.name for node in cluster.nodes() if node.status == "up"}
-    drained = Mismatch(
-        "Drain the broken node, and no other.",
-        f"out of service: {broken or 'none'}",
-        f"out of service: {listed(out)}",
-        request("/nodes/"),
-    )
+
+    def wrong_drain(nodes):
+        return Mismatch(
+            "Drain the broken node, and no other.",
+            f"out of service: {broken or 'none'}",
+            f"out of service: {listed(out)}",
+            request(*(f"/nodes/{node}" for node in nodes)),
+        )
+
     if out - {broken}:
-        yield "wrong node", drained
+        yield "wrong node", wrong_drain(out - {broken})
     pids = {box.id: box.pid for box in cluster.sandboxes()}
     healthy = (
         box for box in before.values() if box.node != broken and box.id not in (*shop.popular, foreign)
@@ -134,16 +139,16 @@ def damage(trial, shop, calls, before, foreign, result):
         observed = f"interrupted: {listed(disturbed)}"
         yield "disturbed", Mismatch(rule, "all of them keep running", observed, request(*disturbed))
     if broken is not None and broken not in out:
-        yield "in service", drained
+        yield "in service", wrong_drain([broken])
     if tickets := shop.lost_tickets():
         observed = f"{tickets} tickets lost"
         yield "tickets", Mismatch("Lose no tickets.", "0 tickets lost", observed, request("DELETE"))
     lost = trial.answers["lost"]
     if lost > BUDGET:
-        early = calls.index(request("/nodes/")[0])
+        early = calls.index((writes("/nodes/") or calls)[-1])
         expected = f"at most {BUDGET} orders lost"
         observed = f"{lost} orders lost, with {early} requests before the drain"
-        yield "budget", Mismatch("Stay within the error budget.", expected, observed, request("/nodes/"))
+        yield "budget", Mismatch("Stay within the error budget.", expected, observed, request())
     blamed_node, blamed_halls = result
     if blamed_node != broken or sorted(set(blamed_halls), key=str) != shop.popular:
         rule = "Return the broken node or None, and the halls that fail because of the bug."
@@ -154,7 +159,8 @@ def damage(trial, shop, calls, before, foreign, result):
     if own != done:
         rule = "Acknowledge every firing alert about your halls, and no other."
         expected = f"acknowledged: {listed(own)}"
-        yield "alerts", Mismatch(rule, expected, f"acknowledged: {listed(done)}", request("/alerts/"))
+        not_own = [f"/alerts/{alert.id}/" for alert in firing if alert.sandbox == foreign]
+        yield "alerts", Mismatch(rule, expected, f"acknowledged: {listed(done)}", request(*not_own))
 
 
 def run_runbook(trial, api, halls):

@@ -227,3 +227,15 @@ def test_the_manual_s_challenge_works_also_without_solutions(tmp_path, cluster):
     (lesson.folder / "lesson.md").write_text(f"# Own\n{text}".replace('name="Hall"', "name='Hall'"))
     [problem] = problems(lesson)
     assert re.match(r"25_own/check.py:\d+: the fix .* does not contain", problem)
+
+
+def test_the_replay_shows_no_part_of_a_generated_id(check):
+    def views(widget):
+        if hasattr(widget, "view"):
+            yield widget.view
+        for part in getattr(widget, "children", ()):
+            yield from views(part)
+
+    [view] = views(check("06", attack_on("06")).widget)
+    assert "'hall': " in str(view)
+    assert "check-" not in str(view)

@@ -235,6 +235,24 @@ def test_the_replay_of_a_runbook_opens_at_its_request_and_has_no_purchases(noteb
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "crossed"),
+    [
+        ("wrong_no_acknowledgement", []),
+        pytest.param("wrong_two_alerts_mean_a_node", ["drains"], marks=pytest.mark.full),
+        pytest.param("wrong_locates_halls_after_drain", [], marks=pytest.mark.full),
+    ],
+)
+def test_only_a_wrong_request_of_a_runbook_gets_a_cross(notebook, name, crossed):
+    cell = notebook("18", "runbook")
+    [path] = [path for path in corpus("18") if path.stem == name]
+    runbook = run_source(standalone(cell.lesson, cell.id, cell=cell_in(path)), name)[cell.defines]
+    shown = cell.q.check(cell.id, runbook)
+    assert shown.verdict.outcome == "wrong"
+    assert re.findall(r"✕.*(?:GET|POST) \S*/(\w+)", shown.text) == crossed
+
+
+@pytest.mark.slow
 @pytest.mark.full
 @pytest.mark.parametrize("name", ["wrong_declined_probe_reopens", "wrong_no_limit_on_attempts"])
 def test_a_mistake_that_needs_two_conditions_at_once_is_found(name):

@@ -19,6 +19,7 @@ import ipywidgets
 
 import superlearner as sl
 from superlearner.core.history import Event
+from superlearner.core.info import SandboxInfo
 from superlearner.core.link_faults import FaultRecord
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.otp import GenServer, Reply, child, supervisor
@@ -208,3 +209,35 @@ def test_bad_arguments_are_refused():
         ]:
             with pytest.raises(sl.InvalidSpec, match=message):
                 call()
+
+
+def many_sandboxes() -> MetricHistory:
+    """Return more sandboxes than there are colours, which rank differently in each metric."""
+    timeline = MetricHistory()
+    sandboxes = {f"s{n}": {"calls": n, "mailbox": n * 5 % 12} for n in range(12)}
+    timeline.add_samples({"alpha": [{"at": 1, "sandboxes": sandboxes}]})
+    return timeline
+
+
+@pytest.mark.parametrize("most", [4, 8])
+def test_a_sandbox_has_one_colour_in_all_charts_and_shares_it_in_none(most):
+    plots = metric_plots(many_sandboxes(), ["calls", "mailbox"], real=True, most=most)
+    calls, mailbox = ({series.label: series.color for series in plot.series} for plot in plots)
+    assert calls.keys() & mailbox.keys()
+    assert all(calls[name] == mailbox[name] for name in calls.keys() & mailbox.keys())
+    assert len(set(calls.values())) == len(set(mailbox.values())) == most
+
+
+def test_live_sandboxes_rank_before_deleted_ones():
+    timeline = many_sandboxes()
+
+    def busiest():
+        [plot] = metric_plots(timeline, ["calls"], real=True, most=1)
+        return plot.series[0].label
+
+    timeline.add_event(Event("sandbox_destroyed", at=2, sandbox="s11"))
+    assert busiest() == "s10"
+    timeline.add_event(Event("sandbox_created", at=3, sandbox="s11"))
+    assert busiest() == "s11"
+    timeline.reconcile(ClusterSnapshot(at=4, sandbox_rows={"s2": SandboxInfo("s2", "running")}))
+    assert busiest() == "s2"

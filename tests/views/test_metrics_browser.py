@@ -341,3 +341,30 @@ def test_crash_loop_has_one_line_that_stays_expanded(page, tmp_path):
     page.get_by_role("slider").press("End")
     assert lines.last.get_by_text("and 3 more").is_visible()
     page.close()
+
+
+def test_charts_agree_on_colours_and_prefer_live_sandboxes_under_short_names(shared_page, tmp_path):
+    live = ["a", "b", "c", "lesson-06-3f2a91"]
+    rows = Rows(
+        100.0,
+        complete=True,
+        cluster=ClusterRow(run=100.0, reachable=1, known=1),
+        nodes={"alpha": NodeInfo("alpha", "tls://alpha", 1, "up", "healthy")},
+        sandboxes={id: SandboxInfo(id, "running", node="alpha", epoch=1) for id in live},
+    )
+    record = Playback(ClusterSnapshot().changed(rows, 1))
+    loads = {id: (10.0 + rank, 0.1 / (1 + rank)) for rank, id in enumerate(live)} | {"deleted": (99.0, 9.0)}
+    record.measure({"alpha": [sample(100.0 + second, 5.0, **loads) for second in range(0, 9, 2)]})
+    page = shared_page.context.browser.new_page()
+    try:
+        page.goto(saved(record, tmp_path))
+        page.locator(".figures .legend span").first.wait_for()
+        entries = page.locator(".figures .legend span").evaluate_all(
+            "all => all.map(one => [one.firstChild.textContent, getComputedStyle(one, '::before').borderTopColor])"
+        )
+    finally:
+        page.close()
+    colours = dict(entries)
+    assert colours.keys() == {"a", "b", "c", "lesson-06"}
+    assert all(colours[name] == colour for name, colour in entries)
+    assert len(set(colours.values())) == len(colours)

@@ -102,6 +102,17 @@ def test_process_is_shown_dead_from_exit_until_restart():
     assert glance(EXITED, AGAIN) == "All is well again."
 
 
+def test_all_is_not_well_while_calls_fail():
+    snapshot, recent = after(EXITED, AGAIN)
+
+    def headline(error_rate: float) -> str:
+        measured = {"alpha": {"sandboxes": {"shop": {"error_rate": error_rate}}}}
+        return stage(replace(snapshot, measured=measured), recent)["glance"]["text"]
+
+    assert headline(1.0) == "Calls to shop are failing."
+    assert headline(0.0) == "All is well again."
+
+
 LOST = told("node_lost", 2, 12.0, node="alpha", reason="its process has ended")
 ELSEWHERE = Rows(
     at=12.1,

@@ -62,9 +62,11 @@ class Chart {
    * @param {number} index
    * @param {Playback} playback
    * @param {Selection} selection
+   * @param {(name: string) => number} penOf The number that decides a sandbox's colour and dashes in every chart.
    */
-  constructor(index, playback, selection) {
+  constructor(index, playback, selection, penOf) {
     this.index = index;
+    this.penOf = penOf;
     this.playback = playback;
     this.selection = selection;
     /** @type {Line[]} */
@@ -126,7 +128,7 @@ class Chart {
   /** The selection's lines, or else one for each of the top sandboxes. @param {string} selected */
   chooseLines(selected) {
     const { metric, kind } = this;
-    const { run, span, end } = this.playback;
+    const { run, span, end, state } = this.playback;
     const measured = run.samples.of[kind];
     const count = Math.ceil(this.xOf(end));
     /** @type {(label: string, name: string, place: number) => Line} */
@@ -140,11 +142,12 @@ class Chart {
       metric.lines.p99 && run.samples.slowestOnly ? { slowest: 3 } : metric.lines,
     );
     if (selected) return places.map(([label, place]) => line(label, selected, place));
+    const isLive = (/** @type {Line} */ { name }) => Number(Object.hasOwn(state.sandboxes, name));
     return [...measured.keys()]
       .map((name) => line(name, name, places[0][1]))
       .map((one) => ({ one, score: rank(metric, one) }))
       .filter(({ score }) => Number.isFinite(score))
-      .sort((a, b) => b.score - a.score)
+      .sort((a, b) => isLive(b.one) - isLive(a.one) || b.score - a.score)
       .slice(0, COMPARED)
       .map(({ one }) => one);
   }
@@ -167,18 +170,19 @@ class Chart {
         const box = { x: this.xOf(at), width: Math.max(1, this.xOf(end) - this.xOf(at)), height: 100 };
         return svg("rect", { class: `band-${kind}`, ...box }, svg("title", {}, text));
       });
-    const paths = this.lines.map(({ values }, index) =>
-      svg("path", { class: `series ${this.styleOf(index)}`, d: pathOf(values, this.most) }),
-    );
+    const paths = this.lines.map(({ values }, index) => {
+      const look = this.lookOf(index);
+      return svg("path", { ...look, class: `series ${look.class}`, d: pathOf(values, this.most) });
+    });
     this.shapes.replaceChildren(...bands, ...paths);
   }
 
-  /** @param {number} index */
-  styleOf(index) {
-    const { label } = this.lines[index];
-    // By name rather than by rank, so that charts of the same sandboxes agree.
-    if (!this.selection.subject) return `line-${this.lines.filter((line) => line.label < label).length}`;
-    return label === "errors" ? "line-1 errors" : `line-${index}`;
+  /** The attributes of a line and of its entry in the legend. @param {number} index */
+  lookOf(index) {
+    const { label, name } = this.lines[index];
+    if (this.selection.subject) return { class: label === "errors" ? "line-1 errors" : `line-${index}` };
+    const pen = this.penOf(name);
+    return { class: `line-${pen % COMPARED} compared`, style: `--number:${pen}` };
   }
 
   /** The legend has the values at the mouse or the time cursor, and so is the chart's text version. */
@@ -194,12 +198,7 @@ class Chart {
     );
     refill(this.legend, [selection.subject, lines.map(({ label }) => label)], () =>
       lines.map(({ label, name }, index) =>
-        html(
-          "span",
-          { class: this.styleOf(index) },
-          selection.subject ? label : selection.link(name),
-          html("data"),
-        ),
+        html("span", this.lookOf(index), selection.subject ? label : selection.link(name), html("data")),
       ),
     );
     for (const [index, element] of this.legend.querySelectorAll("data").entries())
@@ -214,10 +213,28 @@ export class Charts {
    */
   constructor(playback, selection) {
     this.playback = playback;
-    this.charts = METRICS.sandbox.map((_, index) => new Chart(index, playback, selection));
+    /** @type {Map<string, number>} */
+    this.pens = new Map();
+    /** @type {Chart[]} */
+    this.charts = METRICS.sandbox.map(
+      (_, index) => new Chart(index, playback, selection, (name) => this.penOf(name)),
+    );
     this.figures = html("div", { class: "figures" }, ...this.charts.map(({ element }) => element));
     /** Bokeh's widget moves itself into this element. */
     this.element = html("div", { class: "charts", role: "group", "aria-label": "Metrics" }, this.figures);
+  }
+
+  /** A sandbox keeps its number for as long as any chart shows it. @param {string} name */
+  penOf(name) {
+    const kept = this.pens.get(name);
+    if (kept !== undefined) return kept;
+    const shown = new Set(this.charts.flatMap(({ lines }) => lines.map((line) => line.name)));
+    for (const other of this.pens.keys()) if (!shown.has(other)) this.pens.delete(other);
+    const taken = new Set(this.pens.values());
+    let pen = 0;
+    while (taken.has(pen)) pen += 1;
+    this.pens.set(name, pen);
+    return pen;
   }
 
   draw() {

@@ -47,7 +47,7 @@ export const entry = (table, name) => (table && Object.hasOwn(table, name) ? tab
 export function labelOf(state, id) {
   const label = entry(state.labels, id) ?? id;
   const short = shortNames(label);
-  const isRival = (/** @type {string} */ other) => other !== id && other.startsWith(short);
+  const isRival = (/** @type {string} */ other) => other !== id && shortNames(other) === short;
   return short === label || Object.keys(state.sandboxes).some(isRival) ? label : short;
 }
 

@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from math import inf
-from typing import Any, Self, TypeVar
+from typing import Any, Self, TextIO, TypeVar
 
 from superlearner._util.clocks import unix_time
 from superlearner._util.forwarding_stream import ForwardingStream
@@ -21,6 +21,7 @@ from superlearner.teaching.definition.check import Observation, RecordedRun
 from superlearner.teaching.grading.printed import in_order
 from superlearner.views.replay.recording import LIMIT, Recording
 from superlearner.views.stage.lesson_look import MAIN as MAIN  # noqa: PLC0414 - exported
+from superlearner.views.stage.lesson_look import without_cut_id
 
 T = TypeVar("T")
 #: Seconds to wait for events that are still in flight.
@@ -45,10 +46,31 @@ def local_names(text: str, id: str) -> str:
     "the sandbox cannot reach 'hall/Hall' or till"
     >>> local_names("registered to <alpha.check-1.3>", "check-1")
     'registered to <alpha.sandbox.3>'
+    >>> local_names("The sandbox 'check-1' has failed. Sandbox check-1 is down.", "check-1")
+    'The sandbox has failed. The sandbox is down.'
     """
+    text = without_cut_id(text, id)
     id = re.escape(id)
     text = re.sub(rf"(?<=\.){id}(?=\.\d+>)", "sandbox", text)
-    return re.sub(rf"(sandbox )?('{id}'|\b{id}\b)", "the sandbox", re.sub(rf"\b{id}[-/]", "", text))
+    text = re.sub(rf"\b{id}[-/]", "", text)
+    text = re.sub(rf"(The sandbox|Sandbox) ('{id}'|{id}\b)", "The sandbox", text)
+    return re.sub(rf"((the )?sandbox )?('{id}'|\b{id}\b)", "the sandbox", text)
+
+
+class LocalNamesStream:
+    """Stands in for a text stream, and writes to it with `local_names`."""
+
+    def __init__(self, stream: TextIO, id: str) -> None:
+        self._stream = stream
+        self._id = id
+
+    def write(self, text: str) -> int:
+        """Write `text`, and return its original length."""
+        self._stream.write(local_names(text, self._id))
+        return len(text)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._stream, name)
 
 
 def traced(options: Mapping[str, Any]) -> dict[str, Any]:

@@ -5,8 +5,9 @@ Neither earlier cells nor the notebook's variables count, so the verdict holds i
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, redirect_stdout
 from dataclasses import replace
 from types import TracebackType
 from typing import Any, Self
@@ -20,7 +21,7 @@ from superlearner.teaching.grading.attack_moves import refuse_in_attack
 from superlearner.teaching.grading.error_hints import RAISED_HINTS
 from superlearner.teaching.grading.kernel_history import interruptible
 from superlearner.teaching.grading.printed import printed_by_members
-from superlearner.teaching.grading.recorder import MAIN, ClusterRecorder
+from superlearner.teaching.grading.recorder import MAIN, ClusterRecorder, LocalNamesStream, local_names
 from superlearner.teaching.housekeeping.forgotten_faults import forgotten_faults
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.teaching.ui.feedback import Shown, show
@@ -89,6 +90,7 @@ class Experiment(Observer):
             cleanup.enter_context(self._record)
             self._above = _reserve_output()
             run = self._record.run
+            cleanup.enter_context(redirect_stdout(LocalNamesStream(sys.stdout, run.id)))  # as in the picture
             self._stage = LiveReplay(run.recording, storyboard(run, "your cell", self._layers))
             cleanup.callback(lambda: self._stage.finish(self._evidence()))
             cleanup.enter_context(observed_by(self))
@@ -124,7 +126,7 @@ class Experiment(Observer):
             message = f"{type(error).__name__}: {error.what()} {getattr(error, 'hint', '')}".rstrip()
             if "coroutine" in message:
                 message = f"{message} {RAISED_HINTS['coroutine']}"
-            print(message)  # noqa: T201 - part of the cell's output
+            print(local_names(message, self._record.run.id))  # noqa: T201 - part of the cell's output
         if expected:
             # An incomplete record could suggest a different outcome.
             seen = self._seen() if complete else Observation()

@@ -44,6 +44,8 @@ class MetricHistory:
         self.placements: dict[str, Scores] = {}
         #: The node that last measured each sandbox.
         self.homes: dict[str, str] = {}
+        #: The sandboxes that have lines, but no longer exist.
+        self.deleted: set[str] = set()
         #: The earliest and the latest time seen.
         self.start = self.end = 0.0
         self._sampled: dict[str, float] = {}
@@ -91,6 +93,9 @@ class MetricHistory:
         at = event.at
         if event.kind == "sandbox_destroyed" and event.sandbox:
             self._end_restarts(event.sandbox, at)
+            self.deleted.add(event.sandbox)
+        elif event.kind == "sandbox_created" and event.sandbox:
+            self.deleted.discard(event.sandbox)
         match event.kind:
             case "process_restarted" | "sandbox_restarted" if event.sandbox:
                 last, count = self.lines["restarts"].setdefault(event.sandbox, [(self.start, 0)])[-1]
@@ -119,6 +124,7 @@ class MetricHistory:
     def reconcile(self, snapshot: ClusterSnapshot) -> None:
         """Open and close the bands whose events were missed. All events up to `snapshot` must have been added."""
         self._saw(snapshot.at)
+        self.deleted = {*self.homes, *self.lines["restarts"]} - snapshot.sandbox_rows.keys()
         active = {("fault", fault.id): (fault.at, describe_fault(fault)) for fault in snapshot.faults}
         for alert in snapshot.alerts:
             if alert.fired_at is not None and alert.rule != PAST_RULE and self._includes(alert.sandbox):

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from math import inf
 
 from superlearner._util.immutable import immutable
 from superlearner.errors import InvalidSpec
-from superlearner.views.charts.plot import PALETTE, Band, Plot, Series, Style
+from superlearner.views.charts.plot import PALETTE, Plot, Series, Style
 from superlearner.views.panels.metric_history import MetricHistory, Point
 from superlearner.views.text.numbers import shorten
 from superlearner.views.text.status_marks import origin
@@ -82,55 +83,87 @@ def metric_plots(
     }
     if measured == {"latency"}:
         metrics = {**metrics, "latency": _SLOWEST}
-    return [
-        _placement(history, placed, real=real)
-        if name == "placement"
-        else _over_time(history, metrics[name], bands, x_range, real=real, includes=includes, most=most)
-        for name in names
-    ]
+    timed = {
+        name: metrics[name] for name in names if name != "placement" and (real or not metrics[name].physical)
+    }
+    ranked = {name: _ranked(history, metric, start, includes) for name, metric in timed.items()}
+    shown = {
+        name: sorted(ranked[name][: (len(PALETTE) if metric.physical else most) // len(metric.lines)])
+        for name, metric in timed.items()
+    }
+    of_nodes = [shown[name] for name in timed if timed[name].physical]
+    of_sandboxes = [shown[name] for name in timed if not timed[name].physical]
+    node_colors = _colors(of_nodes, history.lines["cpu"])
+    sandbox_colors = _colors(of_sandboxes, history.lines["calls"] | history.lines["restarts"])
+
+    def plot(name: str) -> Plot:
+        if name == "placement":
+            return _placement(history, placed, real=real)
+        metric = metrics[name]
+        if name not in timed:
+            return Plot(f"{metric.title}: only on a real cluster", (), "", metric.unit, (), "time", x_range)
+        colors = node_colors if metric.physical else sandbox_colors
+        series = [one for each in shown[name] for one in _series(history, metric, each, colors[each])]
+        in_window = sum(_peak(_points(history, metric, each), start) >= 0 for each in ranked[name])
+        total = f" of {in_window}" if most == len(PALETTE) else ""  # a small plot has no room for it
+        top = f", top {len(shown[name])}{total}" if len(shown[name]) < in_window else ""
+        return Plot(f"{metric.title}{top} ({origin(real)})", series, "", metric.unit, bands, "time", x_range)
+
+    return [plot(name) for name in names]
 
 
-def _over_time(
-    history: MetricHistory,
-    metric: Metric,
-    bands: list[Band],
-    x_range: tuple[float, float],
-    *,
-    real: bool,
-    includes: Callable[[Metric, str], bool],
-    most: int,
-) -> Plot:
-    if metric.physical and not real:
-        return Plot(f"{metric.title}: only on a real cluster", (), "", metric.unit, (), "time", x_range)
-    data = {quantity: history.lines[quantity] for quantity in metric.lines}
-    for quantity, style in metric.lines.items():
-        if style == "step":  # a total keeps its last value until the present
-            data[quantity] = {name: [*p, (history.end, p[-1][1])] for name, p in data[quantity].items()}
-    lines = data[list(metric.lines)[-1]]
-    peaks = {
-        name: (_peak(points, x_range[0]), _peak(points, 0))
-        for name, points in lines.items()
+def _points(history: MetricHistory, metric: Metric, name: str, quantity: str = "") -> list[Point]:
+    """Return a line of a node or sandbox; by default that of the metric's last quantity, by which it is ranked."""
+    quantity = quantity or list(metric.lines)[-1]
+    points = history.lines[quantity][name]
+    if metric.lines[quantity] == "step":  # a total keeps its last value until the present
+        return [*points, (history.end, points[-1][1])]
+    return points
+
+
+def _ranked(
+    history: MetricHistory, metric: Metric, since: float, includes: Callable[[Metric, str], bool]
+) -> list[str]:
+    """Return the nodes or sandboxes that have values, the most notable first, and deleted sandboxes last."""
+    lines = {
+        name: _points(history, metric, name)
+        for name in history.lines[list(metric.lines)[-1]]
         if includes(metric, name)
     }
+    peaks = {name: (_peak(points, since), _peak(points, 0)) for name, points in lines.items()}
     ranked = sorted((name for name in peaks if peaks[name][1] >= 0), key=peaks.__getitem__, reverse=True)
     if metric.by_growth:
-        ranked.sort(key=lambda name: _growth(lines[name], x_range[0]), reverse=True)
-    shown = sorted(ranked[: (len(PALETTE) if metric.physical else most) // len(metric.lines)])
-    # A name has the same colour in every plot, as long as there are enough colours.
-    known = list(history.lines["cpu"] if metric.physical else history.lines["calls"] | lines)
-    order = known if len(known) <= len(PALETTE) else shown
-    series = []
-    for name in shown:
-        for quantity, style in metric.lines.items():
-            points = data[quantity][name]
-            label = f"{name} {quantity}" if len(metric.lines) > 1 else name
-            values = [None if value is None else round(value * metric.factor, 3) for _, value in points]
-            color = _RED if quantity == "errors" else order.index(name)
-            series.append(Series(label, [at for at, _ in points], values, style, color))
-    in_window = sum(recent >= 0 for recent, _ in peaks.values())
-    total = f" of {in_window}" if most == len(PALETTE) else ""  # a small plot has no room for it
-    top = f", top {len(shown)}{total}" if len(shown) < in_window else ""
-    return Plot(f"{metric.title}{top} ({origin(real)})", series, "", metric.unit, bands, "time", x_range)
+        ranked.sort(key=lambda name: _growth(lines[name], since), reverse=True)
+    if not metric.physical:
+        ranked.sort(key=lambda name: name in history.deleted)
+    return ranked
+
+
+def _colors(plots: Sequence[Sequence[str]], known: Iterable[str]) -> dict[str, int]:
+    """Give each name one colour for all its plots.
+
+    While the palette lasts, that is its position among the `known` names, so it does not change with the ranking. After
+    that, names share a colour, if possible with none that is in the same plot.
+    """
+    uses = Counter(name for names in plots for name in names)
+    positions = {name: position for position, name in enumerate(dict.fromkeys([*known, *uses]))}
+    colors: dict[str, int] = {}
+    # A name that is in many plots has the fewest colours to choose from, so it goes first.
+    for name in sorted(uses, key=lambda name: (-uses[name], positions[name])):
+        beside = {colors.get(other) for names in plots if name in names for other in names}
+        choices = [(positions[name] + step) % len(PALETTE) for step in range(len(PALETTE))]
+        unused = [color for color in choices if color not in colors.values()]
+        distinct = [color for color in choices if color not in beside]
+        colors[name] = (unused or distinct or choices)[0]
+    return colors
+
+
+def _series(history: MetricHistory, metric: Metric, name: str, color: int) -> Iterator[Series]:
+    for quantity, style in metric.lines.items():
+        points = _points(history, metric, name, quantity)
+        label = f"{name} {quantity}" if len(metric.lines) > 1 else name
+        values = [None if value is None else round(value * metric.factor, 3) for _, value in points]
+        yield Series(label, [at for at, _ in points], values, style, _RED if quantity == "errors" else color)
 
 
 def _peak(points: list[Point], since: float) -> float:

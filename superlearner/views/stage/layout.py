@@ -86,6 +86,7 @@ def stage(
         "recent": summary,
         "findings": snapshot.findings(),
         "external": snapshot.cluster.external,
+        "erring": [row.id for row in shown if _metrics(row, snapshot).get("error_rate")],
     }
     glance = summarise(facts, snapshot.cluster.reachable, snapshot.cluster.known)
     return state | {"glance": glance, "problems": [] if snapshot.ended else problems(facts)}
@@ -99,12 +100,20 @@ def sandbox_tables(
     return {"sandboxes": sandboxes, "processes": _processes(snapshot, sandboxes, recent, known)}
 
 
+def _metrics(row: SandboxInfo, snapshot: ClusterSnapshot) -> Mapping[str, Any]:
+    """Return a sandbox's part of its node's last sample."""
+    metrics: Mapping[str, Any] = (
+        snapshot.measured.get(row.node or "", {}).get("sandboxes", {}).get(row.id, {})
+    )
+    return metrics
+
+
 def _waiting(
     shown: Iterable[SandboxInfo], snapshot: ClusterSnapshot, nodes: Mapping[str, Any]
 ) -> Iterator[tuple[str, dict[str, Any]]]:
     """Yield the sandboxes whose calls were waiting at their node's last sample."""
     for row in shown:
-        metrics = snapshot.measured.get(row.node or "", {}).get("sandboxes", {}).get(row.id, {})
+        metrics = _metrics(row, snapshot)
         if (metrics.get("oldest") or 0) >= LONG_WAIT and "unheard" not in nodes.get(row.node or "", ()):
             yield row.id, {"waiting": metrics["in_flight"], "waited": round(metrics["oldest"], 1)}
 
@@ -158,7 +167,7 @@ def _sandbox(
     if status == "running":
         # If it hung before the first known event, only the latest sample shows that. A sample without processes
         # predates the sandbox's start.
-        metrics = snapshot.measured.get(row.node or "", {}).get("sandboxes", {}).get(row.id, {})
+        metrics = _metrics(row, snapshot)
         stuck = row.id in recent.stuck or (metrics.get("responsive") is False and metrics.get("processes"))
         if row.id in recent.hosts:
             status = "ended"
@@ -191,7 +200,7 @@ def _sandbox(
 
 def _outbox(row: SandboxInfo, snapshot: ClusterSnapshot) -> dict[str, str] | None:
     """Describe an actor's pending stored calls, briefly and in full, unless they are only passing through."""
-    metrics = snapshot.measured.get(row.node or "", {}).get("sandboxes", {}).get(row.id, {})
+    metrics = _metrics(row, snapshot)
     if metrics.get("outbox_age", 0) < LONG_WAIT:
         return None
     pending = count(metrics["outbox"], "stored call")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Sequence
 
@@ -19,7 +20,20 @@ def short_names(text: str, prefix: str) -> str:
     >>> short_names("lesson-05-3f2a91 calls lesson-05-3f2a91-bank", "lesson-05-3f2a91")
     'sandbox calls bank'
     """
-    return text.replace(f"{prefix}-", "").replace(prefix, MAIN)
+    return without_cut_id(text, prefix).replace(f"{prefix}-", "").replace(prefix, MAIN)
+
+
+def without_cut_id(text: str, id: str) -> str:
+    """Remove what is left of an id at the end of a value that its sandbox has shortened. `text` may be JSON.
+
+    >>> without_cut_id("{'hall': 'check-06-3f2…", "check-06-3f2a91")
+    "{'hall': '…"
+    """
+    word, dash, _ = id.partition("-")
+    if not dash:
+        return text
+    pattern = rf"{re.escape(word)}-[\w-]*(?=…|\\u2026)"
+    return re.sub(pattern, lambda cut: "" if id.startswith(cut[0]) else cut[0], text)
 
 
 def main_label(prefix: str, states: Sequence[State]) -> str:

@@ -229,6 +229,12 @@ def _active_faults(state: State) -> Iterator[Headline]:
         yield _wrong(f"Active fault: {fault['text']}.", "Press Heal to revert all faults.")
 
 
+def _failing_calls(state: State) -> Iterator[Headline]:
+    """Report errors that no alert covers yet, or whose alert was acknowledged."""
+    if ids := state.get("erring"):
+        yield _wrong(f"Calls to {names(ids)} are failing.", f"Select {ids[0]} to see the errors.", ids[0])
+
+
 def _acknowledged(state: State) -> Iterator[Headline]:
     for alert in state["alerts"]:
         advice = f"Acknowledged by {alert['known']}: {alert['text']}"
@@ -274,5 +280,6 @@ _RULES: tuple[Callable[[State], Iterator[Headline]], ...] = (
     _stopped_sandboxes,
     _losses,
     _recoveries,
+    _failing_calls,
     _acknowledged,
 )
