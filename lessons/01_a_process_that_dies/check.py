@@ -222,7 +222,7 @@ NODE = Prediction(
     happened=came_back(
         "node", lambda _held, saved, moved: [(0, "fresh"), (saved, "elsewhere" if moved else "waits")]
     ),
-    why="The control plane detected the loss, and another node started the sandbox from its replica of the checkpoint.",
+    why="The scheduler detected the loss, and another node started the sandbox from its replica of the checkpoint.",
     process="counter",
 )
 

@@ -24,9 +24,9 @@ LINKED = Recall(
 TOLD = Recall(
     id="told",
     question="Lesson 1: a whole node was lost. What detected that and started its sandbox elsewhere?",
-    choices={"supervisor": "The supervisor.", "node": "The node.", "plane": "The control plane."},
+    choices={"supervisor": "The supervisor.", "node": "The node.", "plane": "The scheduler."},
     right="plane",
-    why="The supervisor died with the node. Each level is watched by one that does not fail with it.",
+    why="The supervisor died with the node. Whatever restarts something must survive its crash.",
 )
 POISON = Prediction(
     id="poison",

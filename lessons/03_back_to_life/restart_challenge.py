@@ -50,7 +50,7 @@ CHALLENGE = Challenge(
         ),
     ),
     hints=(
-        "Whose restarts does max_restarts=3 count: those of each job, or those of all jobs together?",
+        "Whose restarts does max_restarts=3 count: each job's separately, or all of them together?",
         "Compare each job's restart type with its exit reason. Only two of the four ever come back.",
         "You need four such exits. Crash the till twice with a bad entry, and let the price import finish twice.",
     ),

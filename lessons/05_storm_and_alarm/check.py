@@ -85,7 +85,7 @@ PATIENCE = Prediction(
 )
 ALARM = Prediction(
     id="alarm",
-    question="The supervisor gives up, and the bank stays closed. What does the cluster do with the sandbox?",
+    question="The supervisor gives up, and the bank stays closed. What does the scheduler do with the sandbox?",
     choices={
         "ever": "It keeps restarting the shop until the bank opens.",
         "down": "It does nothing, because the supervisor has already given up.",

@@ -10,7 +10,7 @@ from superlearner.teaching.grading.schedules import Fault
 
 STORED = Recall(
     id="stored",
-    question="Lesson 6: the hall replies “sold”, and then its OS process dies. Is the ticket still sold?",
+    question="Lesson 6: the hall replies “sold”, and then its sandbox dies. Is the ticket still sold?",
     choices={
         "yes": "Yes, because it has replied.",
         "no": "No, a restart forgets it.",
@@ -60,12 +60,12 @@ NODE = Prediction(
         "two": "Seat 2, a little late.",
     },
     happened=lambda seen: finders.answer_after(seen, "node_lost", {"seat 1": "one", "seat 2": "two"}),
-    why="The hall failed over to another node with its stored state, and the name followed it.",
+    why="The sandbox failed over to another node with the hall's state, and the name followed it.",
     process="Hall",
 )
 
 ORDERS = tuple(f"order {number}" for number in range(1, 9))
-KILLED_AT_WORK = "the OS process of the hall is killed while it works on the next order"
+KILLED_AT_WORK = "the hall's sandbox is killed while the hall works on the next order"
 #: Longer than the timeouts of a kiosk that retries, so an attempt that it has abandoned still sells a seat.
 STALLED = "the hall takes 12 s to handle the next order"
 STEPS = (
@@ -167,7 +167,7 @@ KIOSK = Exercise(
         Mistake(
             "noted",
             tickets(lambda _got, none: none[:1] == ["order 3"]),
-            "The hall's OS process was killed, and the next customer got no seat.",
+            "The hall's sandbox was killed, and the next customer got no seat.",
             "A pid is valid only until a restart. Does your kiosk call something that stays valid, and can that "
             "call wait and retry until the hall is back?",
             {"return hall": "return await whereis(hall)"},

@@ -246,7 +246,7 @@ ANY_NODE = Exercise(
             "no-rule",
             lost(),
             "A service and its standby died with the same node. No rule kept them apart.",
-            "The cluster cannot know that one is meant to survive the other. How do you tell it?",
+            "The scheduler cannot know that one is meant to survive the other. How do you tell it?",
             {', anti_affinity={"job": job}': ""},
         ),
         Mistake(

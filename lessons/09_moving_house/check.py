@@ -98,7 +98,7 @@ DRAIN = Prediction(
 )
 FILE = Prediction(
     id="file",
-    question="Three seats are sold, and the state holds an open file. What happens when you migrate the hall?",
+    question="Three seats are sold, and the state holds an open file. What happens when you migrate the sandbox?",
     choices={
         "empty": "It arrives empty, and sells seat 1.",
         "lost": "It is lost on the way, and sells nothing.",

@@ -24,14 +24,14 @@ REFUSED = Recall(
 )
 EPOCH = Recall(
     id="epoch",
-    question="Lesson 7: what makes the epoch of a hall increase?",
+    question="Lesson 7: what raises the epoch of a hall's sandbox?",
     choices={
         "seats": "Each seat that it sells.",
         "seconds": "Each second that it runs.",
         "editions": "Each placement on a node.",
     },
     right="editions",
-    why="It increases whenever the cluster places the hall on a node, as in a failover.",
+    why="It increases whenever the scheduler places the sandbox on a node, as in a failover.",
 )
 
 
@@ -63,7 +63,7 @@ def on_the_board(seen):
 
 SHORT = Prediction(
     id="short",
-    question="The hall's node misses its heartbeats for two seconds. What does the cluster do?",
+    question="The hall's node misses its heartbeats for two seconds. What does the scheduler do?",
     choices={
         "replaced": "It moves the hall to another node.",
         "second": "It starts a second hall as well.",
@@ -334,7 +334,7 @@ BOARD = Exercise(
     ),
     hints=(
         "The condition compares two numbers: one from the new note, and one from the note on display.",
-        "Lesson 7: epochs only increase.",
+        "Epochs only increase, so a lower epoch means an older hall.",
     ),
 )
 
@@ -343,7 +343,7 @@ CHART = ChartQuestion(
     question="Which lease avoids every needless failover and also keeps the outage under 3 s?",
     choices={"none": "None of them.", "short": "2 s.", "long": "6 s."},
     right="none",
-    why="The lease must outlast the longest stall, 4.5 s, and an outage lasts about one lease. The cluster cannot "
+    why="The lease must outlast the longest stall, 4.5 s, and an outage lasts about one lease. The scheduler cannot "
     "tell slow from dead, so you choose which cost to pay.",
 )
 

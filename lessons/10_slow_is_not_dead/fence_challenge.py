@@ -71,7 +71,7 @@ CHALLENGE = Challenge(
     ),
     hints=(
         "What must the board remember to reject an old note? Could it ever forget that?",
-        "Recall lesson 6: one kind of failure starts again from init, even with durable replies.",
+        "Recall lesson 1: one kind of failure starts again from init. Durable replies do not change that.",
         "Keep a note, replace the hall, and deliver a new note. Kill the board's process before the old one arrives.",
     ),
 )

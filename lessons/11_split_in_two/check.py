@@ -31,7 +31,7 @@ WOKEN = Recall(
 )
 LATE = Recall(
     id="late",
-    question="Lesson 7: a hall is at epoch 4 when a message from epoch 3 arrives. What happens to the message?",
+    question="Lesson 7: a sandbox is at epoch 4 when a message from epoch 3 arrives. What happens to the message?",
     choices={"refused": "It is rejected.", "done": "It is executed.", "kept": "It is queued."},
     right="refused",
     why="The cluster rejects anything from an older epoch.",
@@ -67,7 +67,7 @@ CABLE = Prediction(
         "two": "Beta and gamma, after a wait.",
     },
     happened=on_the_larger_side,
-    why="The control plane still reached a majority. Alpha could not renew its lease, so it stopped its hall.",
+    why="Alpha could not renew its lease, so it suspended the hall's sandbox. Then the scheduler restarted it.",
     process="Hall",
 )
 ALONE = Prediction(
@@ -80,8 +80,8 @@ ALONE = Prediction(
         "nothing": "No seats in either hall.",
     },
     happened=without_majority("own", 3),
-    why="One node of three is no quorum, so nothing fails over. The hall that was already there kept its "
-    "lease.",
+    why="One node of three is no quorum, so nothing fails over. Alpha kept its lease, so its own hall stayed "
+    "open.",
 )
 FOUR = Prediction(
     id="four",
@@ -92,7 +92,7 @@ FOUR = Prediction(
         "both": "On both sides.",
     },
     happened=without_majority("nowhere", 4),
-    why="Neither side has a majority.",
+    why="The scheduler reaches only two of four nodes, which is not a majority.",
 )
 
 

@@ -52,14 +52,14 @@ CHALLENGE = Challenge(
         Mistake(
             "failed-over",
             failed_over,
-            "The control plane still had a quorum, so the hall failed over.",
+            "The scheduler still had a quorum, so the hall failed over.",
             "In which of this lesson's partitions did a hall stay closed?",
             {'[["scheduler", "gamma"], ["alpha", "beta"]]': '[["alpha"], ["beta", "gamma"]]'},
         ),
     ),
     hints=(
         "Which seats can the hall sell, and which the kiosk? When would both sell the same one?",
-        "The kiosk must keep its lease, while the hall can neither be reached nor fail over. See section 2.",
+        "The kiosk's node must keep its lease, while the hall can neither be reached nor fail over. See section 2.",
         "Sell all four seats. Then leave the scheduler alone with gamma, and send a fifth customer to the kiosk.",
     ),
 )

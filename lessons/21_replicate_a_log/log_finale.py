@@ -114,10 +114,10 @@ def _verdict(live: Deployment) -> str:
                 f"{committed.get(one.value, 'nothing')!r} there."
             )
     copies = Counter(filter(None, committed.values()))
-    return (
-        "All three nodes have committed every confirmed order, at the index that its customer saw. Orders that a "
-        f"retry has put into the log again: {sum(count > 1 for count in copies.values())}."
-    )
+    praise = "All three nodes have committed every confirmed order, at the index that its customer saw."
+    if repeated := sum(count > 1 for count in copies.values()):
+        return f"{praise} Because of retries, the log has duplicates of {repeated} of them."
+    return praise
 
 
 FINALE = Finale(

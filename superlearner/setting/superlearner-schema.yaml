@@ -35,7 +35,7 @@ properties:
         description: Seconds that a node may keep serving without a heartbeat, 0.5 or more; after that it suspends its sandboxes and is replaced. null = a node is replaced only when its exit is observed.
       partition:
         enum: [quorum, availability]
-        description: What happens without a majority of the known nodes. quorum = nothing is created, migrated or started until the majority is back; availability = both sides of a partition keep serving, so a sandbox can have two owners.
+        description: What happens during a partition. quorum = a node whose lease expires suspends its sandboxes, which prevents two owners, and nothing is created, migrated or started without a majority of the known nodes; availability = no majority is needed, and a node keeps serving after its lease expires, so a sandbox can have two owners.
       message-limit:
         type: integer
         minimum: 65536

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from superlearner.teaching.definition.course import RAFT_ROUTE
 from superlearner.teaching.definition.exercise_script import worked_solution
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.site.syllabus import topics_and_minutes
@@ -82,6 +83,8 @@ def test_the_glossary_names_lessons_that_use_its_terms():
 @pytest.mark.parametrize(
     ("name", "condition"),
     [
+        ("10", "a lease assumes that *clock drift* is bounded"),
+        ("11", "that assumes bounded clock drift"),
         ("15", "If all running nodes can reach each other"),
         ("15", "simpler than in the Raft paper"),
         ("20", "It takes all three"),
@@ -128,3 +131,69 @@ def test_the_exam_answer_of_lesson_14_holds_for_the_stated_waits():
     stated = re.search(r"waits of at most (\d+) s", unwrapped(notes_of("14")))
     assert not exam_server_recovers(int(stated[1]))
     assert exam_server_recovers(120)
+
+
+#: For each term, how an exercise shows that it needs it. A lesson defines a term in italics, or explains it as code.
+TERMS = {
+    "anti-affinity": "anti.affinity",
+    "await call": "await call",
+    "backoff": "backoff",
+    "cast": r"\bcast",
+    "checkpoint": "checkpoint",
+    "durable": r"durability|durable\b",
+    "epoch": "epoch",
+    "failover": "failover|fails? over",
+    "fencing": "fenc",
+    "handle_info": "handle_info",
+    "heartbeat": "heartbeat",
+    "idempotency key": "request.id|idempotency key",
+    "lease": r"\blease",
+    "linearizab": "linearizab",
+    "majority": "majorit",
+    "migration": "migrat",
+    "monitor": "monitor",
+    "partition": "partition",
+    "pid": r"\bpid",
+    "quorum": "quorum",
+    "replica": r"replicas?\b",
+    "sandbox": "sandbox",
+    "scheduler": "scheduler",
+    "send_after": "send_after",
+    "supervisor": "supervisor",
+}
+
+
+def routes() -> list[list[str]]:
+    """Return the numbered lessons of each recommended route, in the order in which it reaches them."""
+    found = [[str(number) for number in range(1, 25)], list(RAFT_ROUTE)]
+    for plan in re.findall(
+        r"^\| Week .*\n(?:\|.*\n)+", (DOCS / "teaching.md").read_text("utf-8"), re.MULTILINE
+    ):
+        work = " ".join(cell for row in plan.splitlines()[2:] for cell in row.split("|")[3:-3])
+        found.append(list(dict.fromkeys(re.findall(r"\b\d\d?\b(?! minutes)", work))))
+    return found
+
+
+@pytest.mark.parametrize("route", routes(), ids=["in order", "Raft", "term", "protocols"])
+def test_every_route_defines_a_term_before_an_exercise_needs_it(route):
+    read = ""
+    undefined = set()
+    for name in route:
+        for section in re.split(r"^## ", text_of(name), flags=re.MULTILINE):
+            task, tag, rest = section.partition(":tags: [exercise-")
+            read += re.sub(r"```.*?(```|\Z)", "", task, flags=re.DOTALL)
+            if not tag:
+                continue
+            exercise = task + rest.partition("```")[0]
+            for term, use in TERMS.items():
+                mark = "`" if term in {"await call", "handle_info", "send_after"} else r"\*"
+                definition = rf"(?<!\w){mark}(?!\s)[\w\s-]*\b{term}"
+                if re.search(use, exercise, re.IGNORECASE) and not re.search(definition, read, re.IGNORECASE):
+                    undefined.add((name, term))
+    assert not undefined
+
+
+@pytest.mark.parametrize("name", [str(number) for number in range(1, 13)])
+def test_lessons_call_the_scheduler_what_the_pictures_do(name):
+    prose = re.sub(r"```.*?```|<a\s.*?</a>", "", text_of(name), flags=re.DOTALL)
+    assert "control plane" not in unwrapped(prose).lower()

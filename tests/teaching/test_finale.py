@@ -124,4 +124,4 @@ def test_a_finale_finds_state_that_a_killed_process_has_lost(lesson, capsys):
     assert list(evidence) == ["Crashes", "Backlog", "Handlers", "Machine"]
     assert evidence["Crashes"].startswith("None")
     assert "The slowest took" in evidence["Handlers"]
-    assert "the processors were" in evidence["Machine"]
+    assert "the CPUs were" in evidence["Machine"]

@@ -195,7 +195,7 @@ def test_it_heals_its_own_fault_and_no_other(learner, ending):
 def test_a_hall_that_is_removed_from_elsewhere_gives_no_result(learner):
     learner.press("Open the doors")
     learner.cluster.destroy_sandbox(learner.cluster.sandboxes()[0].id)
-    assert "The show was abandoned." in learner.result()
+    assert "This round was abandoned." in learner.result()
     assert learner.office.results == {}
     assert "Seats 1 and 2 were sold twice." in learner.play("never", "Kill the process", after=2)
 

@@ -100,7 +100,7 @@ def test_missing_return_is_reported(manager, label):
 
 def test_timed_out_wait_names_its_condition(manager):
     seen = observe(lambda trial: trial.wait("node_lost", timeout=0.01), manager=manager)
-    assert seen.aborted == "Within 0.01 s nothing was recorded of node lost."
+    assert seen.aborted == "The check waited 0.01 s for the event 'node_lost', which did not happen."
 
 
 def test_learners_crash_is_reported_among_two(manager):

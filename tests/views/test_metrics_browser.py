@@ -352,12 +352,16 @@ def test_charts_agree_on_colours_and_prefer_live_sandboxes_under_short_names(sha
         nodes={"alpha": NodeInfo("alpha", "tls://alpha", 1, "up", "healthy")},
         sandboxes={id: SandboxInfo(id, "running", node="alpha", epoch=1) for id in live},
     )
-    record = Playback(ClusterSnapshot().changed(rows, 1))
+    snapshot = ClusterSnapshot().changed(rows, 1)
+    record = Playback(snapshot)
+    last = with_rows(Event("node_joined", 2, 109.0, node="alpha"), Rows(at=109.0))
+    record.add(last, snapshot.after(last))
     loads = {id: (10.0 + rank, 0.1 / (1 + rank)) for rank, id in enumerate(live)} | {"deleted": (99.0, 9.0)}
     record.measure({"alpha": [sample(100.0 + second, 5.0, **loads) for second in range(0, 9, 2)]})
     page = shared_page.context.browser.new_page()
     try:
         page.goto(saved(record, tmp_path))
+        page.get_by_role("slider").press("End")
         page.locator(".figures .legend span").first.wait_for()
         entries = page.locator(".figures .legend span").evaluate_all(
             "all => all.map(one => [one.firstChild.textContent, getComputedStyle(one, '::before').borderTopColor])"

@@ -246,7 +246,7 @@ CASES = {
     ),
     "group_restored": (
         Event("group_restored", detail={"group": "web", "strategy": "one_for_all", "status": "running"}),
-        "Group web was restored after a control plane restart, with strategy one_for_all.",
+        "Group web was restored after the scheduler restarted, with strategy one_for_all.",
     ),
     "group_restored, though it had given up": (
         Event("group_restored", reason="'db' ended", detail={"group": "web", "status": "failed"}),

@@ -67,7 +67,7 @@ class Membership:
         if verb == "granted":
             self.lease.granted(number)
         elif number == self._node.incarnation:
-            self._fence_and_rejoin("the control plane had declared this node lost")
+            self._fence_and_rejoin("the scheduler had declared this node lost")
 
     def _on_extended(self) -> None:
         self._extended()

@@ -1,4 +1,4 @@
-"""Whether enough of the cluster is reachable to decide safely."""
+"""Whether enough of the cluster is reachable for the scheduler to start and move sandboxes."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ def needed(known: int) -> int:
 
 
 def has_quorum(alive: int, known: int) -> bool:
-    """Return whether `alive` of `known` nodes are a strict majority; with half, both sides of a partition could decide.
+    """Return whether `alive` of `known` nodes are a strict majority; exactly half is not.
 
     >>> [has_quorum(alive, 4) for alive in (2, 3)], has_quorum(0, 0)
     ([False, True], False)

@@ -270,7 +270,9 @@ class Trial:
         timeout = in_seconds(timeout, "timeout")
         event = self._record.wait(kind, name, since=self._before, timeout=timeout)
         if event is None:
-            raise CheckAborted(f"Within {timeout:g} s nothing was recorded of {kind.replace('_', ' ')}.")
+            raise CheckAborted(
+                f"The check waited {timeout:g} s for the event {kind!r}, which did not happen."
+            )
         return event
 
     def until(self, condition: Callable[[], object], timeout: Duration = STEP_TIMEOUT) -> bool:

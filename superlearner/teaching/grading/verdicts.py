@@ -237,7 +237,7 @@ def compare(
     if happened is None or isinstance(happened, str):
         text = (
             happened
-            or "What the question asks about did not happen. Run this step from its first cell; "
+            or "The experiment did not get as far as the question. Run this step from its first cell; "
             "if you changed a cell, look there first."
         )
         return Verdict(prediction.id, "not tried", text)

@@ -61,8 +61,8 @@ def _processor_times() -> tuple[float, float]:
 def describe_load(busy: float, nodes: float) -> str:
     """Judge the percentages of the processors' time that all programs, and the cluster's nodes, have used."""
     if nodes >= _OVERLOADED > busy:  # a container's share of a larger machine
-        return f"Overloaded: the cluster used {percent(nodes)} of the processors that it may use. {_ADVICE}"
-    measured = f"the processors were {percent(busy)} busy, and the cluster used {percent(min(nodes, busy))}."
+        return f"Overloaded: the cluster used {percent(nodes)} of the CPUs that it may use. {_ADVICE}"
+    measured = f"the CPUs were {percent(busy)} busy, and the cluster used {percent(min(nodes, busy))}."
     if busy < _OVERLOADED:
         return f"Not overloaded: {measured}"
     if nodes < busy / 2:

@@ -40,7 +40,7 @@ def stale_reason(live: LiveSnapshot) -> str:
     if live.is_closed:
         return "This is the last known state. Connect again for a live view."
     if snapshot.cluster.control_plane == "reconnecting":
-        return f"This is the last known state: the control plane was lost at {clock(snapshot.at)}."
+        return f"This is the last known state: the scheduler was lost at {clock(snapshot.at)}."
     if live.silence > SILENCE:
-        return f"This is the last known state: no update from the control plane for {live.silence:.0f} s."
+        return f"This is the last known state: no update from the scheduler for {live.silence:.0f} s."
     return ""

@@ -168,7 +168,7 @@ SENTENCES: dict[str, Row] = {
     "group_failed": (FAILED, "Group {group} gave up; its sandboxes will not be restarted{why}."),
     "group_restored": (
         STARTING,
-        "Group {group} was restored after a control plane restart, with strategy {strategy}.",
+        "Group {group} was restored after the scheduler restarted, with strategy {strategy}.",
     ),
     "group_restored/failed": (FAILED, "Group {group} was restored, but it had given up{why} and stays down."),
     "group_not_restored": (

@@ -45,7 +45,7 @@ def caption(office: BoxOffice) -> Caption:
     if not office.running:
         return Caption("The hall is closed.", "Run this cell again to open it.")
     if office.problem:
-        return Caption("The show was abandoned.", office.problem)
+        return Caption("This round was abandoned.", office.problem)
     if show.strike is not None and show.is_over:
         sentence, reading = _explanation(show, show.strike)
         return Caption(show.seats.verdict(), f"{sentence} {_invitation(show, office)}", reading)
@@ -110,7 +110,7 @@ def _explanation(show: Show, strike: Strike) -> tuple[str, Reading]:
     saved = "Each sale was saved before its customer got the ticket"
     if strike.fault == "network":
         return (
-            f"{saved}, but customers waited up to {seconds(show.longest_wait)} until the cluster gave up on "
+            f"{saved}, but customers waited up to {seconds(show.longest_wait)} until the scheduler gave up on "
             f"{strike.node}."
         ), _LEASES
     return f"{saved}, so the new hall continued with seat {strike.sold + 1}.", _CHECKPOINTS
