@@ -109,7 +109,7 @@ def test_all_is_not_well_while_calls_fail():
         measured = {"alpha": {"sandboxes": {"shop": {"error_rate": error_rate}}}}
         return stage(replace(snapshot, measured=measured), recent)["glance"]["text"]
 
-    assert headline(1.0) == "Calls to shop are failing."
+    assert headline(1.0) == "Some calls to shop are failing."
     assert headline(0.0) == "All is well again."
 
 

@@ -230,9 +230,9 @@ def _active_faults(state: State) -> Iterator[Headline]:
 
 
 def _failing_calls(state: State) -> Iterator[Headline]:
-    """Report errors that no alert covers yet, or whose alert was acknowledged."""
+    """Report errors without alarm: they are too few or too recent for a finding, and may be the caller's fault."""
     if ids := state.get("erring"):
-        yield _wrong(f"Calls to {names(ids)} are failing.", f"Select {ids[0]} to see the errors.", ids[0])
+        yield {"tone": "busy", "text": f"Some calls to {names(ids)} are failing.", "about": ids[0]}
 
 
 def _acknowledged(state: State) -> Iterator[Headline]:
