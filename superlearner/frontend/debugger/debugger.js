@@ -3,6 +3,7 @@ import { button, handleKey, html, setText } from "../shared/elements.js";
 import { Stepper } from "../shared/stepper.js";
 import { Actions } from "./actions.js";
 import { evidenceCards, flightList, stepCards } from "./cards.js";
+import { clipPictures } from "./clip.js";
 import { CodeView } from "./code.js";
 import { findingCards, stateCard } from "./findings.js";
 import { PythonView } from "./python.js";
@@ -34,6 +35,9 @@ const KEYS =
 /** @type {(name: string, label: string) => HTMLElement} A part that scrolls, also by keyboard. */
 const pane = (name, label) => html("div", { class: name, tabindex: 0, role: "group", "aria-label": label });
 
+/** @type {(folds: [number, number][], index: number) => [number, number][]} The folds that do not hide a step. */
+const foldsAround = (folds, index) => folds.filter(([from, to]) => index < from || to < index);
+
 export class Debugger {
   /**
    * @param {ProtocolView} view
@@ -45,6 +49,10 @@ export class Debugger {
     /** Whether the buttons that take steps are shown. A walkthrough and a failed check begin without them. */
     this.playing = Boolean(view.actions) && view.title === null && !view.verdict;
     this.index = this.guided ? this.run.stops[0] : (view.violation?.stalled ?? this.run.failed);
+    if (view.clip) {
+      this.index = view.clip.opened;
+      this.folds = foldsAround(view.folds, this.index);
+    }
     /** The step of the walkthrough at which the reader took over. */
     this.leftAt = this.index;
     this.width = 0;
@@ -104,6 +112,7 @@ export class Debugger {
       { class: "sheet" },
       this.verdict,
       this.banner,
+      view.clip ? clipPictures(view.clip) : "",
       html("div", { class: "controls" }, ...controls),
       this.sentence,
       this.changes,
@@ -185,7 +194,7 @@ export class Debugger {
     const { stops, last, view } = this.run;
     this.index = Math.max(view.first, Math.min(last, index));
     if (this.guided) this.index = stops.find((stop) => stop >= index) ?? Math.max(...stops);
-    const folds = this.folds.filter(([from, to]) => this.index < from || to < this.index);
+    const folds = foldsAround(this.folds, this.index);
     if (folds.length === this.folds.length) return this.draw();
     this.folds = folds;
     this.layOut();
@@ -289,7 +298,7 @@ export class Debugger {
     if (!this.width) return;
     this.keepingFocus(() => {
       const { run, guided, playing, showsText } = this;
-      const { summary, verdict, actions, real, sources } = run.view;
+      const { summary, verdict, actions, real, sources, clip } = run.view;
       const isFullScreen = document.fullscreenElement === this.root;
       const zoom = Math.max(1, Math.min(this.width / SHEET.width, this.root.clientHeight / SHEET.height));
       this.sheet.style.zoom = isFullScreen ? String(zoom) : "";
@@ -300,6 +309,7 @@ export class Debugger {
         playing,
         judged: Boolean(verdict) && !playing,
         puzzle: Boolean(actions?.puzzle),
+        clip: Boolean(clip),
       };
       for (const [name, applies] of Object.entries(modes)) this.root.classList.toggle(name, applies);
       this.scene.element.hidden = showsText || summary;
@@ -309,7 +319,7 @@ export class Debugger {
       this.python.button.hidden = !actions || guided;
       this.sentence.hidden = modes.judged;
       this.code.element.hidden = !Object.keys(sources).length;
-      this.flight.hidden = modes.judged;
+      this.flight.hidden = modes.judged || modes.clip;
       this.work.replaceChildren(this.flight, this.cards, this.code.element);
       if (guided) this.scene.aside.append(this.cards);
       setText(this.origin, `${real ? "real" : "simulated"}${actions || guided ? "" : ", read-only"}`);
@@ -408,7 +418,7 @@ export class Debugger {
     if (guided) return own;
     const [operations, traceback] = index === run.failed ? evidenceCards(run, link) : ["", ""];
     const findings = run.showsFailure(index) && !run.view.actions?.puzzle ? findingCards(run, link) : [];
-    const state = run.view.verdict && !this.playing ? stateCard(run, index) : "";
+    const state = run.view.clip || (run.view.verdict && !this.playing) ? stateCard(run, index) : "";
     const isStall = index === run.view.violation?.stalled;
     return [...(isStall ? [...findings, ...own] : [...own, operations, ...findings]), state, traceback];
   }
@@ -442,8 +452,8 @@ export class Debugger {
   /** Without a picture, the variables are always shown. @param {string} picked The member that a summary shows. */
   drawVariables(picked) {
     const { run, index } = this;
-    const { lanes, members, steps, summary } = run.view;
-    const isPictured = Boolean(steps[index]?.picture) && !summary;
+    const { lanes, members, steps, summary, clip } = run.view;
+    const isPictured = Boolean(steps[index]?.picture || clip) && !summary;
     this.variablesButton.hidden = !isPictured;
     this.variablesButton.setAttribute("aria-pressed", String(this.showsVariables));
     this.root.classList.toggle("expanded", this.showsVariables);

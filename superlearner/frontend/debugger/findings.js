@@ -1,6 +1,7 @@
 // Cards with what no single step of a failed run shows, and with the variables of one member.
 import { html } from "../shared/elements.js";
 import { executionsFor } from "./calls.js";
+import { difference } from "./tables.js";
 
 /** @typedef {import("./run.js").ProtocolRun} ProtocolRun */
 
@@ -70,14 +71,15 @@ export function findingCards(run, link) {
  * @param {number} index
  */
 export function stateCard(run, index) {
-  const { steps, lanes, members, addresses } = run.view;
+  const { steps, lanes, members, addresses, clip } = run.view;
   const { member: acting, changes, picture } = steps[index];
   const candidates = [acting, ...executionsFor(run, index).map(({ call }) => call.member)];
   const member = candidates.find((name) => lanes.slice(0, members).includes(name));
-  if (!member || !picture) return "";
+  if (!member || !(picture || clip)) return "";
 
   const { variables, down } = run.state(index, member);
   const changed = index ? (changes[member] ?? {}) : {};
+  const before = clip && index ? run.state(index - 1, member).variables : variables;
   const fields = Object.entries(variables)
     .filter(([name, value]) => value && !addresses.includes(name) && !value.startsWith("Disk("))
     .sort(([a], [b]) => Number(b in changed) - Number(a in changed))
@@ -87,7 +89,7 @@ export function stateCard(run, index) {
         { class: `field ${name in changed ? "changed" : ""}`, title: value },
         html("code", { class: "soft" }, name),
         " ",
-        html("code", {}, value),
+        html("code", {}, ...difference(before[name] ?? "", value)),
       ),
     );
   const heading = html("span", {}, html("b", {}, member), down ? " before it stopped" : " after this step");

@@ -35,11 +35,16 @@ const MAX_WAS = 10;
 const ARRIVAL = 450;
 
 /** @type {(box: Box) => number} */
-function boxWidth({ cell, was, pins = [] }) {
+function boxWidth({ cell, was, trace = "", pins = [] }) {
   const [text, own] = cell ?? ["", ""];
   const tag = own || (was && `was ${was}`.length <= MAX_WAS ? `was ${was}` : "");
   const pinned = pins.map(({ glyph, name }) => `${glyph} ${name}`).join(" ");
-  return Math.max(textWidth(text, 12, 600), textWidth(tag, 10), textWidth(pinned, 10) - COLUMN_PADDING / 2);
+  return Math.max(
+    textWidth(text, 12, 600),
+    textWidth(tag, 10),
+    textWidth(trace, 10),
+    textWidth(pinned, 10) - COLUMN_PADDING / 2,
+  );
 }
 
 /**
@@ -94,19 +99,21 @@ const withoutTag = (was) => was.replace(/ \(.*\)$/, "");
  * @param {boolean} numbered Whether a missing cell is a gap in a sequence.
  * @param {boolean} large Whether there is room above the cell for what it was.
  */
-function tile({ cell, changed, was, marked }, numbered, large) {
+function tile({ cell, changed, was: latest, trace, marked }, numbered, large) {
+  const was = trace ?? latest;
   if (!cell) {
     const kind = numbered || was || marked ? "gap" : "void";
-    const content = was ? html("del", {}, withoutTag(was)) : marked ? html("small", {}, "none") : "";
+    const content = was ? html("del", {}, trace ?? withoutTag(was)) : marked ? html("small", {}, "none") : "";
     return html("div", { class: `tile ${kind}`, title: was ? `Removed: ${was}` : "" }, content);
   }
   const [text, tag, tone, dashed] = cell;
   const before = was ? `was ${was}` : "";
-  const small = tag || (large || before.length > MAX_WAS ? "" : before);
+  const small = tag || (large || trace || before.length > MAX_WAS ? "" : before);
   const classes = ["tile", `tone-${tone}`, dashed && "dashed", !text && "bare", changed && "changed"];
   return html(
     "div",
     { class: classes.filter(Boolean).join(" "), title: [text, tag, before].filter(Boolean).join(", ") },
+    trace ? html("del", {}, trace) : "",
     small && html("small", {}, small),
     text && html("b", {}, text),
     large && before

@@ -17,6 +17,7 @@
  * @property {[text: string, tag: string, tone: number, dashed: boolean]} [cell]
  * @property {boolean} [changed]
  * @property {string} [was]
+ * @property {string} [trace] A cell that was replaced or removed some pictures ago.
  * @property {boolean} [marked]
  * @property {{name: string, glyph: string, moved: boolean}[]} [pins]
  * @typedef {object} GridRow
@@ -92,6 +93,7 @@
  * @property {number} first The steps before this one are set-up.
  * @property {Record<string, Source>} sources
  * @property {Verdict | null} [verdict]
+ * @property {Clip | null} [clip]
  * @property {string[]} idle The clients that take no part.
  * @property {string[]} lanes
  * @property {number} members How many of the lanes are members; the rest are clients.
@@ -107,6 +109,9 @@
  * @property {Violation | null} violation
  * @property {Offers | null} [actions] Absent if the run is read-only.
  * @property {string} [remark] About the last action.
+ * @typedef {object} Clip What an excerpt of a deployment adds to its steps.
+ * @property {number} opened
+ * @property {[title: string, grid: Grid][]} pictures From before and after its steps.
  * @typedef {object} Offers
  * @property {string[]} steps The actions that take a step and get a button.
  * @property {Record<string, (string | null)[]>} requests By lane: messages to cast; null draws one from the workload.

@@ -112,7 +112,8 @@ export class Scene {
       (GUIDED.height - Math.max(MIN_ASIDE, shape.rows * (large ? largeRow : smallRow))) / lanes.length;
     const roomy = guided ? Math.min(GUIDED.spacing, Math.floor(spare)) : 0;
     const least = isAligned ? smallRow : Math.max(ROWS.lane, roomy);
-    const spread = !grids.length ? (playing ? 168 : 96) : isBeside ? 72 : 0;
+    const unpictured = run.view.clip ? 0 : playing ? 168 : 96;
+    const spread = !grids.length ? unpictured : isBeside ? 72 : 0;
     const spacing = Math.max(least, Math.min(52, Math.floor(spread / Math.max(1, lanes.length - 1))));
     const row = isAligned ? spacing : large ? largeRow : smallRow;
     const margin = Math.max(20, Math.ceil(spacing / 2));

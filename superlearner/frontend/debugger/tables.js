@@ -11,7 +11,7 @@ const LONG_VALUE = 60;
  * @param {string} before
  * @param {string} after
  */
-function difference(before, after) {
+export function difference(before, after) {
   if (before === after) return [after];
   const [old, now] = [before.match(/[\w.]+|./gs) ?? [], after.match(/[\w.]+|./gs) ?? []];
   /** @type {(token: string, at: number) => (Node | string)[]} */

@@ -6,6 +6,7 @@ import { Stepper } from "../shared/stepper.js";
 /**
  * @typedef {object} Scene
  * @property {number} at
+ * @property {number} action
  * @property {string} caption
  * @property {import("../debugger/run.js").Grid} grid Its first rows are those of the members.
  * @property {Record<string, [string, boolean]>} statuses A few words on each member, and whether its row is old.
@@ -34,9 +35,8 @@ export class SceneView {
       "div",
       { class: "sl-viewer sl-stage sl-replay sl-debugger sl-film" },
       this.caption,
-      html("div", { class: "protocol-scene" }, this.picture, this.legend),
-      this.requests,
-      this.note,
+      html("div", { class: "protocol-scene" }, this.picture),
+      html("div", { class: "below" }, this.legend, this.requests, this.note),
     );
   }
 
@@ -70,9 +70,14 @@ export class SceneView {
 }
 
 export class FilmView extends SceneView {
-  /** @param {Film} film */
-  constructor(film) {
+  /**
+   * @param {Film} film
+   * @param {(action: number) => void} [onAction] Called with the number of each action that it comes to show.
+   */
+  constructor(film, onAction) {
     super();
+    this.onAction = onAction;
+    this.action = -1;
     this.film = film;
     this.index = film.opened;
     /** @type {Stepper} */
@@ -124,6 +129,8 @@ export class FilmView extends SceneView {
     const scene = this.film.scenes[this.index];
     const time = `${scene.at.toFixed(1)} s`;
     this.draw(scene);
+    if (scene.action !== this.action) this.onAction?.(scene.action);
+    this.action = scene.action;
     this.slider.value = String(this.index);
     this.slider.setAttribute("aria-valuetext", time);
     this.stepper.draw(`Replay, at ${time}`);

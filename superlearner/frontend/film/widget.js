@@ -21,11 +21,19 @@ export default function filmWidget() {
   const render = withHeartbeat(({ model, el }) => {
     const live = new SceneView();
     let shown = live;
+    /** Tell the kernel which action "Watch again" means. @param {number} action */
+    const report = (action) => {
+      try {
+        model.send({ action });
+      } catch {
+        // JupyterLab throws once the kernel has restarted; the replay works without it.
+      }
+    };
     const draw = () => {
       const { scene, film } = JSON.parse(model.get("view") ?? "{}");
       if (scene && el.isConnected) hadFocus = Boolean(el.closest(".sl-live:focus-within"));
       shown.close();
-      shown = film ? new FilmView(film) : live;
+      shown = film ? new FilmView(film, report) : live;
       if (scene) live.draw(scene);
       if (shown.root.parentNode !== el) el.replaceChildren(shown.root);
     };

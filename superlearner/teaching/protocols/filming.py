@@ -10,6 +10,7 @@ from typing import Any
 from superlearner.core.checking.operations import Operation
 from superlearner.core.checking.pictures import Cell, Position, Row, plain_rows
 from superlearner.otp.messages import one_line
+from superlearner.teaching.protocols.clip_keeper import ClipKeeper
 from superlearner.testing.network.deployment.reported_run import NotReported, ReportedRun
 from superlearner.testing.network.deployment.watched import LONGEST_FREEZE, Outage, WatchedDeployment
 from superlearner.testing.network.simulation.spec import Network, Property
@@ -27,7 +28,7 @@ _MAX_RECORDED = 5000
 _WARM_UP = 3
 #: The most characters of a variable, of a reply, and of the reason why a picture has failed.
 _MAX_VALUE = 30
-_MAX_REPLY = 60
+_MAX_REPLY = 100
 _MAX_REASON = 160
 #: What is said when each fault begins, and when it ends.
 _CAPTIONS = {
@@ -54,6 +55,7 @@ class Camera:
         self._network = network
         self._film = film
         self._rules = rules
+        self._clips = ClipKeeper(live, film)
         self._memo: dict[Any, Any] = {}
         self._has_stopped = False
         #: What a rule has raised.
@@ -81,15 +83,20 @@ class Camera:
 
     def act(self, text: str, *, is_fault: bool = False) -> None:
         """Record an action."""
-        self._film.actions.append(Action(self._live.time, text, is_fault))
+        self._add(Action(self._live.time, text, is_fault))
         self._shoot()
 
     def stop(self, caption: str = "", look: Collection[Position] = ()) -> None:
         """Record the last scene."""
         if caption:
-            self._film.actions.append(Action(self._live.time, caption))
+            self._add(Action(self._live.time, caption, is_ending=True))
         self._shoot(look)
         self._has_stopped = True
+
+    def _add(self, action: Action) -> None:
+        self._film.act(action)
+        if not self._has_stopped:
+            self._clips.begin(action)
 
     async def _roll(self) -> None:
         while not self._has_stopped:
@@ -135,6 +142,7 @@ class Camera:
         requests = [_request_text(name, latest.get(name)) for name in self._network.clients]
         marked = () if remark else look
         self._film.record(self._live.time, rows, statuses, requests=requests, remark=remark, look=marked)
+        self._clips.add(rows, remark, marked)
 
     def _rows(self) -> tuple[Sequence[Row], str]:
         """Return the network's picture, or else the plain states and the reason."""
@@ -183,7 +191,33 @@ def _request_text(client: str, operation: Operation | None) -> str:
     if operation is None:
         return f"{client}: no request yet"
     if operation.outcome == "ok":
-        result = text_of(operation.value)
+        result = _reply_text(operation.value)
     else:
         result = (operation.reason or "waiting…").removeprefix("TimeoutError: ")
     return f"{client}: {operation.call} → {shorten(result, _MAX_REPLY)}"
+
+
+def _reply_text(value: Any) -> str:
+    """Return a reply in a few words. Of a long collection, the first items are whole, and the others are counted.
+
+    >>> _reply_text({"jazz": 3, "rock": {"sold": 1}}), _reply_text("sold out")
+    ("jazz: 3, rock: {'sold': 1}", "'sold out'")
+    >>> _reply_text(list(range(1000, 2000)))[-23:]
+    '1012, 1013 and 986 more'
+    """
+    whole = text_of(value)
+    if isinstance(value, Mapping) and value:
+        items = (
+            f"{key if isinstance(key, str) else text_of(key)}: {text_of(one)}" for key, one in value.items()
+        )
+    elif isinstance(value, list | tuple | set | frozenset) and len(whole) > _MAX_REPLY:
+        items = (text_of(one) for one in value)
+    else:
+        return whole
+    text = next(items)
+    for count, item in enumerate(items, 1):
+        rest = f" and {len(value) - count} more"
+        if len(f"{text}, {item}{rest}") > _MAX_REPLY:
+            return text + rest
+        text += f", {item}"
+    return text

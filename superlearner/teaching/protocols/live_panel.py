@@ -12,6 +12,7 @@ import ipywidgets
 from IPython.display import display
 
 from superlearner.teaching.definition.check import Verdict
+from superlearner.teaching.protocols.clip_viewer import ClipViewer
 from superlearner.teaching.protocols.goal_bar import GoalBar
 from superlearner.teaching.protocols.goal_text import all_goals
 from superlearner.teaching.protocols.goals import GoalList
@@ -26,7 +27,6 @@ from superlearner.views.live.base import close_widget
 from superlearner.views.panels.panel import Panel, in_browser, row
 from superlearner.views.protocol.film import Film
 from superlearner.views.protocol.film_widget import FilmWidget
-from superlearner.views.protocol.widget import DebuggerWidget
 from superlearner.views.text.error_text import explain
 from superlearner.views.text.status_marks import origin
 
@@ -78,6 +78,8 @@ class LivePanel(Panel):
         #: The second up to which the charts are drawn, and the seconds that they show.
         self._charted = -1
         self._window: float = _WINDOW
+        #: Whether requests have flowed in this run, so that the charts have something to show.
+        self._has_flow = False
         self._problem = ""
         self._output: Any = None
 
@@ -86,7 +88,7 @@ class LivePanel(Panel):
         self._requests = row().add_class("sl-controls")
         self._sending = ipywidgets.Checkbox(description="Keep sending", indent=False)
         self._sending.observe(lambda change: self._do(partial(_keep_sending, wanted=change.new)), "value")
-        self._steps = _button("Show steps", self._toggle_steps)
+        self._watch = ClipViewer(self._on_watch, lambda: self._picture.action)
         self._status = ipywidgets.HTML()
         self._verdict = ipywidgets.HTML()
         self._faults: dict[tuple[str, MemberFault], Any] = {}
@@ -95,9 +97,8 @@ class LivePanel(Panel):
         self._picture.on_msg(lambda *_: self._hand and self._hand.seen())
         self._scene = ipywidgets.Box([self._members, self._picture]).add_class("sl-scene")
         self.chart = Chart(height=135)
-        self._debugger = ipywidgets.VBox()
         self._goal = GoalBar(subject.goals)
-        controls = row(self._main, self._steps, self._sending, self._status)
+        controls = row(self._main, *self._watch.controls, self._sending, self._status)
         rows = [
             self._goal.widget,
             controls,
@@ -105,7 +106,7 @@ class LivePanel(Panel):
             self._verdict,
             self._scene,
             self.chart,
-            self._debugger,
+            self._watch.widget,
         ]
         super().__init__(f"Break it yourself, on the {origin(subject.cluster.real)} cluster", rows)
         self.widget.add_class("sl-live")
@@ -123,7 +124,8 @@ class LivePanel(Panel):
             self._problem = ""
             self._verdict.value = ""
             self._sending.value = False
-            _replace_children(self._debugger, [])
+            self._has_flow = False
+            self._watch.wanted = None
             self._draw()
             if in_browser():
                 self._writer = threads.InlineUpdater(self._draw, self._on_error)
@@ -175,11 +177,11 @@ class LivePanel(Panel):
             active = button.description == _LABELS[fault][0]
             self._do(lambda run: run.set_fault(name, fault, active=active))
 
-    def _toggle_steps(self) -> None:
-        if self._run is not None and self._writer is None:
-            is_open = bool(self._debugger.children)
-            _replace_children(self._debugger, [] if is_open else [DebuggerWidget(self._run.live.trace)])
-            self._steps.description = "Show steps" if is_open else "Hide steps"
+    def _on_watch(self) -> None:
+        if self._writer is None:
+            self._draw_parts(is_live=False)
+        else:
+            self._redraw()
 
     # -- Drawing
 
@@ -193,6 +195,7 @@ class LivePanel(Panel):
     def _draw(self) -> None:
         run = self._run
         hand = self._hand
+        self._has_flow |= run is not None and run.pause is not None
         self._draw_parts(is_live=True)
         if run is None:
             self._main.description = "Starting…"
@@ -209,21 +212,29 @@ class LivePanel(Panel):
         self._say(run.film.title, self._problem or advice)
         self._picture.follow(run.film)
         now = run.live.time
-        if run.network.clients and int(now) != self._charted:
+        if self._shows_charts and int(now) != self._charted:
             self._charted = int(now)
             start = max(0, now - self._window) if hand else 0
             self.chart.show(run.plots(start, now, max(now, self._window)))
+
+    @property
+    def _shows_charts(self) -> bool:
+        return self._has_flow and bool(self._run and self._run.network.clients)
 
     def _draw_parts(self, *, is_live: bool) -> None:
         run = self._run
         is_driven = is_live and run is not None and self._hand is not None
         self._goal.draw(run if is_driven else None, visible=not is_live or self._hand is not None)
         _set_visible(self._main, not is_live or self._hand is not None)
-        _set_visible(self._steps, not is_live and run is not None)
+        if is_live:
+            self._watch.draw(run.film if run and is_driven else None)
+        else:
+            self._watch.draw(self._film)
+        (self.widget.add_class if self._watch.is_open else self.widget.remove_class)("sl-watching")
         _set_visible(self._sending, is_driven and bool(run and run.senders))
         _set_visible(self._verdict, bool(self._verdict.value))
         _set_visible(self._scene, (run if is_live else self._film) is not None)
-        _set_visible(self.chart, bool(run and run.network.clients))
+        _set_visible(self.chart, self._shows_charts and not self._watch.is_open)
         (self._scene.add_class if is_driven else self._scene.remove_class)("sl-driven")
         self._picture.wants_heartbeat = is_driven
 
@@ -260,12 +271,11 @@ class LivePanel(Panel):
         _replace_children(self._members, [])
         _replace_children(self._requests, [])
         self._main.description = "Start"
-        self._steps.description = "Show steps"
         self._verdict.value = verdict
         self._say(film.title if film else self.title, self._subject.offer())
         if film is not None:
             self._picture.replay(film)
-            if self._run is not None and self._run.network.clients:
+            if self._run is not None and self._shows_charts:
                 end = film.scenes[-1].at
                 self.chart.show(self._run.plots(0, end, end))
         self._draw_parts(is_live=False)

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from math import ceil
 from typing import Any
 
+from superlearner.core.checking.picture_changes import Traces
 from superlearner.core.checking.pictures import Position, Row
+from superlearner.views.protocol.clip import Clip
 from superlearner.views.protocol.model import grid_view
 from superlearner.views.protocol.picture import lay_out
 from superlearner.views.text.status_marks import origin
@@ -19,6 +22,8 @@ _ROOM = 620
 _MAX_SCENES = 400
 #: Seconds for which a cell is marked as changed, at least.
 _HIGHLIGHT = 1.0
+#: How many of the latest actions can be watched again.
+_MAX_CLIPS = 30
 
 
 @dataclass(frozen=True)
@@ -28,6 +33,8 @@ class Action:
     at: float
     text: str
     is_fault: bool = False
+    #: Whether it only says why the recording ends.
+    is_ending: bool = False
 
 
 @dataclass(frozen=True)
@@ -61,12 +68,23 @@ class Film:
         self.title = f"{subject} on the {origin(real)} cluster"
         self.actions: list[Action] = []
         self.scenes: list[Scene] = []
+        #: The steps around the latest actions. They are never part of a saved replay.
+        self.clips: deque[Clip] = deque(maxlen=_MAX_CLIPS)
         #: When a requirement was broken, if one was.
         self.violated_at: float | None = None
         #: The verdict as text.
         self.result = ""
         #: The latest pictures with their times; changes count from the oldest.
         self._recent: list[tuple[float, Sequence[Row]]] = []
+        #: What was replaced or removed since the latest action.
+        self._traces = Traces(())
+
+    def act(self, action: Action) -> None:
+        """Add an action. It clears the traces of the one before."""
+        self.actions.append(action)
+        if self._recent and not action.is_ending:
+            _, rows = self._recent[-1]
+            self._traces = Traces(rows)
 
     def record(
         self,
@@ -82,11 +100,15 @@ class Film:
         rows = self._members_first(rows)
         if self.scenes and self.scenes[-1].remark != remark:  # another kind of picture
             self._recent.clear()
+            self._traces = Traces(())
+        self._traces.add(rows)
         self._recent.append((at, rows))
         while len(self._recent) > 1 and self._recent[1][0] <= at - _HIGHLIGHT:
             del self._recent[0]
         _, before = self._recent[0]
-        grid = lay_out(rows, before, look, lanes=self.members, alarm=bool(look), room=_ROOM)
+        grid = lay_out(
+            rows, before, look, lanes=self.members, alarm=bool(look), room=_ROOM, traces=self._traces.cells
+        )
         scene = Scene(
             at=round(at, 2),
             action=len(self.actions) - 1,
@@ -116,6 +138,11 @@ class Film:
         else:
             found = (index for action, index in self._stops().items() if self.actions[action].is_fault)
         return next(found, len(self.scenes) - 1)
+
+    def clip_of(self, action: int | None) -> Clip | None:
+        """Return the clip of an action, or else the latest. That of the ending begins before it."""
+        clips = list(self.clips)
+        return next((clip for clip in clips if clip.action == action), clips[-1] if clips else None)
 
     def view(self) -> dict[str, Any]:
         """Return what the viewer needs to replay the run without a kernel."""

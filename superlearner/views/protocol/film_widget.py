@@ -24,14 +24,28 @@ class FilmWidget(WatchedWidget):
     view = traitlets.Unicode("{}").tag(sync=True)
     _streamed = ("view",)
     _film: Film | None = None
+    #: The number of the action that the replay shows; None while the film is recorded.
+    action: int | None = None
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.on_msg(self._receive)
+
+    def _receive(self, _widget: Any, message: Any, _buffers: Any) -> None:
+        match message:
+            case {"action": int(action)}:
+                self.action = action
 
     def follow(self, film: Film) -> None:
         """Show the latest scene."""
+        self.action = None
         self._show(film, {"scene": vars(film.scenes[-1])})
 
     def replay(self, film: Film) -> None:
         """Show a finished run."""
-        self._show(film, {"film": film.view()})
+        view = film.view()
+        self.action = view["scenes"][view["opened"]]["action"]
+        self._show(film, {"film": view})
 
     def _show(self, film: Film, view: dict[str, Any]) -> None:
         self._film = film

@@ -171,6 +171,7 @@ def _box(box: Box) -> dict[str, Any]:
         "cell": box.cell and _cell(box.cell),
         "changed": box.changed,
         "was": box.was and cell_text(box.was),
+        "trace": box.trace and cell_text(box.trace),
         "marked": box.marked,
         "pins": [vars(pin) for pin in box.pins],
     }

@@ -5,7 +5,7 @@ The debugger, its text version and the SVG figures all draw the `Grid` that this
 
 from __future__ import annotations
 
-from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import compress, groupby, pairwise
 
@@ -52,6 +52,8 @@ class Box:
     #: Whether a caption or a violation points at it.
     marked: bool = False
     pins: tuple[Pin, ...] = ()
+    #: A cell that was replaced or removed some pictures ago, and stays visible.
+    trace: Cell | None = None
 
 
 @dataclass(frozen=True)
@@ -140,18 +142,21 @@ def lay_out(
     shared: Sequence[Row] = (),
     alarm: bool = False,
     room: int | None = None,
+    traces: Mapping[Position, Cell] | None = None,
 ) -> Grid:
     """Align `rows`, compare them with those `before`, and mark the cells in `look`.
 
     Only the rows of `lanes` can change: another row, such as a message, may show something else in each step.
     The columns of the `shared` rows are included while there is room, so that nothing moves between steps.
-    With `room`, numbered columns are folded until all fit into about that many pixels.
+    With `room`, numbered columns are folded until all fit into about that many pixels. The cells of `traces` stay
+    visible, although they were replaced or removed.
     """
     labels = {row.label for row in rows}
     changing = labels.intersection(lanes) or labels
     earlier = {key: row for key, row in _by_occurrence(before).items() if row.label in changing}
 
-    looked_at = [column for label, column in look if label in labels]
+    traces = traces or {}
+    looked_at = [column for label, column in (*look, *traces) if label in labels]
     columns = _columns([*shared, *rows, *earlier.values()], looked_at)
     if len(columns) > MAX_COLUMNS:
         columns = _columns([*rows, *earlier.values()], looked_at)
@@ -162,7 +167,7 @@ def lay_out(
 
     keyed = _by_occurrence(rows)
     boxes = {
-        column: [_box(row, earlier.get(key), column, look, glyphs) for key, row in keyed.items()]
+        column: [_box(row, earlier.get(key), column, look, glyphs, traces) for key, row in keyed.items()]
         for column in columns
     }
     stretches = list(_stretches(boxes)) if room is None else _fitted(boxes, room)
@@ -198,7 +203,12 @@ def _columns(rows: Iterable[Row], more: Iterable[Column]) -> list[Column]:
 
 
 def _box(
-    row: Row, earlier: Row | None, column: Column, look: Collection[Position], glyphs: dict[str, str]
+    row: Row,
+    earlier: Row | None,
+    column: Column,
+    look: Collection[Position],
+    glyphs: dict[str, str],
+    traces: Mapping[Position, Cell],
 ) -> Box:
     cell = row.cells.get(column)
     old = cell if earlier is None else earlier.cells.get(column)
@@ -208,7 +218,10 @@ def _box(
         if target == column
     )
     was = old if _content(old) != _content(cell) else None
-    return Box(cell, changed=old != cell, was=was, marked=(row.label, column) in look, pins=pins)
+    position = row.label, column
+    return Box(
+        cell, changed=old != cell, was=was, marked=position in look, pins=pins, trace=traces.get(position)
+    )
 
 
 def _content(cell: Cell | None) -> tuple[str, str] | None:
@@ -270,7 +283,8 @@ def _folding_order(columns: list[int], boxes: dict[Column, list[Box]]) -> list[t
     differing = [column for column in columns if not _equal_everywhere(boxes[column])]
     marked = {column for column in columns if any(box.marked for box in boxes[column])}
     filled = [column for column in columns if any(box.cell for box in boxes[column])]
-    ends = {*differing[:1], *filled[-1:]}
+    traced = [column for column in columns if any(box.trace for box in boxes[column])]
+    ends = {*differing[:1], *filled[-1:], *traced[:1]}
     # A row that begins late may begin with something special, such as a snapshot.
     rows = zip(*(boxes[column] for column in columns), strict=True)
     starts = {next(compress(columns, (box.cell for box in row)), 0) for row in rows} - {0, 1}
@@ -289,7 +303,8 @@ def _folding_order(columns: list[int], boxes: dict[Column, list[Box]]) -> list[t
 def _width(boxes: Sequence[Box]) -> float:
     cells = [box.cell for box in boxes if box.cell]
     content = max((max(len(one.text) * _TEXT_WIDTH, len(one.tag) * _TAG_WIDTH) for one in cells), default=0)
-    return min(_WIDEST, max(_NARROWEST, content + _PADDING))
+    struck = max((len(cell_text(box.trace)) * _TAG_WIDTH for box in boxes if box.trace), default=0)
+    return min(_WIDEST, max(_NARROWEST, content + _PADDING, struck + _PADDING))
 
 
 def _equal_everywhere(boxes: Sequence[Box]) -> bool:
@@ -325,11 +340,13 @@ def _merged(boxes: Sequence[Box]) -> Box:
     styles = {(cell.tag, cell.tone) for cell in cells}
     tag, tone = styles.pop() if len(styles) == 1 else ("", 0)
     text = FOLDED if len(cells) == len(boxes) else f"{len(cells)} of {len(boxes)}"
+    traced = sum(box.trace is not None for box in boxes)
     return Box(
         Cell(text, tag, tone, any(cell.dashed for cell in cells)) if cells else None,
         changed=any(box.changed for box in boxes),
         marked=any(box.marked for box in boxes),
         pins=tuple(pin for box in boxes for pin in box.pins),
+        trace=Cell(f"{traced} of {len(boxes)}") if traced else None,
     )
 
 
@@ -377,8 +394,8 @@ def grid_lines(grid: Grid) -> list[str]:
             remarks = [pin.name for pin in box.pins]
             if box.cell and box.cell.dashed:
                 remarks.append(dashed)
-            if box.was:
-                remarks.append(f"was {cell_text(box.was)}")
+            if was := box.trace or box.was:
+                remarks.append(f"was {cell_text(was)}")
             if box.marked:
                 remarks.append("marked")
             if box.cell or remarks:

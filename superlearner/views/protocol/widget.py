@@ -43,6 +43,7 @@ class DebuggerWidget(ipywidgets.VBox):  # type: ignore[misc]
 
     With the title of a `walkthrough`, it steps from caption to caption, and shows no code. A `verdict` is the
     feedback of a failed check, as ``frontend/debugger/run.js`` describes it; it is shown in place of the violation.
+    A `clip` says where an excerpt of a deployment opens, and has its pictures.
     """
 
     def __init__(
@@ -52,11 +53,13 @@ class DebuggerWidget(ipywidgets.VBox):  # type: ignore[misc]
         *,
         walkthrough: str | None = None,
         verdict: Mapping[str, Any] | None = None,
+        clip: Mapping[str, Any] | None = None,
     ) -> None:
         default = RunControls if walkthrough is None else WalkthroughControls
         self._controls = None if isinstance(subject, ProtocolTrace) else controls or default(subject)
         self._walkthrough = walkthrough
         self._verdict = verdict
+        self._clip = clip
         self._trace: ProtocolTrace = getattr(subject, "trace", subject)
         self._judged = self._trace.violation
         self._shown: list[Any] = []
@@ -105,6 +108,7 @@ class DebuggerWidget(ipywidgets.VBox):  # type: ignore[misc]
             extras = {
                 "actions": controls and controls.offers(),
                 "verdict": self._current_verdict(),
+                "clip": self._clip,
                 "remark": remark,
                 "version": self._version,
             }

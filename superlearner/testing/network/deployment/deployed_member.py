@@ -245,7 +245,7 @@ class DeployedMember(MemberGateway[TracedMessage]):
         self._reporter = self._reporter or Reporter(self.server)
         self._is_reporting = True
         try:
-            return polled, self._reporter.report(requests)
+            return polled, self._reporter.report(requests, self._time)
         finally:
             self._is_reporting = False
 

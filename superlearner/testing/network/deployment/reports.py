@@ -35,6 +35,8 @@ class Report:
     state: Reported
     #: By the ``repr`` of the request.
     replies: Mapping[str, Reported]
+    #: The time of the member's latest step.
+    step_at: float
 
 
 class ReadableDisk(ABC):
@@ -109,10 +111,10 @@ class Reporter:
         self._process = process
         self._globals = ProcessGlobals([type(process.server)])
 
-    def report(self, requests: Mapping[str, Any]) -> Report:
-        """Return the state, and the reply to each request."""
+    def report(self, requests: Mapping[str, Any], step_at: float) -> Report:
+        """Return the state after the step at a time, and the reply to each request."""
         replies = {key: _reported(partial(self._ask, request)) for key, request in requests.items()}
-        return Report(_reported(lambda: _copy(self._process.state)), replies)
+        return Report(_reported(lambda: _copy(self._process.state)), replies, step_at)
 
     def _ask(self, request: Any) -> Any:
         process = self._process

@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import json
 import traceback
+from bisect import bisect_left
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
+from math import inf
 from pathlib import Path
 from types import FunctionType
 from typing import Any
@@ -106,6 +108,19 @@ class MemberLog:
         is_killed = len(self.last_steps) - 1 in self.killed
         return [*self._handled] if self._handling is None or is_killed else [*self._handled, self._handling]
 
+    def excerpt(self, since: float, until: float) -> MemberLog:
+        """Return a copy with the steps between two times, and the one before them. Any thread may call this."""
+        frames = list(self.frames)
+        first, end = (bisect_left(frames, at, key=lambda entry: entry[0].at) for at in (since, until))
+        part = MemberLog(self.name, self._cls)
+        part.frames = deque(frames[max(0, first - 1) : end])
+        part.has_gap = self.has_gap or (first == 0 and len(frames) == MAX_STEPS)
+        part.last_steps = list(self.last_steps)
+        part.killed = dict(self.killed)
+        part.crash = self.crash if since <= self.crashed_at < until else ""
+        part.crashed_at = self.crashed_at
+        return part
+
     def add(self, position: Position, data: bytes) -> None:
         """Take a piece from `read_log`, unless it is known already."""
         number, offset = position
@@ -186,14 +201,22 @@ def _locate(cls: type, function: str, line: int) -> traceback.FrameSummary:
     return traceback.FrameSummary("<unknown>", line, function)
 
 
-def merge(logs: Mapping[str, MemberLog], faults: Iterable[Frame], trace: ProtocolTrace) -> None:
-    """Fill an empty trace with the members' steps and the faults, in causal order."""
+def merge(
+    logs: Mapping[str, MemberLog],
+    faults: Iterable[Frame],
+    trace: ProtocolTrace,
+    since: float = 0.0,
+    until: float = inf,
+) -> None:
+    """Fill an empty trace with the members' steps and the faults between two times, in causal order."""
     frames = [replace(frame, lost=[]) for frame in faults]
     frames += _frames_of(logs)
+    frames = [frame for frame in frames if frame.at < until]
     frames.sort(key=lambda frame: (frame.kind != "start", frame.at))
 
     starts = sum(frame.kind == "start" for frame in frames)
-    first_shown = max(starts, len(frames) - MAX_STEPS)
+    first_wanted = sum(frame.kind == "start" or frame.at < since for frame in frames)
+    first_shown = max(first_wanted, len(frames) - MAX_STEPS)
     earlier = frames[:first_shown]
     shown = frames[first_shown:]
     is_cut = first_shown > starts
@@ -203,6 +226,7 @@ def merge(logs: Mapping[str, MemberLog], faults: Iterable[Frame], trace: Protoco
         link_changes = [frame for frame in earlier if STEP_KINDS[frame.kind].subject == "links"]
         if link_changes and link_changes[-1].groups:  # this partition is still in force
             trace.frames.append(link_changes[-1])
+    if first_shown > first_wanted:
         trace.note += f" The recording is cut: it shows the last {MAX_STEPS:,} steps."
     if any(log.has_gap for log in logs.values()):
         trace.note += " Some steps are missing, because they could not be read in time."

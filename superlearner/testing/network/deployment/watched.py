@@ -10,12 +10,13 @@ from dataclasses import dataclass
 from math import inf
 from typing import TYPE_CHECKING, Any, Literal
 
+from superlearner.core.checking.protocol_trace import ProtocolTrace
 from superlearner.core.history import Event
 from superlearner.errors import SuperlearnerError
 from superlearner.testing.network.deployment import Deployment, _Member
 from superlearner.testing.network.deployment.reported_run import ReportedRun
 from superlearner.testing.network.deployment.reports import Report
-from superlearner.testing.network.deployment.step_log import Position
+from superlearner.testing.network.deployment.step_log import Position, merge
 
 if TYPE_CHECKING:
     from superlearner._util.call_mode import Blocking
@@ -117,6 +118,28 @@ class WatchedDeployment(Deployment):
         """Return the recorded messages that have reached members since a time, member by member."""
         logs = (self._members[name].log for name in self._network.classes)
         return [message for log in logs for frame, message, _ in log.frames if message and frame.at >= since]
+
+    @property
+    def reported_steps(self) -> dict[str, float]:
+        """The time of the last step that each member's latest report includes."""
+        return {name: report.step_at for name, report in self._reports.items()}
+
+    def excerpt(self, since: float, until: float) -> Callable[[], ProtocolTrace]:
+        """Keep the steps between two times that have been read so far; return a function that merges them.
+
+        Any thread may call either.
+        """
+        logs = {name: member.log.excerpt(since, until) for name, member in self._members.items()}
+        partitions = list(self._partitions)
+        lanes = tuple(self._network.classes), tuple(self._network.clients)
+        real = self._cluster.real
+
+        def merged() -> ProtocolTrace:
+            trace = ProtocolTrace(*lanes, real=real)
+            merge(logs, partitions, trace, since, until)
+            return trace
+
+        return merged
 
     @property
     def crashes(self) -> dict[str, str]:

@@ -1,0 +1,164 @@
+"""A few seconds of a deployment, to watch again: their steps, and the pictures from before and after them."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from itertools import pairwise
+from typing import Any, NamedTuple
+
+from superlearner.core.checking.picture_changes import CellChange, Traces, cell_changes
+from superlearner.core.checking.pictures import Position, Row
+from superlearner.core.checking.protocol_trace import ProtocolTrace
+from superlearner.views.protocol.model import grid_view
+from superlearner.views.protocol.picture import lay_out
+
+#: Pixels for the columns of each of the two pictures.
+_ROOM = 340
+
+
+@dataclass(frozen=True)
+class Shot:
+    """A picture of the members' reports."""
+
+    at: float
+    rows: Sequence[Row]
+    #: The time of the last step that each member's report includes.
+    steps: Mapping[str, float]
+    #: The number of the latest action.
+    action: int
+    #: Why the rows are plain states.
+    remark: str = ""
+    #: The cells that break a requirement.
+    look: Collection[Position] = ()
+
+
+class _RowChange(NamedTuple):
+    """What differs in a member's row between two shots."""
+
+    member: str
+    before: Shot
+    after: Shot
+    cells: list[CellChange]
+    has_new_note: bool
+
+
+class _Assignment(NamedTuple):
+    """A variable that a step has changed."""
+
+    name: str
+    old: str
+    new: str
+
+
+@dataclass
+class Clip:
+    """One thread records it; others may read it meanwhile."""
+
+    #: The number of its action, and a line that names it.
+    action: int
+    title: str
+    #: The times between which it has steps.
+    since: float
+    until: float
+    #: Returns a new copy of the steps.
+    steps: Callable[[], ProtocolTrace]
+    #: The first is from before the action.
+    shots: list[Shot] = field(default_factory=list)
+
+    def opened(self, violated_at: float | None) -> tuple[ProtocolTrace, dict[str, Any]]:
+        """Return its steps, and ``Clip`` in ``frontend/debugger/run.js``."""
+        trace = self.steps()
+        shots = list(self.shots)
+        shots = [shot for shot in shots if shot.remark == shots[-1].remark]  # only these can be compared
+        traces = Traces(())
+        for shot in shots:
+            traces.add(shot.rows)
+        pictures = [
+            _picture("Before", shots[0], trace, Traces(())),
+            _picture("After", shots[-1], trace, traces),
+        ]
+        return trace, {"opened": self._opening(trace, shots, violated_at), "pictures": pictures}
+
+    def _opening(self, trace: ProtocolTrace, shots: list[Shot], violated_at: float | None) -> int:
+        """Return the step of a violation, or else the one that has changed the picture, or else the first."""
+        if trace.violation is not None:
+            return trace.violation.step or 0
+        changes = list(_row_changes(shots, trace.members))
+        first = min(1, len(trace.frames) - 1)
+        if marked := {label for label, _ in shots[-1].look}:
+            changes = [one for one in changes if one.member in marked and one.cells] or changes
+            changes = [one for one in changes if one.after is changes[-1].after]
+        elif violated_at is not None and self.since <= violated_at <= self.until:
+            replies = (one.ended for one in trace.operations if one.ended is not None)
+            return min(replies, key=lambda step: abs(trace.frames[step].at - violated_at), default=first)
+
+        assignments = _assignments(trace)
+        ranked = (
+            (self._rank(change, shots[0]), step)
+            for change in changes
+            if (step := _cause(change, trace, assignments)) is not None
+        )
+        return min(ranked, default=((), first))[1]
+
+    def _rank(self, change: _RowChange, start: Shot) -> tuple[bool, ...]:
+        """Put the action's own changes first; of those, the loss of a cell that was there before; and ticks last."""
+        cells = [one for one in change.cells if not one.is_tick]
+        original = {(row.label, column) for row in start.rows for column in row.cells}
+        destroys = any(one.replaces and one.position in original for one in cells)
+        return change.before.action > self.action, not destroys, not (cells or change.has_new_note)
+
+
+def _picture(title: str, shot: Shot, trace: ProtocolTrace, traces: Traces) -> tuple[str, dict[str, Any]]:
+    rows = [replace(row, pins={}) for row in shot.rows]  # there is no room for them, or for their legend
+    grid = lay_out(rows, look=shot.look, alarm=bool(shot.look), room=_ROOM, traces=traces.cells)
+    return f"{title}, {shot.at:.1f} s", grid_view(grid, trace.members)
+
+
+def _row_changes(shots: list[Shot], members: Collection[str]) -> Iterator[_RowChange]:
+    for before, after in pairwise(shots):
+        earlier = {row.label: row for row in before.rows}
+        for row in after.rows:
+            if row.label in members and (old := earlier.get(row.label)):
+                cells = list(cell_changes([old], [row]))
+                if cells or old.note != row.note:
+                    yield _RowChange(row.label, before, after, cells, old.note != row.note)
+
+
+def _assignments(trace: ProtocolTrace) -> list[list[_Assignment]]:
+    """Return what each step has changed in its member."""
+    known: dict[str, Mapping[str, str]] = {}
+    steps = []
+    for frame in trace.frames:
+        old = known.get(frame.member, {})
+        new = frame.variables.get(frame.member) or {}
+        steps.append(
+            [_Assignment(key, old.get(key, ""), text) for key, text in new.items() if old.get(key) != text]
+        )
+        known |= {name: values for name, values in frame.variables.items() if values}
+    return steps
+
+
+def _cause(change: _RowChange, trace: ProtocolTrace, assignments: list[list[_Assignment]]) -> int | None:
+    """Return the step that most likely changed a row, of those that its member took between the two reports.
+
+    That is one that has added or removed the text of a changed cell, or else has changed what other steps rarely do.
+    """
+    member = change.member
+    own = [index for index, frame in enumerate(trace.frames) if frame.member == member]
+    frequency = Counter(one.name for index in own for one in assignments[index])
+    texts = {cell.text for one in change.cells for cell in (one.old, one.new) if cell and not one.is_tick}
+
+    def likelihood(index: int) -> float:
+        return sum(
+            (1 + sum(one.old.count(text) != one.new.count(text) for text in texts if text))
+            / frequency[one.name]
+            for one in assignments[index]
+        )
+
+    since = change.before.steps.get(member, 0)
+    until = change.after.steps.get(member, 0)
+    return max(
+        (index for index in own if since < trace.frames[index].at <= until), key=likelihood, default=None
+    )
