@@ -35,12 +35,12 @@ class ClipKeeper:
         live = self._live
         since = action.at - (_LENGTH if action.is_ending else _LEAD)
         until = action.at + (_LEAD if action.is_ending else _LENGTH)
-        title = f"{'Up to ' if action.is_ending else ''}{action.at:.1f} s: {action.text}"
+        title = f"{'Up to' if action.is_ending else 'At'} {action.at:.1f} s: {action.text}"
 
         def steps_so_far() -> ProtocolTrace:
             return live.excerpt(since, until)()
 
-        clip = Clip(len(self._film.actions) - 1, title, since, until, steps_so_far)
+        clip = Clip(len(self._film.actions) - 1, title, since, until, steps_so_far, action.is_ending)
         earlier = [shot for shot in self._recent if shot.at <= since]
         clip.shots = [*earlier[-1:], *(shot for shot in self._recent if shot.at > since)]
         if not action.is_ending:

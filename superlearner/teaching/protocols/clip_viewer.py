@@ -26,8 +26,8 @@ class ClipViewer:
         self._film: Film | None = None
         self.wanted: Clip | None = None
         self._shown: Clip | None = None
-        #: The clips in the menu, by their entries.
-        self._listed: dict[str, Clip] = {}
+        #: The clips in the menu, by the numbers of their actions.
+        self._listed: dict[int, Clip] = {}
         #: The thread that is filling the menu, whose changes are not the learner's.
         self._filling: int | None = None
         self._drawing = threading.Lock()
@@ -65,8 +65,8 @@ class ClipViewer:
                 self.widget.children = [_debugger(clip, film)] if film and clip else []
                 for child in old:
                     close_widget(child)
-                if film and clip:
-                    self._fill_menu(film, clip)
+            if film and clip:
+                self._fill_menu(film, clip)
             self._button.description = "Back to the picture" if clip else "Watch again"
             self._button.tooltip = "" if clip else "Step through the messages that followed an action"
             self._button.layout.display = "" if film and film.clips else "none"
@@ -74,18 +74,21 @@ class ClipViewer:
             self.widget.layout.display = "" if clip else "none"
 
     def _fill_menu(self, film: Film, shown: Clip) -> None:
-        clips = sorted({one.action: one for one in (*list(film.clips), shown)}.items())
-        entries = {number: f"{number + 1}. {clip.title}" for number, clip in clips}
-        self._listed = {entries[number]: clip for number, clip in clips}
+        self._listed = {clip.action: clip for clip in (shown, *list(film.clips))}
+        options = tuple((clip.title, action) for action, clip in sorted(self._listed.items()))
         self._filling = threading.get_ident()
         try:
-            if self._menu.options != tuple(self._listed):
-                self._menu.options = tuple(self._listed)
-            self._menu.value = entries[shown.action]
+            if self._menu.options != options:
+                self._menu.options = options
+            self._menu.value = shown.action
         finally:
             self._filling = None
 
 
 def _debugger(clip: Clip, film: Film) -> DebuggerWidget:
     trace, view = clip.opened(film.violated_at)
+    later = [one for one in film.actions[clip.action + 1 :] if one.at < clip.until and not one.is_ending]
+    if later:
+        times = ", ".join(f"{one.at:.1f} s" for one in later)
+        trace.note = f"These steps and the second picture also show later actions, at {times}.{trace.note}"
     return DebuggerWidget(trace, clip=view)

@@ -43,6 +43,10 @@ class _RowChange(NamedTuple):
     cells: list[CellChange]
     has_new_note: bool
 
+    @property
+    def only_ticks(self) -> bool:
+        return not self.has_new_note and all(cell.is_tick for cell in self.cells)
+
 
 class _Assignment(NamedTuple):
     """A variable that a step has changed."""
@@ -64,6 +68,8 @@ class Clip:
     until: float
     #: Returns a new copy of the steps.
     steps: Callable[[], ProtocolTrace]
+    #: Whether it has what led up to the end of the run, and not what followed an action.
+    is_ending: bool = False
     #: The first is from before the action.
     shots: list[Shot] = field(default_factory=list)
 
@@ -87,12 +93,14 @@ class Clip:
             return trace.violation.step or 0
         changes = list(_row_changes(shots, trace.members))
         first = min(1, len(trace.frames) - 1)
-        if marked := {label for label, _ in shots[-1].look}:
-            changes = [one for one in changes if one.member in marked and one.cells] or changes
-            changes = [one for one in changes if one.after is changes[-1].after]
-        elif violated_at is not None and self.since <= violated_at <= self.until:
+        if violated_at is not None and self.since <= violated_at <= self.until:  # by a reply
             replies = (one.ended for one in trace.operations if one.ended is not None)
             return min(replies, key=lambda step: abs(trace.frames[step].at - violated_at), default=first)
+        marked = {label for label, _ in shots[-1].look}
+        if marked or (self.is_ending and violated_at is not None):  # by the latest change
+            changes = [one for one in changes if not one.only_ticks] or changes
+            changes = [one for one in changes if one.member in marked] or changes
+            changes = [one for one in changes if one.after is changes[-1].after]
 
         assignments = _assignments(trace)
         ranked = (
@@ -107,7 +115,7 @@ class Clip:
         cells = [one for one in change.cells if not one.is_tick]
         original = {(row.label, column) for row in start.rows for column in row.cells}
         destroys = any(one.replaces and one.position in original for one in cells)
-        return change.before.action > self.action, not destroys, not (cells or change.has_new_note)
+        return change.before.action > self.action, not destroys, change.only_ticks
 
 
 def _picture(title: str, shot: Shot, trace: ProtocolTrace, traces: Traces) -> tuple[str, dict[str, Any]]:

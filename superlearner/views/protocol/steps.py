@@ -348,6 +348,8 @@ class Steps:
 def _template(frame: Frame) -> str:
     """Return the sentence for a step, with fields to fill in."""
     kinds = Counter(effect.kind for effect in frame.effects)
+    if frame.kind == "start" and frame.at > 0:
+        return "The recording begins here."
     if frame.kind == "deliver" and frame.message in frame.lost:
         return "{text} from {source} does not reach {target}."
     if is_queued(frame):
