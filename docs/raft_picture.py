@@ -13,6 +13,8 @@ from playwright.sync_api import Page
 WIDTH = 1120
 #: Milliseconds for which the effect of a click stays on screen.
 READING = 2500
+#: The same for the goal's explanation.
+EXPLANATION = 6000
 CELL = """\
 import superlearner as sl
 from superlearner.teaching.content.raft_preview import raft_preview
@@ -23,7 +25,7 @@ STYLE = ".sl-live button:hover { outline: 2px solid #d9731a !important }"
 
 
 def record(page: Page) -> list[Frame]:
-    """Cut off the leader, let two logs diverge, and heal the cut."""
+    """Cut off the leader, let two logs diverge, and heal the cut, which reaches the first goal."""
     panel = page.locator(".sl-live")
 
     def press(label: str) -> None:
@@ -49,7 +51,8 @@ def record(page: Page) -> list[Frame]:
         press(f"Order at {old}")
         press(f"Order at {new}")
         press(f"Heal {old}")
-        page.wait_for_timeout(READING)
+        panel.locator(".sl-reached").wait_for()
+        page.wait_for_timeout(EXPLANATION)
     box = panel.bounding_box()
     assert box is not None
     return frames_of(shots, box)

@@ -9,11 +9,14 @@ import pytest
 import superlearner as sl
 from superlearner.otp import GenServer
 from superlearner.teaching import Finale, Goal
+from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.protocols.goal_text import all_goals, current_goal
 from superlearner.teaching.protocols.live_panel import LivePanel
 from superlearner.teaching.protocols.live_verdict import NOTHING_BROKE, judge
 from superlearner.teaching.questions import live_runs
 from superlearner.teaching.questions.live_runs import LessonProtocol
+from superlearner.teaching.site.reading.page import Page
+from superlearner.teaching.site.reading.recording import Recorded
 from superlearner.testing import Network, VirtualCluster
 from tests.support.teaching.goal_routes import PAUSE, ROUTES, until
 from tests.support.teaching.live_kit import finish, press, rows, started, subject_of
@@ -113,7 +116,7 @@ def test_the_panel_skips_goals_and_saves_their_text(cluster):
     assert "It &lt;dies&gt;." in saved["text/html"]
 
 
-def test_a_batch_run_such_as_that_of_the_reading_edition_shows_the_goals(cluster, monkeypatch):
+def test_a_batch_run_shows_the_goals(cluster, monkeypatch):
     shown = []
     monkeypatch.setattr(live_runs, "kernel_shell", object)
     monkeypatch.setattr(live_runs, "is_batch_run", lambda: True)
@@ -139,6 +142,12 @@ def test_invalid_goals_are_refused(build, message):
 
 
 # -- The lessons
+
+
+@pytest.mark.slow
+def test_the_reading_edition_lists_the_goals_of_a_finale():
+    page = Page(find_lesson("design_failover"), Recorded(), []).markdown()
+    assert "<b>Bring back the wrong one.</b>" in page
 
 
 def reach(subject, run, route):

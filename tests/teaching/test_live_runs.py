@@ -23,6 +23,7 @@ from superlearner.teaching import Finale
 from superlearner.teaching.definition.exercise_script import run_source, standalone
 from superlearner.teaching.definition.lesson import InvalidLesson
 from superlearner.teaching.protocols import hand_run
+from superlearner.teaching.protocols.goals import GoalList
 from superlearner.teaching.protocols.live_panel import LivePanel
 from superlearner.teaching.protocols.live_run import LiveRun, Plan
 from superlearner.teaching.protocols.live_verdict import NOT_JUDGED, NOTHING_BROKE
@@ -331,6 +332,14 @@ def test_the_finale_in_the_guide_for_authors_fits_the_template(start):
     exec(replica + example, names)
     finale = names["FINALE"]
     run = start(finale.network(names["Replica"]), finale)
+
+    [example] = blocks(ROOT / "docs/live-panel.md", "py")
+    exec(example, names)
+    goals = GoalList([names["DIVERGE"]])
+    run.on_loop(lambda: run.live.spawn(goals.watch(run)))
+    press(run, "Cut off gamma", "Send as ann", "Heal gamma", "Send as ann", pause=1)
+    assert goals.reached
+
     press(run, "Send as ann", "Kill alpha", "Cut off beta", "Send as bob", pause=0.5)
     assert finish(run).message.endswith("All replicas hold the same value.")
 

@@ -13,7 +13,8 @@ What the page shows for each part of the notebook:
 - A cell that uses an exercise, other than through ``q.use``: its code, and a link to the notebook in place of its
   output.
 - Text in ``<notebook-only>``: nothing. A puzzle's own page, which has the buttons, keeps it.
-- A check, a finale, or other controls that need Python: a note that says where to run them.
+- A check, a finale, or other controls that need Python: a note that says where to run them. A finale also lists
+  its goals.
 - A cell tagged ``hide-input``: its first line. A recording still shows those of its functions that ran.
 
 The build runs the learner's notebook, with the starters; ``q.use`` supplies the worked solutions to later cells. An

@@ -16,6 +16,7 @@ from superlearner.teaching.definition.course import REAL_ONLY
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.definition.page_markup import for_notebook, for_page
 from superlearner.teaching.definition.walkthroughs import walkthroughs_of
+from superlearner.teaching.protocols.goal_text import all_goals
 from superlearner.teaching.questions.walkthroughs import show_walkthrough
 from superlearner.teaching.site.links import notebook_url, page_url, puzzle_name, puzzle_url
 from superlearner.teaching.site.reading.outputs import is_interactive, is_sweep, output_html
@@ -166,6 +167,8 @@ class Page:
             yield _raw(f'<div class="walkthrough">{html}</div>')
         elif request.verb == "finale":
             yield _note(f"The finale kills real processes, so it needs {_REAL}.")
+            if isinstance(question, Exercise) and question.finale and question.finale.goals:
+                yield _raw(all_goals(question.finale.goals).html)
         elif request.verb not in ("recall", "ask", "predict", "puzzle", "check"):
             return
         elif isinstance(question, Recall | ChartQuestion):
