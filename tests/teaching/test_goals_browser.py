@@ -72,12 +72,15 @@ def test_every_goal_is_reached_without_scrolling(tmp_path, lesson, about):
         for number, route in enumerate(routes, 1):
             place = f"Goal {number} of {len(routes)}"
             hand.wait_for(f"{place}:")
-            if "This goal runs other code" in goal.inner_text():
-                hand.press("Finish and judge", "Start")
-                hand.button("Finish and judge").wait_for()
-            hand.wait(PAUSE)
-            assert f"{place}:" in goal.inner_text()
             try:
+                if "This goal runs other code" in goal.inner_text():
+                    hand.press("Finish and judge")
+                    hand.wait_for("nothing broke in this run")
+                    hand.wait(PAUSE)
+                    hand.press("Start")
+                    hand.button("Finish and judge").wait_for()
+                hand.wait(PAUSE)
+                assert f"{place}:" in goal.inner_text()
                 route(hand)
                 hand.wait_for(f"{place} reached")
             finally:
