@@ -26,10 +26,10 @@ def hint(context: LessonContext, about: str | None = None, hidden_error: str = "
         title = "An error that your code has caught"
         text = hidden_error
     elif verdict is not None and verdict.hint and verdict.hint not in read:
-        title = "A hint for what the check found"
+        title = "A hint about this mistake"
         text = verdict.hint
     elif (displaced := _displaced_hint(context, about)) and displaced not in read:
-        title = "A hint for the failure, if it has another cause"
+        title = "A hint about another possible cause"
         text = displaced
     elif question.hints:
         # The last hint is the strongest, so it is repeated once all have been read.
@@ -39,13 +39,13 @@ def hint(context: LessonContext, about: str | None = None, hidden_error: str = "
         title = f"Hint {number} of {len(question.hints)}"
         text = question.hints[number - 1]
     else:
-        return show_note("Hint", "This one has no hints: run the cells above it and read what they show.")
+        return show_note("Hint", "This step has no hints. Run the cells above it, and read their output.")
     earlier = so_far(context, about, but=text, hidden_error=hidden_error)
     if text not in read:
         read.append(text)
     note = context.save(context.progress.hinted, about, len(read))
     last = question.hints and set(question.hints) <= set(read) and isinstance(question, Exercise)
-    more = f'This was the last hint. q.solution("{about}") leads to a worked solution.' if last else None
+    more = f'This was the last hint. q.solution("{about}") offers a worked solution.' if last else None
     if last and not context.lesson.has_solutions:
         more = "This was the last hint."
     return show_note(title, text, items=[item for item in (more, *earlier, note) if item])
@@ -80,7 +80,7 @@ def solution(context: LessonContext, about: str | None = None, *, reveal: bool =
     about = context.resolve(about)
     question = context.question(about)
     if isinstance(question, Puzzle):
-        return show_note("Solution", "The puzzle's Hint button leads to one.")
+        return show_note("Solution", "Press the puzzle's Hint button: after the last hint, it shows a solution.")
     if not isinstance(question, Exercise):
         return show_note("Solution", "The cluster itself gives the answer: run the next cells.")
     if not context.lesson.has_solutions:
@@ -99,5 +99,5 @@ def solution(context: LessonContext, about: str | None = None, *, reveal: bool =
         )
     note = context.save(context.progress.revealed, about)
     code = context.lesson.solution(about)
-    text = "This is one of several ways. Read it, then write your own from memory."
+    text = "This is one way to solve it. Read it, then write your own from memory."
     return show_note(f"A worked solution: {question.title}", text, code=code, items=[note] if note else [])

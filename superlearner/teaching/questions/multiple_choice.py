@@ -10,7 +10,7 @@ from superlearner.teaching.definition.check import ChartQuestion, Recall
 from superlearner.teaching.grading.comparable import short
 from superlearner.teaching.questions import sandboxes
 from superlearner.teaching.questions.context import LessonContext, NoQuestion
-from superlearner.teaching.ui.choices import arranged, choice_buttons, stacked
+from superlearner.teaching.ui.choices import arranged, card, radio_group, stacked
 from superlearner.teaching.ui.feedback import Shown, show_note, show_question
 
 
@@ -25,7 +25,7 @@ def recall(context: LessonContext, about: str | None = None, choice: Any = ...) 
         raise NoQuestion(f"{context.lesson.name} has no question {about!r} to recall.")
     if isinstance(choice, str) and choice in asked[0].choices:
         return show_note(asked[0].question, _answer(context, asked[0], choice))
-    shown = [_show(context, "recall", one, choice, "From memory:") for one in asked]
+    shown = [_show(context, "recall", one, choice, "From memory") for one in asked]
     widgets = [one.widget for one in shown]
     if about is None:
         if others := sandboxes.leftovers_notice(context):
@@ -47,18 +47,17 @@ def ask(context: LessonContext, about: str, choice: Any = ...) -> Shown:
         raise NoQuestion(f"{about!r} is not a question about a chart: use q.check({about!r}, ...).")
     if isinstance(choice, str) and choice in question.choices:
         return show_note(question.question, _answer(context, question, choice))
-    return _show(context, "ask", question, choice, "From the chart:")
+    return _show(context, "ask", question, choice, "From the chart")
 
 
 def _show(
-    context: LessonContext, verb: str, question: Recall | ChartQuestion, choice: Any, prompt: str
+    context: LessonContext, verb: str, question: Recall | ChartQuestion, choice: Any, label: str
 ) -> Shown:
     refused = invalid_choice(choice)
     answer = partial(_answer, context, question)
-    buttons = choice_buttons(
-        question.question, arranged(question.question, question.choices), None, answer, said=refused
-    )
-    return show_question(verb, question, f"{refused} {prompt}".strip(), buttons)
+    choices = arranged(question.question, question.choices)
+    options = radio_group(question.question, choices, None, answer, label=label, said=refused, judged=True)
+    return show_question(verb, question, f"{refused} {label}:".strip(), card([options]))
 
 
 def _answer(context: LessonContext, question: Recall | ChartQuestion, choice: str) -> str:

@@ -1,9 +1,12 @@
-"""Choices as buttons, operable by mouse and keyboard."""
+"""The widgets of a step's card: its options, its buttons and its pages.
+
+They are stock ipywidgets, so that they work in any editor. ``frontend/lab/lesson.css`` styles them in JupyterLab.
+"""
 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from html import escape
 from typing import Any
 
@@ -33,45 +36,49 @@ def style_button(button: Any, style: str) -> None:
     button.style.text_color = "white" if style else None
 
 
-def choice_buttons(
+def radio_group(
     question: str,
     choices: Mapping[str, str],
     chosen: str | None,
     choose: Callable[[str], str],
     *,
-    wide: bool = True,
+    label: str = "",
     said: str = "",
+    judged: bool = False,
 ) -> Any | None:
-    """Return a widget with a button for each choice, `chosen` marked; None if ipywidgets is not installed.
+    """Return a question with a radio button for each choice, `chosen` selected; None without ipywidgets.
 
-    `choose` is called with the key of a clicked button, and returns the text that replaces `said` below the buttons.
-    With `wide`, each choice has a line of its own.
+    `choose` is called with the key of a selected choice, and returns the text that replaces `said` below them.
+    `label` stands above the question. If a choice is `judged` immediately, the arrow keys do not select it.
     """
     try:
         import ipywidgets as widgets
     except ImportError:
         return None
-    place = {"justify_content": "flex-start", "align_items": "center", "display": "flex"} if wide else {}
-    layout = widgets.Layout(width="auto", height="auto", margin="2px 4px 2px 0", **place)
-    buttons = {key: widgets.Button(description=text, layout=layout) for key, text in choices.items()}
-    status = widgets.HTML(said and status_html(said))
+    above = label and f"<div class='sl-label'>{escape(label)}</div>"
+    asked = widgets.HTML(f"{above}<b>{escape(question)}</b>").add_class("sl-asked")
+    options = [(text, key) for key, text in choices.items()]
+    radios = widgets.RadioButtons(options=options, value=chosen, layout={"width": "auto"})
+    status = widgets.HTML(said and status_html(said)).add_class("sl-said")
 
-    def mark(key: str | None) -> None:
-        for other, button in buttons.items():
-            style_button(button, "info" if other == key else "")
-            # Never by colour alone, and not by a check mark, which reads as "correct".
-            button.icon = "circle" if other == key else ""
+    def selected(change: Any) -> None:
+        status.value = status_html(choose(change.new))
 
-    def clicked(key: str) -> None:
-        status.value = status_html(choose(key))
-        mark(key)
+    radios.observe(selected, "value")
+    group = widgets.VBox([asked, radios, status]).add_class("sl-choices")
+    return group.add_class("sl-judged") if judged else group
 
-    for key, button in buttons.items():
-        button.on_click(lambda _button, key=key: clicked(key))
-    mark(chosen)
-    asked = widgets.HTML(f"<b>{escape(question)}</b>" if wide else escape(question))
-    rows = [asked, *buttons.values(), status] if wide else [widgets.HBox([asked, *buttons.values()]), status]
-    return widgets.VBox(rows, layout=widgets.Layout(margin="4px 0")).add_class("sl-choices")
+
+def confidence(chosen: str | None, choose: Callable[[str], str]) -> Any | None:
+    """Return the footer of a question's card, which asks how sure the learner is."""
+    group = radio_group("How sure are you?", SURE, chosen, choose)
+    return group and group.add_class("sl-confidence")
+
+
+def card(parts: Sequence[Any | None]) -> Any | None:
+    """Return several widgets in one frame; None where there are none."""
+    box = stacked(parts)
+    return box and box.add_class("sl-card")
 
 
 def as_outputs(data: Mapping[str, Any]) -> tuple[dict[str, Any], ...]:
@@ -86,16 +93,25 @@ def output_widget(data: Mapping[str, Any] | None) -> Any:
     return widgets.Output(outputs=() if data is None else as_outputs(data))
 
 
-def with_actions(html: str, actions: Mapping[str, Callable[[], Any]], first: Any = None) -> Any | None:
-    """Return a widget with `html`, a button for each action, and the last action's result, initially `first`.
+def with_actions(
+    html: str,
+    actions: Mapping[str, Callable[[], Any]],
+    first: Any = None,
+    *,
+    details: str = "",
+    picture: Any = None,
+    folded_as: str = "",
+) -> Any | None:
+    """Return a card with `html`, a button for each action, and the last action's result, initially `first`.
 
-    Return None if there are no actions, or ipywidgets is not installed.
+    `details` and the widget `picture` follow. With `folded_as`, the picture is hidden behind a button of that name.
+    Return None if there is neither an action nor a picture, or ipywidgets is not installed.
     """
     try:
         import ipywidgets as widgets
     except ImportError:
         return None
-    if not actions:
+    if not actions and picture is None:
         return None
     returned = output_widget(None if first is None else first._repr_mimebundle_())
 
@@ -106,10 +122,25 @@ def with_actions(html: str, actions: Mapping[str, Callable[[], Any]], first: Any
     buttons = [widgets.Button(description=name, layout=widgets.Layout(width="auto")) for name in actions]
     for button, action in zip(buttons, actions.values(), strict=True):
         button.on_click(lambda _button, action=action: pressed(action))
-    return widgets.VBox([widgets.HTML(html), widgets.HBox(buttons), returned])
+    if buttons:
+        buttons[0].add_class("sl-first-action")
+    box = widgets.VBox().add_class("sl-card").add_class("sl-check")
+    if picture is not None and folded_as:
+        toggle, picture = _fold(folded_as, picture)
+        buttons.append(toggle)
+        box.add_class("sl-folded")
+    parts = [
+        widgets.HTML(html),
+        widgets.HBox(buttons).add_class("sl-actions"),
+        returned,
+        widgets.HTML(details) if details else None,
+        picture,
+    ]
+    box.children = [part for part in parts if part is not None]
+    return box
 
 
-def stacked(parts: list[Any | None]) -> Any | None:
+def stacked(parts: Sequence[Any | None]) -> Any | None:
     """Return several widgets one below the other; None where there are none."""
     shown = [part for part in parts if part is not None]
     if not shown:
@@ -123,6 +154,13 @@ def folded(title: str, content: Any) -> Any:
     """Return a widget that is hidden until its button is pressed. An `Accordion` cannot be opened with the keyboard."""
     import ipywidgets as widgets
 
+    return widgets.VBox(_fold(title, content)).add_class("sl-folded")
+
+
+def _fold(title: str, content: Any) -> tuple[Any, Any]:
+    """Return a button, and the box with `content` that it shows and hides."""
+    import ipywidgets as widgets
+
     button = widgets.Button(description=f"Show: {title}", layout={"width": "max-content"})
     body = widgets.VBox([content], layout={"display": "none"})
 
@@ -132,11 +170,11 @@ def folded(title: str, content: Any) -> Any:
         button.description = f"{'Hide' if opens else 'Show'}: {title}"
 
     button.on_click(toggle)
-    return widgets.VBox([button, body]).add_class("sl-folded")
+    return button.add_class("sl-toggle"), body
 
 
 def paged(questions: list[Any | None]) -> Any | None:
-    """Return a widget that shows one question at a time, starting with the first; None where there are none."""
+    """Return a card that shows one question at a time, starting with the first; None where there are none."""
     pages = [question for question in questions if question is not None]
     if not pages:
         return None
@@ -157,4 +195,5 @@ def paged(questions: list[Any | None]) -> Any | None:
     back.on_click(lambda _button: turn(-1))
     forward.on_click(lambda _button: turn(1))
     turn(0)
-    return widgets.VBox([stack, widgets.HBox([back, forward, position])])
+    forward.add_class("sl-first-action")
+    return card([stack, widgets.HBox([back, forward, position]).add_class("sl-actions").add_class("sl-pages")])

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from superlearner.core.checking.protocol_trace import TracedCall, TracedSource
 from superlearner.teaching.grading.traced_run import TracedRun
-from superlearner.teaching.ui.feedback import THEME, Shown
+from superlearner.teaching.ui.feedback import Shown
 from superlearner.views.text.numbers import count
 
 #: The most calls that are listed, and the most characters of a value.
@@ -21,9 +21,11 @@ _MAX_CALLS = 10
 _MAX_TEXT = 240
 _NOTE = "      → "
 _TITLE = "What your code did in the failed case (simulated)"
-_LEGEND = "Of the calls that ran the same lines, only one is listed. A loop shows its last values."
+_LEGEND = "Similar calls are hidden. A loop shows its last values."
 _ABOUT_MEMBERS = "Changes to self and to a member's state are not listed: the debugger shows those."
-_STYLE = "margin:0;white-space:pre-wrap;word-break:normal;overflow-wrap:anywhere;line-height:1.4"
+#: Always both: VS Code gives Jupyter's variables their light values, even where its own background is dark.
+_THEME = "color:var(--jp-content-font-color1, inherit);background:var(--jp-layout-color0, transparent)"
+_STYLE = "white-space:pre-wrap;word-break:normal;overflow-wrap:anywhere;line-height:1.4"
 _HANGING_INDENT = "display:block;padding-left:8ch;text-indent:-8ch"
 
 
@@ -36,7 +38,7 @@ def with_listing(shown: Shown, run: TracedRun, written: Collection[str]) -> Show
     text = "\n".join([shown.text, _TITLE, indent("\n".join([legend, *lines]), "  ")])
     code = "".join(map(_html_line, lines))
     html = (
-        f"<div style='padding:.4em 1.2em;{THEME}'><b>{_TITLE}</b><div style='opacity:.85'>{legend}</div>"
+        f"<div class='sl-listing' style='{_THEME}'><b>{_TITLE}</b><div class='sl-heading'>{legend}</div>"
         f"<pre style='{_STYLE}'>{code}</pre></div>"
     )
     return Shown(text, shown.html + html)
@@ -47,7 +49,7 @@ def _html_line(line: str) -> str:
     if line.startswith(_NOTE):
         style += ";color:var(--jp-content-link-color, #1d5fb0)"
     elif not line.startswith(" "):
-        style += ";font-weight:bold;margin-top:.8em"
+        style += ";font-weight:bold;padding-top:.5em"
     return f"<span style='{style}'>{escape(line)}</span>"
 
 

@@ -10,7 +10,7 @@ from superlearner.teaching.definition.check import Recall
 from superlearner.teaching.definition.quiz_questions import ROUNDS, quiz_questions
 from superlearner.teaching.grading.comparable import short
 from superlearner.teaching.learner.progress import Entry, Progress
-from superlearner.teaching.ui.choices import SURE, arranged, choice_buttons, paged, stacked
+from superlearner.teaching.ui.choices import SURE, arranged, confidence, paged, radio_group, stacked
 from superlearner.teaching.ui.feedback import Shown, show_note
 from superlearner.views.display import exportable
 
@@ -48,7 +48,7 @@ class Quiz:
         if not self._after:
             answered = len(self._progress.entries(self._round).keys() & self._questions)
             return f"Saved. You have answered {answered} of {len(self._questions)} questions."
-        return f"{'Right.' if right else f'Not quite. The answer: {question.choices[question.right]}'} {question.why}"
+        return f"{'Right.' if right else f'Not quite. The answer is: {question.choices[question.right]}'} {question.why}"
 
     def gains(self) -> Iterator[tuple[str, str, str]]:
         """Yield each question of the whole course with its outcomes before and after."""
@@ -99,12 +99,15 @@ class Quiz:
             feedback = self.answer(question.id, given["choice"], given["sure"])
             return feedback if "choice" in new else "Saved."
 
-        choices = choice_buttons(
-            question.question, self._choices(question), None, lambda key: note(choice=key)
+        choices = radio_group(
+            question.question,
+            self._choices(question),
+            None,
+            lambda key: note(choice=key),
+            label="Quiz",
+            judged=self._after,
         )
-        return stacked(
-            [choices, choice_buttons("How sure are you?", SURE, None, lambda key: note(sure=key), wide=False)]
-        )
+        return stacked([choices, confidence(None, lambda key: note(sure=key))])
 
 
 def _not_one_of(word: object, known: Iterable[str]) -> str:

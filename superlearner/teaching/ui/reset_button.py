@@ -57,6 +57,7 @@ class ResetButton(ipywidgets.VBox):  # type: ignore[misc]
             note = _note("The copy is saved next to this notebook, which is not changed.")
         self._outcome = output_widget(note)
         super().__init__([self.button, self._outcome], layout={"align_items": "flex-start"})
+        self.add_class("sl-reset")
 
     def text(self) -> str:
         """Return what is shown as text."""

@@ -1,0 +1,103 @@
+"""The card at the end of a lesson: what is done, and the way to the next lesson."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from html import escape
+from urllib.parse import quote
+
+from superlearner._util.container import on_binder
+from superlearner.teaching.definition.challenge import Challenge
+from superlearner.teaching.definition.check import ChartQuestion, Puzzle, Question, title_of
+from superlearner.teaching.definition.lesson import InvalidLesson, Lesson, find_lessons
+from superlearner.teaching.learner.progress import DELETED_BY_BINDER, Entry, Progress, completion, is_done
+from superlearner.teaching.ui.feedback import Shown, folded_html, inline_html, outcome_word, show_note
+from superlearner.views.text.numbers import count
+
+_NOT_SAVED = (
+    "This browser cannot save your progress. "
+    "Before you leave or reload, run `sl.progress()` and press Download progress."
+)
+
+
+def show_ending(
+    lesson: Lesson, questions: Mapping[str, Question], entries: Mapping[str, Entry], progress: Progress
+) -> Shown:
+    """Render a lesson's steps as a checklist, with a link to the next lesson."""
+    steps = [
+        (title_of(one), _state(one, entries.get(id)), is_done(one, entries.get(id)))
+        for id, one in questions.items()
+    ]
+    done, required = completion(questions, entries)
+    score = f"{done} of {required} done"
+    warning = _warning(progress)
+    kept = f"Your progress is saved in {progress.path}. You can delete that file at any time."
+    following = next_lesson(lesson)
+    if done < required:
+        closing = f"You have {count(required - done, 'step')} left."
+        advice = "To retry a step, run it again from its first cell."
+    else:
+        closing = "You have finished this lesson."
+        advice = "" if following else "It is the last one."
+
+    items = [f"{state}: {title}" for title, state, _ in steps]
+    text = show_note(lesson.title, f"{score}. {warning or kept} {advice}".rstrip(), items=items).text
+    link = ""
+    if following:
+        text += f"\n  Next lesson: {following.title} ({following.name}.ipynb)"
+        link = (
+            f'<a href="{quote(following.name)}.ipynb"><b>Next lesson:</b> {escape(following.title)} '
+            "<span aria-hidden='true'>→</span></a>"
+        )
+
+    rows = "".join(
+        f"<li class='{'sl-done' if is_ticked else 'sl-open'}'><span>{escape(title)}</span> <i>{state}</i></li>"
+        for title, state, is_ticked in steps
+    )
+    # A warning that progress will be lost must not be folded.
+    about = f"<p>{inline_html(warning)}</p>" if warning else folded_html("About your progress", escape(kept))
+    html = (
+        f"<div class='sl-note sl-ending'><b>{escape(lesson.title)}</b> <span>{score}</span><ul>{rows}</ul>{about}"
+        f"<div class='sl-onward'><p><b>{closing}</b> {advice}</p>{link}</div></div>"
+    )
+    return Shown(text, html)
+
+
+def next_lesson(lesson: Lesson) -> Lesson | None:
+    """Return the lesson that follows this one in its folder; None after the last.
+
+    The parts of the course follow each other, and so do a teacher's numbered lessons. The extras come last.
+    """
+    lessons = sorted(find_lessons(lesson.folder.parent), key=_section)
+    for later in lessons[lessons.index(lesson) + 1 :] if lesson in lessons else ():
+        try:
+            later.text()
+        except (InvalidLesson, OSError):  # a teacher may still be writing it
+            continue
+        return later
+    return None
+
+
+def _section(lesson: Lesson) -> int:
+    if lesson.name.startswith("00_"):
+        return 0
+    return lesson.part or (5 if lesson.name[0].isdecimal() else 6)
+
+
+def _state(question: Question, entry: Entry | None) -> str:
+    if isinstance(question, Puzzle):
+        best = f"done in {entry.best_steps} steps" if entry and entry.best_steps else "to do"
+        return f"{best} (par {question.par})"
+    if isinstance(question, Challenge):
+        return "optional challenge, solved" if is_done(question, entry) else "optional challenge"
+    is_optional = isinstance(question, ChartQuestion)
+    if entry and is_done(question, entry):
+        return f"{'optional, ' if is_optional else ''}done ({outcome_word(question, entry.outcome)})"
+    return "optional" if is_optional else f"to do ({entry.outcome if entry else 'not tried'})"
+
+
+def _warning(progress: Progress) -> str:
+    """Return how the progress can be lost; empty if it is safe."""
+    if not progress.persistent:
+        return _NOT_SAVED
+    return DELETED_BY_BINDER if on_binder() else ""
