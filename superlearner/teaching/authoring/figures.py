@@ -11,6 +11,12 @@ from superlearner.teaching.definition.walkthroughs import walkthroughs_of
 from superlearner.views.protocol.figure import figure
 from superlearner.views.protocol.picture import captioned
 
+#: Swaps light and dark, and keeps the hues. A browser applies it if the page around the image has a dark theme.
+DARK_THEME = (
+    "<style>@media screen and (prefers-color-scheme: dark) "
+    "{ svg:root { filter: invert(.93) hue-rotate(180deg) } }</style>"
+)
+
 
 def outdated_figures(lesson: Lesson) -> dict[Path, str]:
     """Return the right content of each figure that is missing or differs. This plays every walkthrough.
@@ -42,7 +48,14 @@ def outdated_figures(lesson: Lesson) -> dict[Path, str]:
         if not _is_own_svg(own.path):
             raise own.invalid(lesson, "is not an .svg file in its folder")
         drawn[lesson.folder / own.path] = own.svg(lesson)
-    return {path: svg for path, svg in drawn.items() if not path.is_file() or path.read_text("utf-8") != svg}
+    themed = {path: _with_dark_theme(svg) for path, svg in drawn.items()}
+    return {path: svg for path, svg in themed.items() if not path.is_file() or path.read_text("utf-8") != svg}
+
+
+def _with_dark_theme(svg: str) -> str:
+    """Return a figure that follows the page's theme, unless it has its own rules for that."""
+    drawing, end, rest = svg.rpartition("</svg>")
+    return f"{drawing}{DARK_THEME}{end}{rest}" if end and "prefers-color-scheme" not in svg else svg
 
 
 def _is_own_svg(name: str) -> bool:

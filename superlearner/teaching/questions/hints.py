@@ -80,7 +80,9 @@ def solution(context: LessonContext, about: str | None = None, *, reveal: bool =
     about = context.resolve(about)
     question = context.question(about)
     if isinstance(question, Puzzle):
-        return show_note("Solution", "Press the puzzle's Hint button: after the last hint, it shows a solution.")
+        return show_note(
+            "Solution", "Press the puzzle's Hint button: after the last hint, it shows a solution."
+        )
     if not isinstance(question, Exercise):
         return show_note("Solution", "The cluster itself gives the answer: run the next cells.")
     if not context.lesson.has_solutions:

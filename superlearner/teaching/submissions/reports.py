@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from html import escape
 from typing import Any
 
+from superlearner._util.assets import asset
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.submissions.grader import Grade
 
@@ -89,7 +90,8 @@ def page(
         f'<!doctype html><html lang="en"><meta charset="utf-8"><title>{title}</title>'
         '<meta name="viewport" content="width=device-width, initial-scale=1">'
         "<style>body { font-family: system-ui, sans-serif; max-width: 70em; margin: 0 auto; padding: 1em; }"
-        ".points { margin-bottom: 1em; } .points :is(th, td) { text-align: left; padding: 0.1em 2em 0.1em 0; }</style>"
+        ".points { margin-bottom: 1em; } .points :is(th, td) { text-align: left; padding: 0.1em 2em 0.1em 0; }"
+        f"{asset('feedback.css')}</style>"
         f"<h1>{title}</h1>{paragraphs}{table}{''.join(one.html for one in (*grades, *challenges))}</html>"
     )
 

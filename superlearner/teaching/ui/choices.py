@@ -196,4 +196,6 @@ def paged(questions: list[Any | None]) -> Any | None:
     forward.on_click(lambda _button: turn(1))
     turn(0)
     forward.add_class("sl-first-action")
-    return card([stack, widgets.HBox([back, forward, position]).add_class("sl-actions").add_class("sl-pages")])
+    return card(
+        [stack, widgets.HBox([back, forward, position]).add_class("sl-actions").add_class("sl-pages")]
+    )
