@@ -79,7 +79,7 @@ def test_a_rerun_uses_the_current_code_and_is_not_a_pass(notebook):
     assert again.verdict.mistake == "old-answer"
     assert hint in again.text
     assert hint in cell.q.hint().text
-    assert hint in str(again.widget.children[0].children[-1].outputs)
+    assert hint in str(again.widget.children[2].outputs)
     cell.run()
     fixed = cell.q.rerun("counter")
     assert (fixed.outcome, fixed.text.partition("]")[0]) == ("not tried", "[this case passes")

@@ -71,8 +71,8 @@ def test_a_chart_question_gives_feedback_and_records_the_first_answer():
     q = Questions(LESSONS[0], Progress())
     assert "is not one of the choices" in q.ask("radius", "nod").text
     assert "Not quite" in q.ask("radius", "program").text
-    _, *buttons, status = q.ask("radius").widget.children
-    next(button for button in buttons if button.description == "A killed node.").click()
+    _, radios, status = q.ask("radius").widget.children[0].children
+    radios.label = "A killed node."
     assert "Right. At six sandboxes" in status.value
     entry = Progress().entry(q.lesson.name, "radius")
     assert (entry.outcome, entry.mistake, entry.tries) == ("passed", "program", 2)
@@ -83,10 +83,9 @@ def test_a_chart_question_gives_feedback_and_records_the_first_answer():
 def test_wrong_answer_about_a_chart_is_marked():
     q = Questions(LESSONS[0], Progress())
     question = q.lesson.questions()["radius"]
-    _, *buttons, _ = q.ask("radius").widget.children
-    next(button for button in buttons if button.description == question.choices["program"]).click()
-    marked = {button.description: button.icon for button in buttons if button.icon}
-    assert marked == {question.choices["program"]: "circle"}
+    _, radios, status = q.ask("radius").widget.children[0].children
+    radios.label = question.choices["program"]
+    assert "Not quite." in status.value
     [line] = [line for line in q.progress().text.splitlines() if question.question in line]
     assert "wrong" in line
     assert "remembered" not in line

@@ -114,7 +114,7 @@ def test_failures_are_visible_and_sliders_drive_the_chart(number, served, page, 
     for cell, source in play(page, url, lesson.name):
         match re.findall(r'q\.(predict|experiment|ask)\("(\w+)"', source):
             case [("predict", id)]:
-                cell.get_by_role("button", name=questions[id].choices[lesson.usual_choice(id)]).click()
+                cell.get_by_role("radio", name=questions[id].choices[lesson.usual_choice(id)]).click()
                 cell.get_by_text("You predict:").wait_for()
             case [("experiment", id)]:
                 cell.locator('.sl-replay[data-mode="pause"]').wait_for()
@@ -129,7 +129,7 @@ def test_failures_are_visible_and_sliders_drive_the_chart(number, served, page, 
                 cell.locator(".sl-verdict", has_text="as you said").wait_for()
                 played.append(id)
             case [("ask", id)]:
-                cell.get_by_role("button", name=questions[id].choices[questions[id].right]).click()
+                cell.get_by_role("radio", name=questions[id].choices[questions[id].right]).click()
                 cell.get_by_text(f"Right. {questions[id].why}").wait_for()
                 page.screenshot(path=tmp_path / "chart.png")
                 played.append("question")
@@ -171,7 +171,7 @@ def test_a_lesson_runs_on_a_simulated_cluster_without_linux(tmp_path, monkeypatc
                 match re.findall(r'q\.(predict|experiment)\("(\w+)"', source):
                     case [("predict", id)]:
                         choice = lesson.questions()[id].choices[lesson.usual_choice(id)]
-                        cell.get_by_role("button", name=choice).click()
+                        cell.get_by_role("radio", name=choice).click()
                         cell.get_by_text("You predict:").wait_for()
                     case [("experiment", id)]:
                         cell.locator(".sl-verdict", has_text="as you said").wait_for()

@@ -244,13 +244,14 @@ def test_late_first_choice_shows_result_without_verdict(q):
 
 def test_a_choice_can_be_clicked(q):
     choices, certainty = q.predict("next").widget.children
-    buttons = choices.children
-    assert [button.description for button in buttons[1:-1]] == ["It comes back.", "It is gone."]
-    buttons[2].click()
-    assert buttons[2].button_style == "info"
-    assert "You predict: It is gone." in buttons[-1].value
-    certainty.children[0].children[3].click()
-    assert "You are certain." in certainty.children[1].value
+    _, radios, status = choices.children
+    assert [text for text, _ in radios.options] == ["It comes back.", "It is gone."]
+    assert radios.index is None
+    radios.index = 1
+    assert "You predict: It is gone." in status.value
+    certainty.children[1].label = "certain"
+    assert "You are certain." in certainty.children[-1].value
+    assert [group.children[1].value for group in q.predict("next").widget.children] == ["gone", "certain"]
     shown = q.check("next", events=[AGAIN])
     assert shown.outcome == "wrong"
     assert Progress().entry("09_nine", "next").sure == "certain"
@@ -271,9 +272,9 @@ def test_invalid_choice_is_rejected_above_the_buttons(said, refused, q):
 
 def test_confidence_can_be_set_first_and_survives_new_choice(q):
     choices, certainty = q.predict("next").widget.children
-    certainty.children[0].children[3].click()
-    for button in choices.children[1:-1]:
-        button.click()
+    certainty.children[1].label = "certain"
+    for index in range(2):
+        choices.children[1].index = index
     q.check("next", events=[AGAIN])
     assert Progress().entry("09_nine", "next").sure == "certain"
 
@@ -312,7 +313,7 @@ def test_obsolete_stored_prediction_is_ignored(q, monkeypatch):
 
 
 def test_late_choice_is_not_prompted_to_run_experiment(q):
-    assert "Now find out." in repr(q.predict("next", "gone"))
+    assert "Now run the experiment to find out." in repr(q.predict("next", "gone"))
     q.check("next", events=[AGAIN])
     assert "The experiment has already run" in repr(q.predict("next", "back"))
 
@@ -497,9 +498,9 @@ def test_recall_question_is_answered_immediately(q):
     )
     q = Questions(q.lesson, Progress())
     assert 'q.recall("sum", ...)' in repr(q.recall())
-    buttons = q.recall().widget.children[0].children
-    buttons[2].click()
-    assert "The answer is: 2 Count." in buttons[-1].value
+    _, radios, status = q.recall().widget.children[0].children[0].children
+    radios.label = "3"
+    assert "The answer is: 2 Count." in status.value
     assert "Right." in repr(q.recall("sum", "two"))
     assert Progress().entry("09_nine", "sum").first == "wrong"
     with pytest.raises(NoQuestion):

@@ -77,11 +77,10 @@ def test_quiz_is_clickable_and_answers_are_exported():
     bundle = Quiz()._repr_mimebundle_()
     assert 'quiz.answer("killed", ...)' in bundle["text/plain"]
     choices, sure = Quiz()._widget(quiz_questions()[0]).children
-    buttons = {button.description: button for button in choices.children[1:-1]}
-    assert UNKNOWN["unknown"] in buttons
-    sure.children[0].children[1].click()
-    assert "Choose an answer first." in sure.children[1].value
-    buttons["None of them."].click()
+    assert ("unknown", UNKNOWN["unknown"]) in [(key, text) for text, key in choices.children[1].options]
+    sure.children[1].label = "I am guessing"
+    assert "Choose an answer first." in sure.children[-1].value
+    choices.children[1].label = "None of them."
     assert "quiz before the course,killed,quiz,True,passed,passed,guess,1,0,False" in sl.progress().to_csv()
 
 

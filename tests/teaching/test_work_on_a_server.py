@@ -62,7 +62,7 @@ def test_work_from_binder_is_restored_on_a_laptop(binder, page, tmp_path, monkey
         # Binder's own Download button takes the notebook like this, without saving it.
         assert "data:image/png" in page.evaluate(f"JSON.stringify({DOCUMENT}.model.toJSON())")
         page.evaluate(f"{DOCUMENT}.save()")
-        page.get_by_role("button", name="a killed process stays down").click()
+        page.get_by_role("radio", name="a killed process stays down").click()
         page.get_by_text("You predict:").wait_for()
         (binder / "stray.txt").touch()
         (binder / "notebooks/dropped.txt").touch()

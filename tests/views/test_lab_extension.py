@@ -50,7 +50,7 @@ def test_a_widget_of_an_earlier_session_shows_what_was_saved_with_it(tmp_path):
         lab.start_all(page)
         page.locator(".sl-panel").get_by_role("button", name="Run all").click()
         page.locator('.sl-plot[data-ready][aria-label*="1: 1, 2: 4, 3: 9"]').wait_for()
-        page.get_by_role("button", name="a killed process stays down").click()
+        page.get_by_role("radio", name="a killed process stays down").click()
         page.get_by_text("You predict:").wait_for()
         page.get_by_role("button", name="Click", exact=True).wait_for()
         page.evaluate("jupyterapp.commands.execute('docmanager:save')")

@@ -47,7 +47,7 @@ export function verdictLines(run, link) {
       html(
         "div",
         { class: "verdict-line detail" },
-        html("b", { class: "violated" }, `✕ ${verdict.outcome} `),
+        html("b", { class: `outcome is-${verdict.outcome}` }, `${verdict.outcome} `),
         title,
       ),
     );

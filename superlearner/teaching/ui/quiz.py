@@ -48,7 +48,9 @@ class Quiz:
         if not self._after:
             answered = len(self._progress.entries(self._round).keys() & self._questions)
             return f"Saved. You have answered {answered} of {len(self._questions)} questions."
-        return f"{'Right.' if right else f'Not quite. The answer is: {question.choices[question.right]}'} {question.why}"
+        if right:
+            return f"Right. {question.why}"
+        return f"Not quite. The answer is: {question.choices[question.right]} {question.why}"
 
     def gains(self) -> Iterator[tuple[str, str, str]]:
         """Yield each question of the whole course with its outcomes before and after."""
