@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.learner.progress import Progress
 from tests.support.pace import scaled
 from tests.support.views import lab
@@ -22,10 +23,16 @@ def test_options_are_a_radio_group(tmp_path, monkeypatch):
     with lab.jupyterlab(tmp_path) as url, lab.browser_page() as page:
         page.set_default_timeout(scaled(30_000))
         lab.open_notebook(page, url, "cards.ipynb")
-        lab.start_all(page)
-        page.locator(".jp-OutputArea", has_text="blocking").wait_for()
+        question = find_lesson("01", lab.ROOT).questions()["process"].question
+        options = page.get_by_role("radiogroup", name=question).get_by_role("radio")
+        answers = page.locator(".sl-judged [role=radiogroup]").get_by_role("radio")
+        cells = page.locator(".jp-CodeCell")
+        for number, ready in enumerate(
+            [options, answers, page.locator(".jp-OutputArea", has_text="blocking")]
+        ):
+            cells.nth(number).press("Shift+Enter")
+            ready.first.wait_for()
 
-        options = page.get_by_role("radiogroup", name="What value does it report next?").get_by_role("radio")
         options.first.click()
         assert options.first.is_checked()
         page.keyboard.press("ArrowDown")
@@ -33,9 +40,8 @@ def test_options_are_a_radio_group(tmp_path, monkeypatch):
         page.keyboard.press("Tab")
         expect(page.get_by_role("radio", name="I am guessing")).to_be_focused()
         (tmp_path / "go").touch()
-        page.get_by_text("You predict: None").wait_for()
+        page.get_by_text(f"You predict: {options.nth(1).locator('..').inner_text()}").wait_for()
 
-        answers = page.locator(".sl-judged").get_by_role("radio")
         answers.first.press("ArrowUp")
         expect(answers.last).to_be_focused()
         assert not any(answer.is_checked() for answer in answers.all())

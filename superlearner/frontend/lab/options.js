@@ -24,22 +24,24 @@ function onKey(event) {
 
 /** @param {Element} question */
 function connect(question) {
+  question.querySelector(".sl-said")?.setAttribute("aria-live", "polite");
+  const asked = question.querySelector(".sl-asked b")?.textContent;
   const group = question.querySelector(".widget-radio-box");
-  if (!(group instanceof HTMLElement && group.querySelector("input:not([name])"))) return;
+  if (!(asked && group instanceof HTMLElement && group.querySelector("input:not([name])"))) return;
   const name = `sl-options-${++groups}`;
   for (const radio of group.querySelectorAll("input")) radio.name = name;
   group.setAttribute("role", "radiogroup");
-  group.setAttribute("aria-label", question.querySelector(".sl-asked b")?.textContent ?? "");
+  group.setAttribute("aria-label", asked);
   group.addEventListener("keydown", onKey);
 }
 
 /**
- * Connect the options in an output. Its widgets are drawn one by one, in any order.
+ * Connect the options in an output as they appear. Its widgets are drawn in any order, and get their classes later.
  * @param {Element} output
  */
 export function connectOptions(output) {
-  for (const question of output.querySelectorAll(".sl-choices:has(.sl-asked b):has(.sl-said)")) {
-    connect(question);
-    question.querySelector(".sl-said")?.setAttribute("aria-live", "polite");
-  }
+  const observer = new MutationObserver(() => {
+    for (const question of output.querySelectorAll(".sl-choices")) connect(question);
+  });
+  observer.observe(output, { subtree: true, childList: true, attributeFilter: ["class"] });
 }
