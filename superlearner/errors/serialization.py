@@ -72,7 +72,11 @@ class MessageTooLarge(NotSerializable):
         self.advice = type(self).advice
 
     def what(self) -> str:
-        setting = "" if self.what_is == "the application" else " (the setting superlearner.message-limit)"
+        setting = (
+            ""
+            if self.what_is in ("the application", "the stored call")
+            else " (the setting superlearner.message-limit)"
+        )
         return (
             f"{str(self.what_is).capitalize()} of {self.size / 2**20:,.1f} MiB exceeds the limit of "
             f"{self.limit / 2**20:,.1f} MiB{setting}{self._happened()}."

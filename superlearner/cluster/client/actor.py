@@ -312,6 +312,13 @@ class Actor:
             method.__signature__ = signature  # type: ignore[attr-defined]
         return method
 
+    def _forget_signatures(self) -> Callable[[], None]:
+        """Accept any arguments from now on, as the actor may have been reloaded too; return what undoes that."""
+        before = self._described
+        methods = {name: (doc, None) for name, (doc, _) in before.methods.items()}
+        vars(self)["_described"] = replace(before, methods=methods)
+        return partial(vars(self).update, _described=before)
+
     def _start(self, future: ActorFuture[Any], request: Invoke | Read, futures: Sequence[Any] = ()) -> None:
         """Send a request once the Dask `futures` in it are done, preserving this proxy's call order."""
         calls = future._route  # noqa: SLF001 - its own future

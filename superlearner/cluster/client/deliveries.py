@@ -9,7 +9,7 @@ from typing import Any
 
 from superlearner._util.running_cell import CellLogger
 from superlearner.cluster.client.session import Session
-from superlearner.core.health.deliveries import all_delivered, is_only_saving, obstacles
+from superlearner.core.health.deliveries import IF_HANGING, all_delivered, is_only_saving, obstacles
 from superlearner.errors import CallTimeout
 
 logger = CellLogger(__name__)
@@ -69,5 +69,5 @@ async def _why_pending(session: Session, deadline: float) -> str | None:
 def _timed_out(timeout: float | None, why: str) -> CallTimeout:
     error = CallTimeout(why, timeout)
     error.template = "Stored calls were not all delivered within {timeout} s: {target!s}."
-    error.advice = "Their delivery continues. Wait longer, or restart the actors that have failed."
+    error.advice = f"Their delivery continues. Wait longer, or restart an actor that has failed. {IF_HANGING}"
     return error

@@ -20,6 +20,7 @@ from superlearner.cluster.client.actor import Actor
 from superlearner.cluster.client.call_reports import report_creation
 from superlearner.cluster.client.chaos import Chaos
 from superlearner.cluster.client.declaration import Declaration
+from superlearner.cluster.client.failed_calls import FailedCalls, find_and_warn
 from superlearner.cluster.client.live_snapshot import LiveSnapshot
 from superlearner.cluster.client.names import Filters, id_in
 from superlearner.cluster.client.new_actor import NewActor
@@ -528,7 +529,7 @@ class Manager(HasMode[Mode]):
         """Wait until every stored call in the cluster has been delivered, including those that they cause.
 
         It first waits for this connection's unfinished calls to durable actors, which may store more. It does not wait
-        for a call whose delay has yet to end. A call that has raised or was dropped counts as done; see `alerts`.
+        for a call whose delay has yet to end. A call that has raised or was dropped counts as done; see `failed_calls`.
 
         Parameters
         ----------
@@ -547,6 +548,31 @@ class Manager(HasMode[Mode]):
         """
         in_flight = self._actor_calls().in_flight
         return self._session.run(deliveries.wait_for_all(self._session, in_flight, optional_timeout(timeout)))
+
+    @awaitable_if_async
+    def failed_calls(self, actor: SandboxLike | None = None) -> FailedCalls:
+        """List the stored calls that have raised, were skipped or were dropped; each has ``retry()`` and ``discard()``.
+
+        This also works while their holder hangs. Actors that cannot be read are named in the list's ``unreadable``, and
+        in a warning.
+
+        Parameters
+        ----------
+        actor
+            Only the calls that this actor holds: those that have failed in it, and those that it has dropped.
+
+        Raises
+        ------
+        NoSandbox
+            There is no such actor.
+
+        Examples
+        --------
+        >>> for call in cluster.failed_calls("mailer"):                         # doctest: +SKIP
+        ...     call.retry()
+        """
+        holder = None if actor is None else self.sandbox(actor).id
+        return self._session.run(find_and_warn(self._session, holder))
 
     # -- Operations ------------------------------------------------------------------------------------
 

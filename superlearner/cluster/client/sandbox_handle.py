@@ -21,8 +21,10 @@ from superlearner.cluster.client.task_reports import TaskReports, recorded_task
 from superlearner.cluster.client.validation import process_address
 from superlearner.core.checking.operations import Operation, Outcome
 from superlearner.core.childspec import Strategy
+from superlearner.core.durability.failed_calls import Page, PageRequest
 from superlearner.core.durability.request_ids import validate_request_id
 from superlearner.core.event_kinds import validate_filter
+from superlearner.core.health.deliveries import IF_HANGING
 from superlearner.core.history import Event
 from superlearner.core.info import (
     ApplicationVersion,
@@ -38,8 +40,12 @@ from superlearner.errors import (
     CallTimeout,
     InvalidSpec,
     MethodRaised,
+    NoConnection,
     NoProcess,
     NotDurable,
+    ProcessDied,
+    SandboxDown,
+    SandboxFailed,
     SuperlearnerError,
 )
 from superlearner.otp.application import to_send
@@ -60,6 +66,9 @@ if TYPE_CHECKING:
 
 #: Timeout in seconds for inspecting a sandbox, after which it counts as unresponsive.
 INSPECT_TIMEOUT = 10.0
+#: Seconds for one page of an actor's failed calls, and for retrying or discarding one.
+_PAGE_TIMEOUT = 5.0
+_SETTLE_TIMEOUT = 20.0
 #: Called with an `Operation` after each call made by this process, on the thread or loop that ran the call. Lessons
 #: compare predictions with these results.
 call_observers: list[Callable[[Operation], None]] = []
@@ -704,17 +713,26 @@ class SandboxHandle(HasMode[Mode]):
         return self._session.run(self._change_version("roll_back", version=version, timeout=60.0))
 
     @awaitable_if_async
-    def restart(self) -> SandboxInfo:
+    def restart(self, *, skip_call: bool = False) -> SandboxInfo:
         """Restart the sandbox's OS process from a new checkpoint, or from the newest one if it does not respond.
 
         Calls that do not finish in time raise `ProcessDied`. A ``messages_dropped`` event counts the casts and sends
         that the new checkpoint lacks.
+
+        Parameters
+        ----------
+        skip_call
+            Frees an actor that hangs in a stored call, which an ordinary restart would repeat. Unless that call still
+            finishes in time, its changes to the state are undone, and ``failed_calls()`` lists it once its sender has
+            sent it again. If no stored call is running, this has no effect.
 
         Examples
         --------
         >>> shop.restart().status                                               # doctest: +SKIP
         'running'
         """
+        if skip_call:
+            return self._session.run(self._restart_without_call())
         return self._session.ask("restart", sandbox=self.id)
 
     @awaitable_if_async
@@ -798,6 +816,25 @@ class SandboxHandle(HasMode[Mode]):
             "It may be paused, unreachable, or busy in native code. Check the active faults and its log."
         )
         raise error
+
+    async def _restart_without_call(self) -> Any:
+        with contextlib.suppress(SandboxDown, SandboxFailed):  # no call is running
+            await self._request("instance", "skip_call", ((), {}), INSPECT_TIMEOUT, idempotent=True)
+        return await self._session.transport.ask("restart", sandbox=self.id)
+
+    async def _failed_page(self, request: PageRequest) -> Page:
+        page: Page = await self._inspect(pickle.dumps(request), _PAGE_TIMEOUT)
+        return page
+
+    async def _settle_call(self, id: str, *, retry: bool) -> Any:
+        """Retry or discard a failed call. Only the user repeats this, as a second attempt would return False."""
+        try:
+            return await self._request("command", "settle_call", ((id,), {"retry": retry}), _SETTLE_TIMEOUT)
+        except (CallTimeout, NoConnection, NotDurable, ProcessDied) as error:
+            error.advice = "It may have taken effect, or still do so; repeating it is harmless."
+            if isinstance(error, CallTimeout):
+                error.advice += f" The actor saves it once its running method has returned. {IF_HANGING}"
+            raise
 
     async def _invoke(self, request: Invoke, timeout: float, id: str | None) -> Any:
         if id is None:

@@ -37,7 +37,7 @@ from superlearner.core.health.alerts import Alert, AlertManager, Condition
 from superlearner.core.health.bottlenecks import Bottlenecks, Resource, bottlenecks, of_node, of_sandbox
 from superlearner.core.health.class_mismatch import RecentMismatches
 from superlearner.core.health.deadlocks import Deadlocks, Waits, describe
-from superlearner.core.health.deliveries import overdue_conditions
+from superlearner.core.health.deliveries import failed_conditions, overdue_conditions
 from superlearner.core.health.node_losses import NodeLosses
 from superlearner.core.health.overload import Overloads
 from superlearner.core.health.scores import SAMPLES, ClusterScore, cluster_score, node_score, sandbox_score
@@ -165,6 +165,7 @@ class AlertMonitor:
         recent += self.overloads.conditions(now)
         recent += self._deadlocks.conditions()
         recent += overdue_conditions(self._plane.deliveries.statuses)
+        recent += failed_conditions(self._plane.deliveries.statuses)
         recent += of_failed_nodes(self._plane.failed)
         disk = self.disk()
         self._disk_conditions = of_disk(disk)

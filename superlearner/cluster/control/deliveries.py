@@ -63,8 +63,8 @@ class Deliveries:
         if UNNAMED_ACTOR in record.spec.labels:
             self._unnamed.add(sandbox)
         before = self.statuses.get(sandbox, OutboxStatus())
-        self.statuses[sandbox] = OutboxStatus(*status or ())
-        if self.statuses[sandbox].overdue != before.overdue:
+        now = self.statuses[sandbox] = OutboxStatus(*status or ())
+        if (now.overdue, now.failed) != (before.overdue, before.failed):
             self.check_alerts()
 
     def note(self, event: Event) -> None:
@@ -74,7 +74,9 @@ class Deliveries:
         elif event.kind == "sandbox_destroyed" and (actor := event.sandbox) is not None:
             status = self.statuses.pop(actor, None)
             # An unnamed actor ends with its program or proxy, which is no news.
-            is_news = status is not None and (status.pending or status.delayed or actor not in self._unnamed)
+            is_news = status is not None and (
+                status.pending or status.delayed or status.failed or actor not in self._unnamed
+            )
             if is_news and actor not in self.promoted:
                 # After this event, which resolves the sandbox's alerts.
                 asyncio.get_running_loop().call_soon(self.warn, actor, "destroyed", status)
@@ -86,6 +88,13 @@ class Deliveries:
         """Report an intervention, unless the actor had never used stored calls."""
         if before is not None:
             self._plane.record(after_intervention(actor, what, before, self._plane.now()))
+
+    async def warn_of_restore(self, actor: str, before: OutboxStatus | None) -> None:
+        """As `warn`, after a restore, which may also have revived failed calls."""
+        if before is not None:
+            status = (await self.sweep([actor], saves=False)).get(actor)
+            after = status if isinstance(status, OutboxStatus) else None
+            self._plane.record(after_intervention(actor, "restored", before, self._plane.now(), after))
 
     async def status_of(self, actor: str) -> OutboxStatus | None:
         """Return an actor's status now, or its last report if it is not running."""

@@ -191,7 +191,9 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         # Dask destroys actors with the client that created them, so this client lives as long as the scheduler.
         address = await servers.listen_in_process(scheduler)  # without TLS, as nothing leaves this process
         self.client = await Client(address, asynchronous=True, set_as_default=False)
-        totals = prometheus.Totals(self.durations, self.alert_monitor.losses, self.alert_monitor.overloads)
+        totals = prometheus.Totals(
+            self.durations, self.alert_monitor.losses, self.alert_monitor.overloads, self.deliveries.statuses
+        )
         self._unpublish = prometheus.publish(self.snapshots.now, totals)
         self.record(*self._first_events())
         interval = setting.get("telemetry.interval")

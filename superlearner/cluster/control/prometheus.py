@@ -9,6 +9,7 @@ from itertools import accumulate, chain
 from typing import Any, NamedTuple, get_args
 
 from superlearner.core.health.alerts import Rule, Severity
+from superlearner.core.health.deliveries import OutboxStatus
 from superlearner.core.health.latency import BOUNDS, CallDurations
 from superlearner.core.health.node_losses import NodeLosses
 from superlearner.core.health.overload import Overloads
@@ -50,6 +51,8 @@ class Totals(NamedTuple):
     durations: CallDurations
     losses: NodeLosses
     overloads: Overloads
+    #: Not a counter: the last report of each actor that uses stored calls, also while it is down.
+    outboxes: Mapping[str, OutboxStatus]
 
 
 def publish(now: Callable[[], ClusterSnapshot], totals: Totals) -> Callable[[], None]:
@@ -105,6 +108,8 @@ def _counters(totals: Totals) -> Iterator[tuple[str, str, Labels, Rows]]:
         (),
         [((), overloads["dropped"])],
     )
+    failed: Rows = [((actor,), status.failed) for actor, status in sorted(totals.outboxes.items())]
+    yield "sandbox_failed_calls", "Failed stored calls that an actor holds", ("sandbox",), failed
 
 
 def _metrics(snapshot: ClusterSnapshot) -> Iterator[tuple[str, str, Labels, Rows]]:

@@ -414,7 +414,7 @@ class Requests:
         """Restart a sandbox from one of its checkpoints; return the new checkpoint with the same content."""
         before = await self._plane.deliveries.status_of(sandbox)
         stored = await self._restore(sandbox, epoch, seq)
-        self._plane.deliveries.warn(sandbox, "restored", before)
+        await self._plane.deliveries.warn_of_restore(sandbox, before)
         return stored
 
     async def _restore(self, sandbox: str, epoch: int, seq: int) -> dict[str, Any]:
@@ -595,9 +595,9 @@ class Requests:
         found = {node: NodeSurvey(sandboxes) for node, sandboxes in replies.items()}
         return found | {node: NodeSurvey(failure=reason) for node, reason in failed.items()}
 
-    async def outboxes(self) -> Sweep:
-        """Return the status of each actor's stored calls."""
-        return await self._plane.deliveries.sweep()
+    async def outboxes(self, saves: bool = True) -> Sweep:
+        """Return the status of each actor's stored calls; see `Deliveries.sweep`."""
+        return await self._plane.deliveries.sweep(saves=saves)
 
     async def metrics(self) -> dict[str, list[dict[str, Any]]]:
         """Return the newest samples of each node, oldest first."""

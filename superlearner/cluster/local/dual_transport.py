@@ -174,7 +174,8 @@ class DualTransport:
             case "nodes":
                 return [node for answer in reversed(await self._ask_both(verb)) for node in answer]
             case "metrics" | "outboxes":
-                return {key: value for answer in await self._ask_both(verb) for key, value in answer.items()}
+                answers = await self._ask_both(verb, **kwargs)
+                return {key: value for answer in answers for key, value in answer.items()}
             case "sandboxes":
                 return await self._sandboxes(**kwargs)
         if "sandbox" not in kwargs:

@@ -39,7 +39,17 @@ if TYPE_CHECKING:
 
 #: Requests handled by the instance itself, not its host process.
 INSTANCE_QUERIES = frozenset(
-    {"flush_reports", "info", "inspect", "logs", "output_after", "pin_checkpoints", "take_values", "trace"}
+    {
+        "flush_reports",
+        "info",
+        "inspect",
+        "logs",
+        "output_after",
+        "pin_checkpoints",
+        "skip_call",
+        "take_values",
+        "trace",
+    }
 )
 #: Same signature as `superlearner.cluster.node.telemetry.NodeMeter.sample`.
 Measure = Callable[[Iterable[int], Mapping[str, int]], Awaitable[dict[str, Any]]]

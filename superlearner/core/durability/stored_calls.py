@@ -85,6 +85,15 @@ def is_full(calls: int, size: int) -> bool:
     return calls > MAX_CALLS or size > MAX_BYTES
 
 
+def limit_at(calls: int) -> str:
+    """Return the limit that a table of that many calls exceeds if it `is_full`.
+
+    >>> limit_at(100_001), limit_at(2)
+    ('100,000 calls', '64 MiB of arguments')
+    """
+    return f"{MAX_CALLS:,} calls" if calls > MAX_CALLS else f"{MAX_BYTES / 2**20:g} MiB of arguments"
+
+
 class Attempt(NamedTuple):
     """A call to send."""
 

@@ -27,6 +27,7 @@ Rule = Literal[
     "overload",
     "class_mismatch",
     "undelivered_calls",
+    "failed_calls",
     "deadlock",
 ]
 Severity = Literal["warning", "critical"]

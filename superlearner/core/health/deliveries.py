@@ -12,6 +12,11 @@ from superlearner.core.history import Event
 #: What a user does to an actor that discards some or all of its state.
 Intervention = Literal["destroyed", "reset", "restored"]
 
+#: The remedy for an actor that hangs in a stored call.
+IF_HANGING = (
+    "If it hangs in a stored call, use restart(skip_call=True), as an ordinary restart repeats that call."
+)
+
 
 class OutboxStatus(NamedTuple):
     """The report of an actor that has ever sent or received a stored call. It has none of their arguments."""
@@ -25,13 +30,16 @@ class OutboxStatus(NamedTuple):
     oldest: str = ""
     stored_at: float = 0.0
     error: str = ""
-    #: Whether that receiver has answered nothing for `PATIENCE` seconds.
-    overdue: bool = False
+    #: Describes the calls to each receiver that has answered nothing for `PATIENCE` seconds; empty if there is none.
+    overdue: str = ""
     #: Whether its stored checkpoint may still have answered calls, which a crash would send to a replaced receiver.
     unsaved: bool = False
     #: The Unix time at which the first delay ends; and whether it has, which the node decides, as a host may be busy.
     due_at: float | None = None
     is_due: bool = False
+    #: The number of failed calls that it holds, and the id of the newest.
+    failed: int = 0
+    newest_failed: str = ""
 
     def at(self, now: float) -> OutboxStatus:
         """Return the status at a Unix time."""
@@ -63,6 +71,10 @@ Sweep = Mapping[str, OutboxStatus | str]
 def count_calls(count: int) -> str:
     """Return a number of stored calls in words."""
     return "1 stored call" if count == 1 else f"{count:,} stored calls"
+
+
+def _count_failed(count: int) -> str:
+    return "1 failed call" if count == 1 else f"{count:,} failed calls"
 
 
 def obstacles(sweep: Sweep) -> list[str]:
@@ -100,37 +112,64 @@ def all_delivered(earlier: Sweep, later: Sweep) -> bool:
 
 
 def overdue_conditions(statuses: Mapping[str, OutboxStatus]) -> list[Condition]:
-    """Return a condition for each sender whose oldest call is overdue."""
+    """Return a condition for each sender with overdue calls."""
     return [
         Condition(
             Subject("undelivered_calls", sandbox=actor),
             "warning",
-            f"Actor {actor} has {status.describe()}, and that receiver has answered none for {PATIENCE:g} s. "
-            "The calls are kept and retried: check the receiver, and restart it if it has failed.",
+            f"Actor {actor} has {status.overdue}, without an answer for {PATIENCE:g} s. The calls are kept and "
+            f"retried: check the receiver, and restart it if it has failed. {IF_HANGING}",
         )
         for actor, status in sorted(statuses.items())
         if status.overdue
     ]
 
 
-def after_intervention(actor: str, what: Intervention, status: OutboxStatus, at: float) -> Event:
-    """Return the event that warns of an intervention in an actor, given its last status before that."""
+def failed_conditions(statuses: Mapping[str, OutboxStatus]) -> list[Condition]:
+    """Return a condition for each holder of failed calls."""
+    return [
+        Condition(
+            Subject("failed_calls", sandbox=actor),
+            "warning",
+            f"Actor {actor} holds {_count_failed(status.failed)}. cluster.failed_calls() and the actor's details in "
+            "the dashboard list what has failed: fix the cause, then retry or discard each call.",
+        )
+        for actor, status in sorted(statuses.items())
+        if status.failed
+    ]
+
+
+def after_intervention(
+    actor: str, what: Intervention, status: OutboxStatus, at: float, after: OutboxStatus | None = None
+) -> Event:
+    """Return the event that warns of an intervention, given the actor's last status before it, and any `after` it."""
+    after = after or OutboxStatus()
     undelivered = status.pending + status.delayed
-    if not undelivered:
+    had = []
+    advice = []
+    if undelivered:
+        had.append(f"{count_calls(undelivered)} unanswered")
+        fate = "Those made after its checkpoint" if what == "restored" else "They"
+        advice.append(
+            f"{fate} are no longer sent. Totals across actors may have changed: check the receivers. "
+            "wait_for_deliveries() waits for pending calls beforehand."
+        )
+    # Between two states with the same newest call, calls were only removed. So equal counts mean the same calls.
+    if (status.failed, status.newest_failed) != (after.failed, after.newest_failed):
+        had.append(_count_failed(status.failed))
+        advice.append(
+            f"It now holds the {_count_failed(after.failed)} of its checkpoint: later ones are lost, and those that "
+            "were retried or discarded since are back. Check the receivers before you retry them."
+            if after.failed
+            else "Its failed calls are lost, and can no longer be retried."
+        )
+    if not had:
         reason = f"it was {what}, which undoes no stored call in other actors, so totals may have changed"
         return Event("stored_calls_diverged", at=at, sandbox=actor, reason=reason)
-
-    fate = "They are no longer sent"
-    if what == "restored":
-        fate = "Those made after its checkpoint are no longer sent"
     return Event(
         "state_lost",
         at=at,
         sandbox=actor,
-        reason=f"it was {what} with {count_calls(undelivered)} unanswered, as last reported",
-        detail={
-            "advice": f"{fate}. Totals across actors may have changed: check the receivers. "
-            "wait_for_deliveries() waits for pending calls beforehand.",
-            "undelivered": undelivered,
-        },
+        reason=f"it was {what} with {' and '.join(had)}, as last reported",
+        detail={"advice": " ".join(advice), "undelivered": undelivered},
     )

@@ -35,6 +35,7 @@ from superlearner.otp._state.durable_dict import DurableDict, any_exist
 from superlearner.otp._state.key_collisions import collision
 from superlearner.otp._state.model_upgrade import Mismatch, is_outdated
 from superlearner.otp._state.pinning import Pins, restorer
+from superlearner.otp._state.proxies import forget_signatures
 from superlearner.otp._state.running_work import functions_holding
 from superlearner.otp._state.stale_references import update_references
 from superlearner.otp._state.survey import FUNCTIONS, Survey, is_outside, reachable
@@ -124,6 +125,7 @@ class Conversion:
         if draft is None:  # otherwise `code_change` may replace them
             self._orphans.update(map(name_of, survey.orphans))
         self._warnings += doubts
+        self.on_undo += forget_signatures(survey)
         self._renamed |= {name_of(old): name_of(new) for old, new in survey.classes.items()}
         return state
 

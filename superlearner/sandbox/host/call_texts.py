@@ -25,13 +25,18 @@ def request_text(request: Any) -> str:
     arguments: object = request.arguments
     if type(arguments) is Delivery:
         arguments = arguments.arguments
+    return stored_call_text(request.method, arguments)
+
+
+def stored_call_text(method: str, arguments: object) -> str:
+    """Return a call with serialised arguments as one line, without running their code; never raise."""
     if type(arguments) is bytes:  # large ones are not read
         with suppress(Exception):
             args, kwargs = preview(arguments)
             parts = [preview_text(value) for value in args[:MAX_TEXT]]
             parts += [f"{name}={preview_text(value)}" for name, value in kwargs.items()]
-            return cut(f"{request.method}({', '.join(parts)})", MAX_TEXT)
-    return f"{request.method}(…)"
+            return cut(f"{method}({', '.join(parts)})", MAX_TEXT)
+    return f"{method}(…)"
 
 
 def reply_text(request_type: type, reply: Any) -> str:

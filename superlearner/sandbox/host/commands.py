@@ -170,6 +170,13 @@ class CommandRunner:
         actor = actor_of(self._rt.kernel)
         return isinstance(actor, ActorServer) and actor.outbox.has_calls_from(sender)
 
+    async def _settle_call(self, id: str, *, retry: bool) -> bool:
+        async with (
+            self._reloading
+        ):  # a reload that fails restores the arguments in the table where it found them
+            actor = actor_of(self._rt.kernel)
+            return isinstance(actor, ActorServer) and actor.outbox.settle_failed(id, retry=retry)
+
     def _method(self, verb: str) -> Callable[..., Any]:
         own: dict[str, Callable[..., Any]] = {
             "get_json_state": self._get_json_state,
@@ -177,6 +184,7 @@ class CommandRunner:
             "blocking_calls": self._blocking_calls,
             "cancel_call": self._cancel_call,
             "has_calls_from": self._has_calls_from,
+            "settle_call": self._settle_call,
             "class_ids": class_identity.known_ids,
             "stored_code": stored_code,
             "settled_code": self._settled_code,

@@ -44,6 +44,8 @@ class Courier:
         self._request = request
         self._settle = settle
         self.lane = Lane(self._loop.time())
+        #: How often it has dropped calls that the sender's stored checkpoint still has as pending.
+        self.unsaved_drops = 0
         #: By number: the function that cancels each attempt, and the future that tells a tracer its outcome.
         self._in_flight: dict[int, Callable[[], None]] = {}
         self._traced: dict[int, asyncio.Future[Any]] = {}

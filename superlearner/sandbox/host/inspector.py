@@ -1,4 +1,4 @@
-"""Describes a process for `Sandbox.inspect`, without sending it a message or waiting for it.
+"""Describes a process for `Sandbox.inspect`, or lists its failed calls, without sending it a message or waiting for it.
 
 This may run in a signal handler, in the middle of any other code. So it only reads, and takes no lock.
 """
@@ -17,6 +17,7 @@ from typing import Any
 from superlearner._util.garbage import gc_paused
 from superlearner._util.user_code import is_runtime_file, without_solution_source
 from superlearner._util.value_parts import shortened
+from superlearner.core.durability.failed_calls import Page, PageRequest
 from superlearner.core.inspection import (
     Inspection,
     LastException,
@@ -44,6 +45,7 @@ from superlearner.sandbox.host.actor import ActorServer
 from superlearner.sandbox.host.actor_class import public_methods
 from superlearner.sandbox.host.actor_messages import Invoke, Read
 from superlearner.sandbox.host.method_calls import method_frames
+from superlearner.sandbox.host.state_losses import actor_of
 from superlearner.sandbox.host.state_tree import state_rows
 from superlearner.sandbox.pickling.error_chains import MAX_CHAINED, earlier_error
 from superlearner.sandbox.pickling.payload import dumps_error, loads
@@ -68,11 +70,18 @@ class Inspector:
     def respond(self, request: bytes, interrupted: FrameType | None = None) -> tuple[int, bytes]:
         """Return the status and the payload of a response; a signal handler passes the frame that it `interrupted`."""
         try:
-            target, expand = pickle.loads(request)
+            question = pickle.loads(request)
+            if type(question) is PageRequest:
+                return OK, pickle.dumps(self._failed_calls(question))
+            target, expand = question
             with gc_paused():  # the rows would trigger collections, which traverse the whole state
                 return OK, pickle.dumps(self._inspect(self._find(target), expand, interrupted))
         except Exception as error:
             return ERROR, dumps_error(error)
+
+    def _failed_calls(self, request: PageRequest) -> Page:
+        actor = actor_of(self._kernel)
+        return actor.outbox.failed.page(request) if isinstance(actor, ActorServer) else Page([], 0)
 
     def _find(self, target: Any) -> Process:
         if target is not None:

@@ -49,7 +49,8 @@ The host also sends, without a request:
 - ``["durable", number, status, payload]``, a response with ``durability="reply"``; a checkpoint with its effect follows
 - ``["covered", number, status, payload]``, such a response to a read-only call; no checkpoint follows;
 - ``["raised"]``: a method of its actor has raised, which an ``OK`` response carries to the caller;
-- ``["timer", id, running]``: a timer of its actor begins, or has finished;
+- ``["timer", id, running]``: a timer of its actor, or a failed call that it retries on itself, begins, or has finished;
+- ``["stored_call", sender and number]``: its actor begins a stored call; with None, it has finished;
 - ``["stop_hook", pending]``: whether its actor has an ``__actor_stop__`` that has yet to run;
 - ``["has_terminate"]``, at its start and when a planned stop begins, if a server's ``terminate`` will run;
 - ``["unsaved", seconds]``: a method begins although acknowledged calls are unsaved; their checkpoint is due by then;
@@ -444,6 +445,14 @@ class Host:
             # Stored like the effect of a call; no request has this number.
             self._checkpointed.write([0, OK, b""])
 
+    def _report_stored_call(self, call: tuple[str, int] | None) -> None:
+        if call is None:
+            self.write(["stored_call", None])
+        else:
+            sender, number = call
+            self.write(["stored_call", [sender, str(number)]])  # too large for a frame's integers
+            self._stream.flush()  # it may block this process
+
     def _post(self, verb: str, target: Any, payload: bytes) -> None:
         try:
             message, conflicts = loads_comparing(payload, "the message")
@@ -596,6 +605,12 @@ class Host:
                 actor.outbox.store_then = self._checkpointed.store_then
                 actor.outbox.on_change = actor.timers.on_change
                 actor.outbox.on_status = lambda status: self.write(["outbox", *status])
+                actor.outbox.on_running = self._report_stored_call
+                actor.outbox.report_own = self._report_timer
+                actor.outbox.own_deaths = config["timer_deaths"]
+                if config.get("skipped_call"):
+                    sender, number = config["skipped_call"]
+                    actor.outbox.skip(sender, int(number))
                 actor.outbox.report()
 
         self.inspector = Inspector(kernel)

@@ -14,34 +14,53 @@ import time
 import traceback
 import uuid
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any, NamedTuple
 
 from superlearner.core.durability import stored_calls
+from superlearner.core.durability.failed_calls import FailedRecord
 from superlearner.core.durability.stored_calls import NO_CALL, SILENCE, Attempt, Dropped, TimerKey
 from superlearner.core.health.deliveries import OutboxStatus, count_calls
+from superlearner.core.retry import MAX_DEATHS
 from superlearner.errors import Overloaded, SuperlearnerError
 from superlearner.otp.lowlevel import CALL, Conversion, DurableDict, ServerProcess, peek, without_stamp
 from superlearner.otp.messages import one_line
 from superlearner.sandbox.host.actor_messages import Delivery, Invoke, MethodResult
 from superlearner.sandbox.host.courier import Courier
+from superlearner.sandbox.host.failed_calls import FailedTable, Table
 from superlearner.sandbox.host.held_actors import Reference, held_actors
-from superlearner.sandbox.host.stored_arguments import call_text, serialize
+from superlearner.sandbox.host.stored_arguments import call_text, converted, converted_if_possible
 from superlearner.sandbox.pickling.parcel import LARGE, Parcel
-from superlearner.sandbox.pickling.payload import dumps_error, has_local_code, loads
+from superlearner.sandbox.pickling.payload import cut, dumps_error, loads
 
-#: A call's receiver, method, serialised arguments, the Unix time at which it was stored, and its timer if it had one.
-Entry = tuple[str, str, bytes, float, *tuple[TimerKey, ...]]
 #: Seconds before a failed checkpoint is tried again.
 _STORE_AGAIN = 1.0
 #: Maximum number of calls that are listed in the log when they are dropped together.
 _MAX_LOGGED = 100
 _NOT_STORED = "the sender's checkpoint cannot be stored"
-_NO_REFUND = (
-    "Later calls continue, and nothing is undone in the sender. This actor's log has the call: repeat it, or "
-    "compensate for it."
+#: Maximum length of a failed call's error, and the number of receivers that the alert about overdue calls names.
+_MAX_ERROR = 500
+_MAX_OVERDUE = 5
+_KEPT = (
+    "Later calls continue, and nothing is undone, not even what a method changed before it raised. "
+    "cluster.failed_calls() lists what has failed: fix the cause, then retry or discard each call."
 )
+_SKIPPED = "was skipped by restart(skip_call=True)"
+
+
+class Entry(NamedTuple):
+    """A pending call. Checkpoints have it as a plain tuple, which may lack the last fields."""
+
+    receiver: str
+    method: str
+    #: ``(args, kwargs)``, serialised.
+    arguments: bytes
+    #: The Unix time at which it was stored.
+    stored_at: float
+    timer: TimerKey | None = None
+    #: Of a retry: the actor that first made the call.
+    source: str | None = None
 
 
 class WithOutbox(NamedTuple):
@@ -51,12 +70,13 @@ class WithOutbox(NamedTuple):
     #: Identifies it to receivers. Its name would not: an actor that replaces it may begin with lower numbers.
     id: str
     #: Its pending calls by number, oldest first.
-    calls: DurableDict[int, Entry]
+    calls: DurableDict[int, tuple[Any, ...]]
     #: The number of the last call of each sender, by id. Nothing expires, as a sender may be down for any time.
-    #: Under `_timer_slot`, also the latest timer of each sender of delayed calls.
+    #: Under `_timer_slot`, also the latest timer of each sender of delayed calls; under `_skip_slot`, a call to skip.
     received: DurableDict[str, Any]
     #: Its timers up to this number were revived by ``restore``.
     revived: int = 0
+    failed: Table | None = None
 
 
 class Outbox:
@@ -68,9 +88,10 @@ class Outbox:
         self._now: Callable[[], float] = getattr(process.loop, "unix_time", time.time)
         #: Empty until the first stored call, which also creates the tables: other actors do not pay for them.
         self._id = ""
-        self._calls: DurableDict[int, Entry]
+        self._calls: DurableDict[int, tuple[Any, ...]]
         self._received: DurableDict[str, Any]
         self.revived = 0
+        self.failed = FailedTable()
         #: The calls that the table still lacks. A reference keeps an unnamed receiver alive.
         self._new: deque[tuple[Entry, Reference]] = deque()
         #: The receivers of the calls that wait for a timer, by the timer's key.
@@ -84,6 +105,8 @@ class Outbox:
         #: The couriers with calls that are not stored yet.
         self._waiting: dict[str, Courier] = {}
         self._store_failed = False
+        #: The receivers that had overdue calls at the last check.
+        self._overdue: list[str] = []
         #: How many calls have left the table, and how many of those a stored checkpoint is known to lack.
         self._removed = self._removed_saved = 0
         self._is_saving_answers = False
@@ -105,11 +128,20 @@ class Outbox:
         self.on_status: Callable[[OutboxStatus], None] | None = None
         #: Called after a change that the next periodic checkpoint should save.
         self.on_change: Callable[[], None] = lambda: None
+        #: Tells the node which call begins, as the id of its sender and its number; and, with None, that it has ended.
+        self.on_running: Callable[[tuple[str, int] | None], None]
+        #: As in `Timers`, for the calls that it retries on itself: no sender survives to count how often they kill it.
+        self.report_own: Callable[[str, bool], None]
+        self.own_deaths: Mapping[str, int] = {}
 
     @property
     def in_use(self) -> bool:
         """Whether the actor has ever sent or received a stored call."""
         return bool(self._id)
+
+    @property
+    def _name(self) -> str:
+        return str(self._process.kernel.sandbox)
 
     def _begin_use(self) -> None:
         if not self._id:
@@ -119,11 +151,17 @@ class Outbox:
 
     # -- Storing
 
-    def add(self, receiver: str, method: str, arguments: bytes, *timer: TimerKey) -> None:
-        """Store a call; a delayed one comes with its timer."""
-        self._new.append(
-            ((receiver, method, arguments, self._now(), *timer), held_actors.reference(receiver))
-        )
+    def add(
+        self,
+        receiver: str,
+        method: str,
+        arguments: bytes,
+        timer: TimerKey | None = None,
+        source: str | None = None,
+    ) -> None:
+        """Store a call; see `Entry`."""
+        entry = Entry(receiver, method, arguments, self._now(), timer, source)
+        self._new.append((entry, held_actors.reference(receiver)))
         self._loop.call_soon_threadsafe(self._store, context=self._context)
 
     def delay(self, timer: TimerKey, receiver: str) -> None:
@@ -149,7 +187,7 @@ class Outbox:
             entry, _reference = self._new.popleft()
             first = stored_calls.first_number(self._process.kernel.epoch, self._process.pid.serial)
             number = max(first, self._newest + 1)
-            self._calls[number] = entry
+            self._calls[number] = tuple(entry)
             self._enqueue(number, entry)
         if self._deadlines or self._new_deadlines:
             self.update_deadlines()
@@ -165,14 +203,17 @@ class Outbox:
         while self._deadlines and self._deadlines[0] not in self.delayed:
             heapq.heappop(self._deadlines)
 
+    def _entry(self, number: int) -> Entry:
+        return Entry(*peek(self._calls, number))
+
     def _enqueue(self, number: int, entry: Entry) -> None:
-        receiver, _, arguments, *_ = entry
+        receiver = entry.receiver
         if receiver not in self._couriers:
             self._couriers[receiver] = Courier(self._process, receiver, self._request, self._settle)
         courier = self._waiting[receiver] = self._couriers[receiver]
         courier.lane.pending.append(number)
         self._newest = number
-        self._resize(len(arguments))
+        self._resize(len(entry.arguments))
         if self._next_check is None:
             self._next_check = self._loop.call_later(SILENCE, self._check, context=self._context)
 
@@ -220,15 +261,15 @@ class Outbox:
         self._store()
 
     def _send(self, courier: Courier) -> None:
-        if not self._paused:
+        if not self._paused and not courier.unsaved_drops:
             courier.send(self._stored)
 
     def _request(self, attempt: Attempt) -> Invoke:
-        _, method, arguments, _, *timer = peek(self._calls, attempt.number)
+        _, method, arguments, _, timer, source = self._entry(attempt.number)
         payload = arguments if len(arguments) < LARGE else Parcel.of([arguments], [])
-        call = Delivery(self._process.kernel.sandbox, self._id, attempt.number, attempt.after, payload)
+        call = Delivery(source or self._name, self._id, attempt.number, attempt.after, payload)
         if timer:
-            call = call._replace(timer=timer[0], revived=self.revived)
+            call = call._replace(timer=timer, revived=self.revived)
         # The same for every attempt, so that a replay can match them.
         ticket = int(self._id, 16) + attempt.number
         return Invoke(method, call, ticket)  # type: ignore[arg-type] # see `invoke`
@@ -236,14 +277,15 @@ class Outbox:
     def _settle(self, courier: Courier, answered: list[int], dropped: Dropped | None) -> None:
         """Remove the calls that a courier is done with, if any, and send what is due."""
         if dropped is not None:
-            self._report_dropped(courier.receiver, dropped)
+            self._keep_dropped(courier.receiver, dropped)
         for number in answered if dropped is None else dropped.numbers:
             _, _, arguments, *_ = self._calls.pop(number)
             self._resize(-len(arguments))
             self._removed += 1
             self.on_change()  # no hurry: after a crash, the receiver recognises the repeat
-        if dropped is not None and self.store_then is not None:
-            self.store_then(lambda _: None)  # the user may now compensate for them, so they must not return
+        if dropped is not None:
+            courier.unsaved_drops += 1
+            self._save_drop(courier)
 
         if courier.lane.pending:
             self._send(courier)
@@ -252,6 +294,22 @@ class Outbox:
             del self._couriers[courier.receiver]
             self._waiting.pop(courier.receiver, None)
         self._loop.call_soon(self.report)  # after the other answers that have arrived with this one
+
+    def _save_drop(self, courier: Courier) -> None:
+        """Store that calls were dropped, and only then send the later ones.
+
+        A crash before that makes them pending again. Had a later call run, the receiver would take them for duplicates.
+        """
+
+        def finish(is_stored: bool) -> None:
+            if is_stored:
+                courier.unsaved_drops -= 1
+                self._send(courier)
+            else:
+                self._loop.call_later(_STORE_AGAIN, self._save_drop, courier)
+
+        assert self.store_then is not None
+        self.store_then(finish)
 
     def save_answers(self) -> None:
         """Take a checkpoint without the answered calls; only on request, as it would double the cost of a call."""
@@ -267,21 +325,31 @@ class Outbox:
             self._is_saving_answers = True
             self.store_then(finish)
 
-    def _report_dropped(self, receiver: str, dropped: Dropped) -> None:
-        for number in dropped.numbers[:_MAX_LOGGED]:
-            _, method, arguments, *_ = peek(self._calls, number)
-            sys.stderr.write(f"Dropped the stored call {receiver}.{call_text(method, arguments)}\n")
-        if (more := len(dropped.numbers) - _MAX_LOGGED) > 0:
-            sys.stderr.write(f"... and {more:,} more\n")
-        self._alert(f"it dropped {count_calls(len(dropped.numbers))} to {receiver!r}, as {dropped.reason}")
+    def _keep_dropped(self, receiver: str, dropped: Dropped) -> None:
+        entries = [self._entry(number) for number in dropped.numbers]
+        _log("Dropped the stored call", entries)
+        self._alert(f"it dropped {count_calls(len(entries))} to {receiver!r}, as {dropped.reason}")
+        for entry in entries:
+            self.failed.add(
+                sender=entry.source or self._name,
+                receiver=receiver,
+                method=entry.method,
+                arguments=entry.arguments,
+                error=f"It was dropped, as {dropped.reason}",
+                at=self._now(),
+                may_have_run=True,
+            )
+        self._limit_failed()
 
-    def _alert(self, reason: str) -> None:
-        self._process.kernel.record("state_lost", reason=reason, detail={"advice": _NO_REFUND})
+    def _alert(self, reason: str, advice: str = _KEPT) -> None:
+        self._process.kernel.record("state_lost", reason=reason, detail={"advice": advice})
 
     def _check(self) -> None:
         self._next_check = self._loop.call_later(SILENCE, self._check) if self._couriers else None
         for courier in self._couriers.values():
             courier.inquire_if_silent(self._id)
+        now = self._loop.time()
+        self._overdue = [name for name, courier in self._couriers.items() if courier.lane.is_overdue(now)]
         self.report()
 
     def report(self) -> None:
@@ -291,15 +359,33 @@ class Outbox:
             self.on_status(status)
 
     def _status(self) -> OutboxStatus:
-        counts = len(self._calls), len(self.delayed), str(self._newest)
+        status = OutboxStatus(
+            len(self._calls),
+            len(self.delayed),
+            str(self._newest),
+            failed=len(self.failed),
+            newest_failed=self.failed.newest,
+        )
         if not self._calls:
             due_at = self._deadlines[0][0] if self._deadlines else None
-            return OutboxStatus(*counts, unsaved=self._removed > self._removed_saved, due_at=due_at)
-        receiver, method, _, stored_at, *_ = peek(self._calls, next(iter(self._calls)))
+            return status._replace(unsaved=self._removed > self._removed_saved, due_at=due_at)
+        oldest = self._lane_status(self._entry(next(iter(self._calls))).receiver)
+        overdue = [
+            self._lane_status(name).describe()
+            for name in self._overdue[:_MAX_OVERDUE]
+            if name in self._couriers and self._couriers[name].lane.is_overdue(self._loop.time())
+        ]
+        return status._replace(
+            oldest=oldest.oldest, stored_at=oldest.stored_at, error=oldest.error, overdue="; ".join(overdue)
+        )
+
+    def _lane_status(self, receiver: str) -> OutboxStatus:
+        """Return the status of the pending calls to one receiver."""
         lane = self._couriers[receiver].lane
+        first = self._entry(lane.pending[0])
         error = lane.error or (_NOT_STORED if self._store_failed else "")
         return OutboxStatus(
-            *counts, f"{receiver}.{method}", stored_at, error, lane.is_overdue(self._loop.time())
+            len(lane.pending), oldest=f"{receiver}.{first.method}", stored_at=first.stored_at, error=error
         )
 
     def waits_for(self, actor: str | None) -> bool:
@@ -308,7 +394,10 @@ class Outbox:
 
     def overloaded(self) -> MethodResult:
         """Return the reply to an ordinary call while the outbox `is_full`."""
-        error = Overloaded(self._process.kernel.sandbox, f"it has {self._status().describe()}")
+        limit = stored_calls.limit_at(len(self._calls))
+        error = Overloaded(
+            self._name, f"it has {self._status().describe()}, which exceeds the limit of {limit}"
+        )
         error.advice = (
             "The call was not executed. Retry after wait_for_deliveries(), or once that receiver is back."
         )
@@ -332,8 +421,32 @@ class Outbox:
             self._received[call.sender] = call.number
             self._report_skipped(method, call)
             return "duplicate", b""
+        if self._received.get(_skip_slot(call.sender)) == call.number:
+            return self._refuse_for_good(method, call, _SKIPPED)
+        if call.sender == self._id:
+            self.report_own(str(call.number), True)
+            if self.own_deaths.get(str(call.number), 0) >= MAX_DEATHS:
+                why = f"was given up, as the actor's process died {MAX_DEATHS} times during its retry"
+                return self._refuse_for_good(method, call, why)
         self._running = call.sender
+        self.on_running((call.sender, call.number))
         return None
+
+    def skip(self, sender: str, number: int) -> None:
+        """Have a call fail without running when it arrives, unless the restored checkpoint counts it."""
+        self._begin_use()
+        if number > self._received.get(sender, NO_CALL):
+            # In the checkpoints, because this actor may crash or migrate before the sender repeats the call.
+            self._received[_skip_slot(sender)] = number
+            self.on_change()
+
+    def _refuse_for_good(self, method: str, call: Delivery, what: str) -> MethodResult:
+        """Keep a call as failed instead of running it."""
+        self._count(call)
+        sys.stderr.write(f"The stored call {call_text(method, call.arguments)} from {call.source} {what}.\n")
+        self._alert(f"a stored call of {method}() from {call.source!r} {what}")
+        self._keep(method, call, f"It {what}")
+        return "error", dumps_error(SuperlearnerError(f"The call {what}."))
 
     def _report_skipped(self, method: str, call: Delivery) -> None:
         sys.stderr.write(
@@ -350,20 +463,36 @@ class Outbox:
     def finish(self, method: str, call: Delivery, outcome: MethodResult) -> None:
         """Record a call in the step of the event loop in which its method ends, so that no checkpoint intervenes."""
         self._running = None
-        if outcome[0] == "refused" or self._process.dead:
+        if self._process.dead:
             return
-        self._received[call.sender] = call.number
-        if call.timer:
-            slot = _timer_slot(call)
-            self._received[slot] = max(call.timer, self._received.get(slot, call.timer))
+        self.on_running(None)
+        if outcome[0] == "refused":
+            self._end_own(call)
+            return
+        self._count(call)
         if outcome[0] == "error":
-            error = loads(outcome[1], "the error")
+            error = _loaded_error(outcome[1])
             sys.stderr.write(
                 f"The stored call {call_text(method, call.arguments)} from {call.source} raised:\n"
             )
             traceback.print_exception(error)
             summary = one_line(error).partition("\n")[0]  # without the frames in its notes
             self._alert(f"a stored call of {method}() from {call.source!r} raised {summary}")
+            self._keep(method, call, summary)
+
+    def _count(self, call: Delivery) -> None:
+        """Record that a call must not run again."""
+        self._received[call.sender] = call.number
+        if self._received.get(_skip_slot(call.sender), call.number + 1) <= call.number:
+            del self._received[_skip_slot(call.sender)]
+        if call.timer:
+            slot = _timer_slot(call)
+            self._received[slot] = max(call.timer, self._received.get(slot, call.timer))
+        self._end_own(call)
+
+    def _end_own(self, call: Delivery) -> None:
+        if call.sender == self._id:
+            self.report_own(str(call.number), False)
 
     def has_calls_from(self, sender: str) -> bool:
         """Return whether a call of the sender with this id is running or queued here."""
@@ -373,6 +502,45 @@ class Outbox:
             type(one) is Delivery and one.sender == sender for one in queued
         )
 
+    # -- Failed calls
+
+    def _keep(self, method: str, call: Delivery, error: str) -> None:
+        """Keep a received call, in the step that counts it, so that every checkpoint has both or neither."""
+        self.failed.add(
+            sender=call.source,
+            receiver=self._name,
+            method=method,
+            arguments=bytes(call.arguments),
+            error=cut(error.encode(errors="replace").decode(), _MAX_ERROR),
+            at=self._now(),
+            may_have_run=False,
+        )
+        self._limit_failed()
+        self.report()  # before the reply, so that a listing after ``wait_for_deliveries`` includes this actor
+
+    def _limit_failed(self) -> None:
+        limit = stored_calls.limit_at(len(self.failed))
+        if evicted := self.failed.evict():
+            _log("Deleted the failed call", evicted)
+            self._alert(
+                f"it deleted the oldest {len(evicted):,} of its failed calls, which exceeded the limit of {limit}",
+                "They can no longer be retried. Fix the cause, then retry or discard the rest of "
+                "cluster.failed_calls().",
+            )
+
+    def settle_failed(self, id: str, *, retry: bool) -> bool:
+        """Retry or discard a failed call; return False if it is not kept.
+
+        A retry leaves one table and enters the other in one step, so every checkpoint has the call exactly once.
+        """
+        if (record := self.failed.take(id)) is None:
+            return False
+        if retry:
+            self.add(record.receiver, record.method, record.arguments, source=record.sender)
+        self._take_new()
+        self.on_change()
+        return True
+
     # -- Checkpoints and reloads
 
     def saved(self, state: Any) -> Any:
@@ -381,34 +549,59 @@ class Outbox:
             return state
         self._begin_use()
         self._take_new()
-        return WithOutbox(state, self._id, self._calls, self._received, self.revived)
+        return WithOutbox(state, self._id, self._calls, self._received, self.revived, self.failed.table)
 
     def restore(self, saved: Any) -> Any:
         """Undo `saved`. The calls wait for a new checkpoint, since this one may exist only on this node."""
         if type(saved) is not WithOutbox:
             return saved
-        _, self._id, self._calls, self._received, self.revived = saved
+        _, self._id, self._calls, self._received, self.revived, failed = saved
+        self.failed = FailedTable(failed)
         for number in self._calls:
-            self._enqueue(number, peek(self._calls, number))
+            self._enqueue(number, self._entry(number))
         return saved.object
 
     def convert(self, conversion: Conversion) -> None:
-        """Convert the arguments of the pending calls to the classes of a reload."""
+        """Convert the arguments of the pending and failed calls to the classes of a reload."""
         self._take_new()
         if not self._id:
             return
-        pickles = {number: peek(self._calls, number)[2] for number in self._calls}
-        old = {number: data for number, data in pickles.items() if has_local_code(data)}
-        values = conversion.convert({number: loads(data, "a stored call") for number, data in old.items()})
-        self._replace_arguments({number: serialize(*value) for number, value in values.items()})
-        conversion.on_undo.append(partial(self._replace_arguments, old))
+        pending = {number: self._entry(number).arguments for number in self._calls}
+        new = converted(pending, conversion)
+        self._replace_arguments(new)
+        conversion.on_undo.append(partial(self._replace_arguments, {key: pending[key] for key in new}))
+
+        failed = self.failed.arguments()
+        fitting = converted_if_possible(failed, conversion)
+        self.failed.replace_arguments(fitting)
+        conversion.on_undo.append(partial(self.failed.replace_arguments, {id: failed[id] for id in fitting}))
 
     def _replace_arguments(self, pickles: dict[int, bytes]) -> None:
         for number, arguments in pickles.items():
             if number in self._calls:
-                receiver, method, before, stored_at, *timer = peek(self._calls, number)
-                self._calls[number] = receiver, method, arguments, stored_at, *timer
-                self._resize(len(arguments) - len(before))
+                before = self._entry(number)
+                self._calls[number] = tuple(before._replace(arguments=arguments))
+                self._resize(len(arguments) - len(before.arguments))
+
+
+def _log(what: str, calls: list[Entry] | list[FailedRecord]) -> None:
+    for call in calls[:_MAX_LOGGED]:
+        sys.stderr.write(f"{what} {call.receiver}.{call_text(call.method, call.arguments)}\n")
+    if (more := len(calls) - _MAX_LOGGED) > 0:
+        sys.stderr.write(f"... and {more:,} more\n")
+
+
+def _loaded_error(pickled: Any) -> BaseException:
+    """Return a method's exception, or why it does not load: the call must be kept either way."""
+    try:
+        error: BaseException = loads(pickled, "the error")
+    except SuperlearnerError as unloadable:
+        return unloadable
+    return error
+
+
+def _skip_slot(sender: str) -> str:
+    return f"{sender} skip"
 
 
 def _timer_slot(call: Delivery) -> str:

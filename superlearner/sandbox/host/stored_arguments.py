@@ -1,4 +1,4 @@
-"""Checks a stored call when it is made: later, there is no caller to tell."""
+"""The arguments of stored calls. They are checked when a call is made: later, there is no caller to tell."""
 
 from __future__ import annotations
 
@@ -6,17 +6,20 @@ import inspect
 import io
 import sys
 from collections.abc import Callable, Mapping
-from typing import Any, NamedTuple
+from contextlib import suppress
+from typing import Any, NamedTuple, TypeVar
 
 import cloudpickle
 
 from superlearner.core.durability.stored_calls import MAX_BYTES
-from superlearner.errors import InvalidSpec, MessageTooLarge
-from superlearner.otp.lowlevel import public_repr
+from superlearner.errors import InvalidSpec, MessageTooLarge, NotSerializable
+from superlearner.otp.lowlevel import Conversion, public_repr
 from superlearner.sandbox.host.dask_client import PICKLED_FUTURE
 from superlearner.sandbox.host.held_actors import held_actors
 from superlearner.sandbox.pickling.parcel import Payload
-from superlearner.sandbox.pickling.payload import dumps, loads
+from superlearner.sandbox.pickling.payload import dumps, has_local_code, loads
+
+K = TypeVar("K")
 
 
 class ProxyMethod(NamedTuple):
@@ -36,7 +39,8 @@ class ProxyMethod(NamedTuple):
             return None
         if (proxy := getattr(callback, "_proxy", None)) is None:
             return None
-        signature = getattr(callback, "__signature__", None)
+        # Not the callback's own signature: it may be in the state, and a reload changes only its proxy.
+        _, signature = proxy._described.methods.get(callback.__name__, (None, None))  # noqa: SLF001
         return cls(proxy._sandbox, callback.__name__, proxy._described.durable, proxy._cluster_id, signature)  # noqa: SLF001
 
     @property
@@ -81,6 +85,27 @@ def serialize(args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> bytes:
             "Pass its result instead."
         )
     return data
+
+
+def converted(pickles: Mapping[K, bytes], conversion: Conversion) -> dict[K, bytes]:
+    """Return the arguments that a reload may change, with its classes. Those that do not load are left out."""
+    values = {}
+    for key, data in pickles.items():
+        if has_local_code(data):
+            with suppress(NotSerializable):
+                values[key] = loads(data, "a stored call")
+    return {key: serialize(*value) for key, value in conversion.convert(values).items()}
+
+
+def converted_if_possible(pickles: Mapping[K, bytes], conversion: Conversion) -> dict[K, bytes]:
+    """As `converted`, but also leave out those that do not fit: a failed call must not prevent the fix."""
+    with suppress(Exception):
+        return converted(pickles, conversion)
+    fitting: dict[K, bytes] = {}
+    for key, data in pickles.items():
+        with suppress(Exception):
+            fitting |= converted({key: data}, conversion)
+    return fitting
 
 
 def _has_future(value: Any) -> bool:

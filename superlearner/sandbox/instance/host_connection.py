@@ -466,6 +466,8 @@ class HostConnection:
                 self._requests.statistics.errors += 1
             case ["timer", id, running]:
                 self._requests.note_timer(id, running=running)
+            case ["stored_call", call]:
+                self._requests.stored_call = call
             case ["saved", number, payload, _, next_serial, skipped, *values]:
                 try:
                     state = self._adopt(payload)

@@ -109,6 +109,8 @@ class Instance:
         self._rewinds: list[tuple[int, int]] = []
         #: The checkpoint that a client has chosen to restore while the sandbox was down.
         self._chosen = order.exact if order.seed is None and not order.tentative else None
+        #: The stored call that its next hosts must not run; see `skip_call`.
+        self._skipped_call: list[str] | None = None
 
     @property
     def status(self) -> str:
@@ -178,6 +180,10 @@ class Instance:
     async def restart(self, reason: str = RESTART) -> dict[str, Any]:
         """Restart the host, see `InstanceState.restart`; return the same as `start`."""
         return await self._run(self._state.restart(reason))
+
+    async def skip_call(self) -> None:
+        """Have later hosts fail the stored call that is running, unless their checkpoint counts it."""
+        self._skipped_call = self._requests.stored_call or self._skipped_call
 
     async def restore(self, epoch: int, seq: int) -> dict[str, Any]:
         """Roll back to an existing checkpoint, see `InstanceState.restore`; return the same as `checkpoint`."""
@@ -429,6 +435,7 @@ class Instance:
             "rewinds": version is not None and version.version in self._rewinds,
             "revives": version is not None and version.version in (*self._rewinds, self._chosen),
             "timer_deaths": self._requests.timer_deaths,
+            "skipped_call": self._skipped_call,
             "traced": self._traced,
             "traced_for": self._traced_for(),
         }

@@ -80,6 +80,8 @@ class RequestQueue:
         #: The actor's timers that are running, and how often the host has died during each unfinished one.
         self._timers: set[str] = set()
         self.timer_deaths: Counter[str] = Counter()
+        #: The sender and number of the stored call that is running, or was when the last host ended.
+        self.stored_call: list[str] | None = None
         self._backlog.add(self)
 
     @property

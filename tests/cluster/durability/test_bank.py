@@ -51,3 +51,15 @@ def test_it_notices_if_calls_leave_before_they_are_stored(monkeypatch):
 
     monkeypatch.setattr(Outbox, "_store", send_immediately)
     assert finds("never debited")
+
+
+@pytest.mark.slow
+def test_it_notices_if_a_retry_is_not_atomic(monkeypatch):
+    def in_two_checkpoints(self, id, *, retry):
+        record = self.failed.take(id)
+        if record and retry:
+            self.store_then(lambda _: self.add(record.receiver, record.method, record.arguments))
+        return record is not None
+
+    monkeypatch.setattr(Outbox, "settle_failed", in_two_checkpoints)
+    assert finds("lost")

@@ -59,7 +59,7 @@ def test_scheduler_metrics_include_nodes_and_sandboxes(cluster, fresh):
 def test_each_alert_rule_always_has_a_series():
     def firing(*alerts):
         snapshot = ClusterSnapshot().changed(Rows(alerts=alerts), 1)
-        totals = Totals(CallDurations(), NodeLosses(), Overloads())
+        totals = Totals(CallDurations(), NodeLosses(), Overloads(), {})
         family = next(
             one for one in Collector(lambda: snapshot, totals).collect() if one.name == "superlearner_alerts"
         )

@@ -44,7 +44,7 @@ def main():
             result = play(seed)
             if not totals:
                 gc.freeze()  # otherwise each simulated cluster's garbage collection traverses all modules
-            totals.update(runs=1, failed=int(bool(result.broken)), payments=result.payments)
+            totals.update(result.operated, runs=1, failed=int(bool(result.broken)), payments=result.payments)
             print(f"seed {seed}:", result.broken or "ok", *result.history, flush=True)
     print(dict(totals))
     return 1 if totals["failed"] else 0

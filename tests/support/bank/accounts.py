@@ -3,6 +3,7 @@
 import asyncio
 import itertools
 import uuid
+from collections import Counter
 
 import superlearner as sl
 
@@ -18,25 +19,28 @@ class Account:
         self.orders = []
         self.sent = {peer: [] for peer in NAMES}
         self.received = {peer: [] for peer in NAMES}
+        self.amounts = {}
+        #: By token: how often a troubled deposit has run. And the deposits that no longer hang.
+        self.attempts = Counter()
+        self.repaired = set()
 
     def meet(self, peers):
         self.peers = peers
 
-    async def transfer(self, order, to, amount, returns):
+    async def transfer(self, order, to, amount, returns, trouble=None):
         self.orders.append(order)
-        self._pay(to, amount, returns)
+        self._pay(to, amount, returns, trouble)
         await asyncio.sleep(self.work)
 
-    def _pay(self, to, amount, returns):
+    def _pay(self, to, amount, returns, trouble=None):
         if amount > self.balance:
             return
         self.balance -= amount
         token = uuid.uuid4().hex  # differs if the method runs again
         self.sent[to].append(token)
-        peer = self.peers[to]
-        sl.call_later(
-            0, peer.deposit if amount % 2 else peer.deposit_slowly, self.name, token, amount, returns
-        )
+        self.amounts[token] = amount
+        method = trouble or ("deposit" if amount % 2 else "deposit_slowly")
+        sl.call_later(0, getattr(self.peers[to], method), self.name, token, amount, returns)
 
     def deposit(self, source, token, amount, returns):
         self.received[source].append(token)
@@ -48,6 +52,20 @@ class Account:
         self.received[source].append(token)
         await asyncio.sleep(self.work)
         self.balance += amount
+
+    def deposit_or_raise(self, source, token, amount, returns):
+        self.attempts[token] += 1
+        if self.attempts[token] <= 1 + amount % 2:
+            raise ConnectionError("the clearing house is unreachable")
+        self.deposit(source, token, amount, returns)
+
+    async def deposit_or_hang(self, source, token, amount, returns):
+        self.deposit(source, token, amount, returns)  # first: a skip must undo it
+        if token not in self.repaired:
+            await asyncio.Event().wait()
+
+    def repair(self, token):
+        self.repaired.add(token)
 
     @sl.read_only
     def books(self):
@@ -61,21 +79,35 @@ def new_version(number):
     return Reloaded
 
 
-def violations(books, orders):
+def violations(books, orders, failed, operator):
+    """Return the broken rules; `failed` has the token of each call that is listed as failed."""
+    done = [token for book in books.values() for tokens in book["received"].values() for token in tokens]
+    discarded = operator.discarded | (operator.doubtful - {*done, *failed})
+    fates = Counter([*done, *failed, *discarded])
     broken = {}
     for source, to in itertools.permutations(NAMES, 2):
         sent = books[source]["sent"][to]
         received = books[to]["received"][source]
-        arrivals = [token for token in dict.fromkeys(received) if token in sent]
+        # A retry is a new call, so it has a new place in the order.
+        arrivals = [
+            token for token in dict.fromkeys(received) if token in sent and token not in operator.failed
+        ]
         findings = {
-            "lost": set(sent) - set(received),
-            "repeated": len(received) > len(set(received)),
+            "lost": set(sent) - set(fates),
+            "repeated": any(fates[token] > 1 for token in (*sent, *received)),
             "never debited": set(received) - set(sent),
-            "reordered": arrivals != [token for token in sent if token in received],
+            "reordered": arrivals != [token for token in sent if token in arrivals],
+            "retried unasked": any(
+                books[to]["attempts"][token] > 1 + operator.retries[token] for token in sent
+            ),
+            "settled twice": operator.settled_twice.intersection(sent),
         }
         broken |= {rule: f"{source} to {to}" for rule, found in findings.items() if found}
     if sorted(order for book in books.values() for order in book["orders"]) != orders:
         broken["orders"] = "lost or repeated"
-    if surplus := sum(book["balance"] - OPENING_BALANCE for book in books.values()):
+
+    amounts = {token: amount for book in books.values() for token, amount in book["amounts"].items()}
+    withheld = sum(amounts.get(token, 0) for token in (*failed, *discarded))
+    if surplus := withheld + sum(book["balance"] - OPENING_BALANCE for book in books.values()):
         broken["total"] = surplus
     return broken

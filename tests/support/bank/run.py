@@ -11,6 +11,7 @@ import superlearner as sl
 from superlearner.core.retry import MAX_DEATHS
 from superlearner.testing import VirtualCluster
 from tests.support.bank.accounts import NAMES, Account, new_version, violations
+from tests.support.bank.operator import Operator
 from tests.support.cluster import s3_kit
 from tests.support.cluster.dask_processes import Dask
 
@@ -18,6 +19,8 @@ PLANNED = ("migrate", "migrate", "restart", "drain", "remove_node", "reload", "c
 CRASHES = ("kill_sandbox", "kill_sandbox", "kill_process", "kill_node", "kill_node", "pause_node", "cut")
 MESSAGE_FAULTS = ("lose_messages", "duplicate_messages")
 _ON_NODES = ("drain", "remove_node", "kill_node", "pause_node", "cut")
+#: How the reports of the troubled deposits begin.
+_EXPECTED = ("a stored call of deposit_or_raise()", "a stored call of deposit_or_hang()")
 #: Seconds that a fault lasts, which is longer than a lease.
 _FAULT_TIME = 7
 
@@ -27,6 +30,8 @@ class Result(NamedTuple):
     broken: dict
     history: list
     payments: int = 0
+    #: How many failures the operator has seen, retries and discards it has made, and restarts with a skip.
+    operated: Counter = Counter()  # noqa: RUF012 - never changed
 
 
 class Bank:
@@ -42,6 +47,9 @@ class Bank:
         self.kills = Counter()
         self.releases = itertools.count(1)
         self.reloading = asyncio.Lock()
+        self.operator = Operator(self, random.Random(self.random.random()))
+        #: The order whose deposit hangs, if that number comes up.
+        self.hanging_order = self.random.randrange(40)
 
     async def open_accounts(self, cluster):
         self.cluster = cluster
@@ -60,26 +68,29 @@ class Bank:
         """Let two clients order transfers, while some of `verbs` and all of `also` strike."""
         chosen = [*self.random.choices(verbs, k=self.random.randint(2, 5)), *also]
         work = [
-            self._operate(verb, self.random.choice(NAMES), self.random.uniform(0.02, 0.25)) for verb in chosen
+            self.operate(verb, self.random.choice(NAMES), self.random.uniform(0.02, 0.25)) for verb in chosen
         ]
         work += [self._order(random.Random(self.random.random())) for _ in range(2)]
-        await asyncio.gather(*work)
+        trading = asyncio.gather(*work)
+        await asyncio.gather(trading, self.operator.work(trading))
 
-    def transfer(self, source, to, amount, returns):
+    def transfer(self, source, to, amount, returns, trouble=None):
         self.orders.append(len(self.orders))
-        return self.accounts[source].transfer(self.orders[-1], to, amount, returns)
+        return self.accounts[source].transfer(self.orders[-1], to, amount, returns, trouble)
 
     async def _order(self, chance):
         calls = []
         for _ in range(12):
-            calls.append(
-                self.transfer(*chance.sample(NAMES, 2), chance.randint(1, 20), chance.choice((0, 0, 3)))
-            )
+            trouble = "deposit_or_raise" if chance.random() < 0.2 else None
+            if len(self.orders) == self.hanging_order:
+                trouble = "deposit_or_hang"
+            payment = *chance.sample(NAMES, 2), chance.randint(1, 20), chance.choice((0, 0, 3))
+            calls.append(self.transfer(*payment, trouble))
             await asyncio.sleep(chance.choice((0, 0.01, 0.05)) * self.pace)
         for call in calls:
             await call
 
-    async def _operate(self, verb, name, delay):
+    async def operate(self, verb, name, delay):
         await asyncio.sleep(delay * self.pace)
         try:
             node = (await self.cluster.sandbox(name).info()).node
@@ -136,17 +147,28 @@ class Bank:
             (event.kind, event.sandbox, event.reason)
             for event in events
             if event.kind in ("state_lost", "messages_dropped")
+            and not str(event.reason).startswith(_EXPECTED)
         ]
 
     async def audit(self):
         await self.cluster.wait_for_deliveries(timeout=120)
         books = {name: await account.books() for name, account in self.accounts.items()}
         await self.collect_reports()
-        broken = violations(books, self.orders)
+        failed = await self.cluster.failed_calls()
+        operator = self.operator
+        broken = violations(books, self.orders, [call.args[1] for call in failed], operator)
+        if failed.unreadable:
+            broken["unreadable"] = failed.unreadable
         if self.reports:
             broken["reported"] = self.reports
         payments = sum(len(tokens) for book in books.values() for tokens in book["sent"].values())
-        return Result(broken, self.history, payments)
+        operated = Counter(
+            failures=len(operator.seen),
+            retries=operator.retries.total(),
+            discards=len(operator.discarded),
+            skips=operator.skips,
+        )
+        return Result(broken, self.history, payments, operated)
 
 
 async def _finish(bank, work):

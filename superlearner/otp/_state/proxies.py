@@ -1,0 +1,22 @@
+"""Makes the actor proxies in a reloaded state forget their signatures: the new code may call newer methods."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+
+from superlearner.otp._state.durable_dict import DurableDict
+from superlearner.otp._state.survey import Survey, is_outside
+
+
+def forget_signatures(survey: Survey) -> list[Callable[[], None]]:
+    """Change the proxies in place, and return the functions that undo that."""
+    classes = set(map(type, survey.objects.values()))
+    proxy_classes = {cls for cls in classes if is_outside(cls) and hasattr(cls, "_forget_signatures")}
+    if not proxy_classes:
+        return []
+    proxies = {key: obj for key, obj in survey.objects.items() if type(obj) in proxy_classes}
+    for key in survey.with_holders(proxies):
+        if type(holder := survey.objects[key]) is DurableDict:
+            deque(holder.values(), maxlen=0)  # the next checkpoint saves only the values that were looked up
+    return [proxy._forget_signatures() for proxy in proxies.values()]  # noqa: SLF001
