@@ -117,6 +117,7 @@ GROUPS = (
     "batches",
     "processes",
     "messages",
+    "stored_calls",
     "traces",
     "supervisors",
     "children",

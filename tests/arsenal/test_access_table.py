@@ -27,9 +27,10 @@ OPERATIONS = {
         get_process_state get_sandbox get_sandbox_logs get_sandbox_metrics get_supervision_tree get_supervisor
         list_alerts list_checkpoints list_children list_events list_faults list_nodes list_processes list_registry
         list_restarts list_sandboxes list_supervisors list_versions metrics_history plan_rebalance read_trace whereis
+        list_failed_calls
     """,
     OPERATORS: """
-        call_actor call_sandboxes send_message
+        call_actor call_sandboxes send_message retry_failed_call discard_failed_call
         create_sandbox create_sandboxes destroy_sandbox destroy_sandboxes checkpoint_sandbox migrate_sandbox
         reload_sandbox reset_sandbox restart_sandbox restore_sandbox roll_back_sandbox
         replace_process_state resume_process suspend_process terminate_process simulate_failure
@@ -48,10 +49,12 @@ BUTTONS = {
 PANEL = [
     *(
         (EVERYONE, "details", {"tab": tab})
-        for tab in ("State", "Processes", "Log", "Checkpoints", "Story", "Options")
+        for tab in ("State", "Processes", "Log", "Checkpoints", "Story", "Options", "Failed calls")
     ),
     (OPERATORS, "send", {"process": "Counter", "text": "'increment'"}),
     (OPERATORS, "send", {"method": "increment", "text": ""}),
+    (OPERATORS, "settle", {"call": "none", "retry": True}),
+    (OPERATORS, "settle", {"call": "none", "retry": False}),
     (OPERATORS, "create", {"what": "counter", "node": "auto", "durable": False}),
 ]
 COMMANDS = {EVERYONE: "get_sandbox", OPERATORS: "restart_sandbox", ADMINS: "drain_node"}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import re
 from contextlib import AsyncExitStack
 from typing import get_args
@@ -17,7 +18,8 @@ from superlearner.cluster.local.launch import stop_daemon
 from superlearner.errors import ClusterNotFound
 from superlearner.views.controls.actions import ActionName
 from superlearner.views.web.broadcast import OPERATIONS
-from tests.support.arsenal.arsenal_kit import BASE, JUPYTER_TOKEN, Running, fetch
+from tests.support.arsenal.arsenal_kit import BASE, JUPYTER_TOKEN, Running, by_rest, fetch
+from tests.support.arsenal.examples_stored_calls import failed_calls
 from tests.support.arsenal.served_page import page, runs
 from tests.support.views import lab
 from tests.support.views.accessibility import violations, violations_in_both_themes
@@ -379,3 +381,48 @@ def test_page_keeps_view_during_outage_and_reconnects(world, tmp_path):
             assert errors == []
     finally:
         running.close()
+
+
+def test_only_operators_get_the_arguments_of_failed_calls(server, world):
+    (call,) = failed_calls(world, "moonlight")
+    for level, text in {"read": "charge(…)", "operate": "charge('moonlight')"}.items():
+        listed = by_rest(
+            server.url, server.tokens[level], shared().get("list_failed_calls"), {"actor": call.holder}
+        )
+        assert [row["call"] for row in json.loads(listed.body)["calls"]] == [text]
+    call.discard()
+
+
+@pytest.mark.slow
+@in_a_browser
+def test_an_operator_retries_and_discards_failed_calls_and_a_reader_only_looks(server, world):
+    holder = failed_calls(world, "<b>tea</b>", "cake")[0].holder
+
+    def open_tab(shown):
+        shown.goto(f"{server.url}/dashboard")
+        shown.locator(f"[data-thing='{holder}']").press("Enter")
+        shown.get_by_role("tab", name="Failed calls").click()
+        content = shown.get_by_role("tabpanel")
+        content.get_by_text("the processor is unreachable").first.wait_for()
+        assert violations(shown) == []
+        return content
+
+    with lab.browser_page(1366, 650, password=server.tokens["read"]) as shown:
+        content = open_tab(shown)
+        shown.screenshot(path="/tmp/w/calls/tmp/read.png")
+        assert "cake" not in content.inner_text()
+        assert content.get_by_role("button").count() == 0
+
+    with lab.browser_page(1366, 650, password=server.tokens["operate"]) as shown:
+        content = open_tab(shown)
+        content.get_by_role("button", name=f"Discard {holder}.charge('cake')").press("Enter")
+        confirm = content.get_by_role("button", name="Yes, discard")
+        confirm.wait_for()
+        shown.screenshot(path="/tmp/w/calls/tmp/operate.png")
+        assert len(world.cluster.failed_calls(holder)) == 2
+        confirm.click()
+        content.get_by_text("was discarded").wait_for()
+        content.get_by_role("button", name=f"Retry {holder}.charge('<b>tea</b>')").click()
+        content.get_by_text("It holds no failed stored calls.").wait_for()
+    world.cluster.wait_for_deliveries(timeout=60)
+    assert world.cluster.actor(holder).charged == ["<b>tea</b>"]

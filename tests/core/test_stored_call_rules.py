@@ -10,6 +10,7 @@ from superlearner.core.health.deliveries import (
     OutboxStatus,
     after_intervention,
     all_delivered,
+    failed_conditions,
     is_only_saving,
     obstacles,
     overdue_conditions,
@@ -150,7 +151,9 @@ def test_only_a_revived_timer_can_be_a_repeat():
 
 def test_only_an_overdue_call_raises_an_alert():
     waiting = OutboxStatus(pending=1, stored_at=10)
-    (condition,) = overdue_conditions({"ann": waiting, "bob": waiting._replace(overdue=True)})
+    (condition,) = overdue_conditions(
+        {"ann": waiting, "bob": waiting._replace(overdue="1 stored call pending")}
+    )
     assert condition.subject.sandbox == "bob"
     assert [one.metrics(now=15)["outbox_age"] for one in (waiting, OutboxStatus())] == [5, 0]
 
@@ -160,3 +163,17 @@ def test_an_intervention_is_a_loss_only_with_unanswered_calls(what):
     assert after_intervention("ann", what, OutboxStatus(), at=0).kind == "stored_calls_diverged"
     loss = after_intervention("ann", what, OutboxStatus(pending=2, delayed=1), at=0)
     assert (loss.kind, loss.detail["undelivered"]) == ("state_lost", 3)
+
+
+def test_only_a_holder_of_failed_calls_raises_their_alert():
+    (condition,) = failed_conditions({"ann": OutboxStatus(pending=1), "bob": OutboxStatus(failed=2)})
+    assert "bob holds 2 failed calls" in condition.summary
+    assert not obstacles({"bob": OutboxStatus(failed=2)})
+
+
+def test_a_restore_is_a_loss_only_if_it_changes_the_failed_calls():
+    before = OutboxStatus(failed=1, newest_failed="b")
+    assert after_intervention("ann", "restored", before, 0, before).kind == "stored_calls_diverged"
+    swapped = after_intervention("ann", "restored", before, 0, before._replace(newest_failed="a"))
+    assert "are back" in swapped.detail["advice"]
+    assert "are lost" in after_intervention("ann", "restored", before, 0).detail["advice"]

@@ -263,7 +263,8 @@ async def list_alerts(cluster: AwaitedCluster, params: AlertQuery) -> AlertList:
     """List the active alerts and the most recently resolved ones.
 
     Rules: ``node_failure``, ``resource_exhaustion``, ``sandbox_failure``, ``flapping``, ``unsaved_state``,
-    ``lost_state``, ``overload``, ``class_mismatch``, ``deadlock``, ``undelivered_calls``. An alert is pending until its
+    ``lost_state``, ``overload``, ``class_mismatch``, ``deadlock``, ``undelivered_calls``, ``failed_calls``.
+    An alert is pending until its
     cause has lasted for the rule's delay, then it fires; it is resolved once the cause is gone. The rules are evaluated
     on cluster events, and every 30 s. For live alerts, use ``events/stream?kind=alert_firing``.
     """

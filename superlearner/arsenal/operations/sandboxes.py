@@ -351,6 +351,14 @@ async def destroy_sandbox(cluster: AwaitedCluster, params: OneSandbox) -> None:
 # -- Restart, migration and checkpoints -------------------------------------------------------------
 
 
+class RestartRequest(OneSandbox):
+    """A sandbox to restart."""
+
+    skip_call: bool = Field(
+        False, description="Whether a stored call in which the actor hangs fails, instead of running again."
+    )
+
+
 @operation(
     "POST",
     f"{SANDBOX}/restarts",
@@ -358,9 +366,10 @@ async def destroy_sandbox(cluster: AwaitedCluster, params: OneSandbox) -> None:
     timeout=60.0,
     errors=[NoSandbox, SandboxFailed, StartFailed, NoPlacement, NoQuorum],
 )
-async def restart_sandbox(cluster: AwaitedCluster, params: OneSandbox) -> SandboxResult:
+async def restart_sandbox(cluster: AwaitedCluster, params: RestartRequest) -> SandboxResult:
     """Restart a sandbox's OS process from its newest checkpoint, even if the sandbox has failed."""
-    return SandboxResult(sandbox=SandboxRow.of(await cluster.restart_sandbox(params.id)))
+    info = await cluster.sandbox(params.id).restart(skip_call=params.skip_call)
+    return SandboxResult(sandbox=SandboxRow.of(info))
 
 
 @operation(

@@ -36,6 +36,8 @@ _OWN: Mapping[str, Mapping[str, Any]] = {
     "add_node": {"name": "delta"},
     "call_actor": {"id": "cart", "method": "add", "args": ["pear"], "kwargs": {"n": 2}},
     "call_sandboxes": {"calls": [{"target": "shop/counter", "request": "increment"}]},
+    "discard_failed_call": {"call": "9f3a2c1e7b5d4a60"},
+    "retry_failed_call": {"call": "9f3a2c1e7b5d4a60"},
     "change_supervisor": {"strategy": "one_for_all"},
     "create_sandbox": {"id": "shop", "application": _APPLICATION},
     "create_sandboxes": {"sandboxes": [{"id": "shop-2", "application": _APPLICATION}]},

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import functools
 import logging
+import sys
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -12,7 +13,7 @@ from superlearner._util.call_mode import HasMode, Mode, awaitable_if_async
 from superlearner._util.running_cell import CellLogger
 from superlearner.cluster.client.sandbox_handle import SandboxHandle
 from superlearner.cluster.client.session import Session
-from superlearner.core.durability.failed_calls import FailedRecord, PageRequest
+from superlearner.core.durability.failed_calls import PAGE_CALLS, FailedRecord, PageRequest
 from superlearner.errors import NoSandbox, SuperlearnerError
 from superlearner.sandbox.host.call_texts import stored_call_text
 from superlearner.sandbox.pickling import payload
@@ -42,6 +43,7 @@ class FailedCall(HasMode[Mode]):
     def __init__(self, session: Session, holder: str, record: FailedRecord) -> None:
         self._session = session
         self._pickle = record.arguments
+        self._position = record.position
         self.id = record.id
         self.holder = holder
         self.sender = record.sender
@@ -81,12 +83,16 @@ class FailedCall(HasMode[Mode]):
         The method runs from its beginning, and the changes that it made before it raised have stayed. This returns
         once the retry is stored; ``wait_for_deliveries`` waits until it has run. Repeating it does nothing.
         """
-        return self._session.run(SandboxHandle(self._session, self.holder)._settle_call(self.id, retry=True))  # noqa: SLF001
+        return self._settle(retry=True)
 
     @awaitable_if_async
     def discard(self) -> bool:
         """Delete the call for good; return False if it is no longer kept. Repeating it does nothing."""
-        return self._session.run(SandboxHandle(self._session, self.holder)._settle_call(self.id, retry=False))  # noqa: SLF001
+        return self._settle(retry=False)
+
+    def _settle(self, *, retry: bool) -> bool:
+        was_kept: bool = SandboxHandle(self._session, self.holder)._settle_call(self.id, retry=retry)  # noqa: SLF001
+        return was_kept
 
 
 class FailedCalls(list[FailedCall[Any]]):
@@ -108,8 +114,18 @@ class FailedCalls(list[FailedCall[Any]]):
         return table(self)
 
 
-async def find(session: Session, actor: str | None, max_size: int | None = None) -> FailedCalls:
-    """List the calls that one actor holds, or all; without the arguments of more than `max_size` bytes."""
+async def find(
+    session: Session,
+    actor: str | None,
+    after: tuple[str, int] = ("", 0),
+    limit: int = sys.maxsize,
+    max_size: int | None = None,
+) -> FailedCalls:
+    """List the calls that one actor holds, or all.
+
+    They begin `after` a holder and position. Reading a holder ends at `limit`; for `max_size`, see `PageRequest`.
+    """
+    first_holder, position = after
     unreadable: dict[str, str] = {}
     if actor is None:
         sweep = await session.transport.ask("outboxes", saves=False)
@@ -120,12 +136,12 @@ async def find(session: Session, actor: str | None, max_size: int | None = None)
 
     async def read(holder: str) -> list[FailedCall[Any]]:
         calls: list[FailedCall[Any]] = []
-        request = PageRequest(max_size=max_size)
+        request = PageRequest(position if holder == first_holder else 0, max_size, min(limit, PAGE_CALLS))
         try:
             while True:
-                page = await SandboxHandle(session, holder)._failed_page(request)  # noqa: SLF001
+                page = await SandboxHandle(session, holder)._read_failed(request)  # noqa: SLF001
                 calls += (FailedCall(session, holder, record) for record in page.records)
-                if not page.remaining:
+                if not page.remaining or len(calls) >= limit:
                     break
                 request = request._replace(after=page.records[-1].position)
         except NoSandbox:
@@ -135,7 +151,7 @@ async def find(session: Session, actor: str | None, max_size: int | None = None)
             unreadable[holder] = error.what().rstrip(".")
         return calls
 
-    found = await asyncio.gather(*map(read, holders))
+    found = await asyncio.gather(*(read(holder) for holder in holders if holder >= first_holder))
     return FailedCalls((call for calls in found for call in calls), dict(sorted(unreadable.items())))
 
 

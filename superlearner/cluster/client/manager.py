@@ -20,7 +20,7 @@ from superlearner.cluster.client.actor import Actor
 from superlearner.cluster.client.call_reports import report_creation
 from superlearner.cluster.client.chaos import Chaos
 from superlearner.cluster.client.declaration import Declaration
-from superlearner.cluster.client.failed_calls import FailedCalls, find_and_warn
+from superlearner.cluster.client.failed_calls import FailedCalls, find, find_and_warn
 from superlearner.cluster.client.live_snapshot import LiveSnapshot
 from superlearner.cluster.client.names import Filters, id_in
 from superlearner.cluster.client.new_actor import NewActor
@@ -425,7 +425,7 @@ class Manager(HasMode[Mode]):
         - a process restarts fresh in a durable sandbox;
         - a reload stops a process that has a state, or a restore does not start it;
         - an actor loses data outside its state, one of its hooks fails, or one of its timers is dropped;
-        - a stored call raises or is dropped, or its sender is destroyed, reset or restored while it is pending;
+        - a stored call fails, or an actor is destroyed, reset or restored with pending or failed calls;
         - an actor restarts after a long method has kept the changes of earlier calls unsaved for more than the
           checkpoint interval plus 1 s;
         - a durable sandbox without ``fsync`` is restored after a power cut;
@@ -573,6 +573,9 @@ class Manager(HasMode[Mode]):
         """
         holder = None if actor is None else self.sandbox(actor).id
         return self._session.run(find_and_warn(self._session, holder))
+
+    def _some_failed_calls(self, actor: str | None, after: tuple[str, int], limit: int, max_size: int) -> Any:
+        return self._session.run(find(self._session, actor, after, limit, max_size))
 
     # -- Operations ------------------------------------------------------------------------------------
 

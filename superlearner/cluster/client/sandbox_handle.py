@@ -822,11 +822,17 @@ class SandboxHandle(HasMode[Mode]):
             await self._request("instance", "skip_call", ((), {}), INSPECT_TIMEOUT, idempotent=True)
         return await self._session.transport.ask("restart", sandbox=self.id)
 
-    async def _failed_page(self, request: PageRequest) -> Page:
+    def _failed_page(self, request: PageRequest) -> Any:
+        return self._session.run(self._read_failed(request))
+
+    def _settle_call(self, id: str, *, retry: bool) -> Any:
+        return self._session.run(self._settle(id, retry=retry))
+
+    async def _read_failed(self, request: PageRequest) -> Page:
         page: Page = await self._inspect(pickle.dumps(request), _PAGE_TIMEOUT)
         return page
 
-    async def _settle_call(self, id: str, *, retry: bool) -> Any:
+    async def _settle(self, id: str, *, retry: bool) -> Any:
         """Retry or discard a failed call. Only the user repeats this, as a second attempt would return False."""
         try:
             return await self._request("command", "settle_call", ((id,), {"retry": retry}), _SETTLE_TIMEOUT)

@@ -12,6 +12,8 @@ from typing import NamedTuple
 #: Maximum number of calls, and of bytes of their arguments, in one page of a listing.
 PAGE_CALLS = 1000
 PAGE_BYTES = 2**20
+#: Maximum bytes of arguments that are read to show a call as text.
+SHOWN_BYTES = 2**16
 
 
 class FailedRecord(NamedTuple):

@@ -10,6 +10,7 @@ from typing import Any
 
 from superlearner.cluster.client.checkpoint_watch import CheckpointWatch
 from superlearner.cluster.wire.addresses import plain_address
+from superlearner.core.durability.failed_calls import SHOWN_BYTES, PageRequest
 from superlearner.core.history import Event
 from superlearner.core.info import CheckpointInfo, CheckpointListing, NodeInfo, ProcessInfo, SandboxInfo
 from superlearner.core.inspection import Inspection, last_exception, why_here
@@ -18,9 +19,11 @@ from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import SuperlearnerError, UnknownNode
 from superlearner.views.controls.access import Access
 from superlearner.views.controls.actions import DOWN
+from superlearner.views.controls.failed_calls import MAX_SHOWN, panel_rows
 from superlearner.views.stage.recent import place_of
 from superlearner.views.text import numbers as fmt
 from superlearner.views.text import sentences
+from superlearner.views.text.alerts import active
 from superlearner.views.text.options import option_groups
 
 #: The number of a story's newest events that are shown.
@@ -110,6 +113,9 @@ class SandboxDetails:
         details: dict[str, Any] = {
             "summary": _summary(info, snapshot, real=self._cluster.real),
             "refusal": refusal,
+            "has_failed": any(
+                (alert.rule, alert.sandbox) == ("failed_calls", self._id) for alert in active(snapshot.alerts)
+            ),
         }
 
         found = self._inspect(snapshot, info, expand if tab == "State" else ())
@@ -153,6 +159,11 @@ class SandboxDetails:
             case "Checkpoints":
                 with self._reading("list_checkpoints"):
                     return _checkpoints(self._restorable(info), info)
+            case "Failed calls":
+                max_size = 0 if self._access.refusal("call_actor") else SHOWN_BYTES
+                with self._reading("list_failed_calls"):
+                    page = self._sandbox._failed_page(PageRequest(max_size=max_size, limit=MAX_SHOWN))  # noqa: SLF001
+                return {"failed": panel_rows(page)}
             case "Story":
                 return {"why": why_here(story), "story": _story_lines(story)}
             case "Options":

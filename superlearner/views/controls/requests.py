@@ -69,6 +69,10 @@ class PanelRequests:
                 return self._send("call_actor", cluster.sandbox(id), text, method=method)
             case {"ask": "send", "sandbox": str(id), "process": str(process), "text": str(text)}:
                 return self._send("send_message", cluster.sandbox(id), text, process=process)
+            case {"ask": "settle", "sandbox": str(id), "call": str(call), "retry": bool(retry)}:
+                operation = "retry_failed_call" if retry else "discard_failed_call"
+                with self._access.calling(operation, target=id, call=call):
+                    return {"was_kept": cluster.sandbox(id)._settle_call(call, retry=retry)}  # noqa: SLF001
             case {"ask": "examples"}:
                 return {"examples": catalog.EXAMPLES, "refusal": self._access.refusal("create_sandbox")}
             case {

@@ -114,6 +114,7 @@ def test_each_signal_is_quiet_until_its_case(cluster, prometheus, tmp_path):
     break_sandboxes(cluster, prometheus)
     call_with_other_code(cluster)
     leave_a_stored_call_unanswered(cluster, prometheus)
+    fail_a_stored_call(cluster, prometheus)
     deadlock_actors(cluster)
     lose_nodes(cluster, prometheus)
     assert not prometheus.untested
@@ -204,6 +205,21 @@ def leave_a_stored_call_unanswered(cluster, prometheus):
 
     sender, receiver = (cluster.actor(Clerk, name=name, durable=True) for name in ("sender", "receiver"))
     with alerting(cluster, "undelivered_calls", "sender"), prometheus.expecting("outbox_age"):
+        sender.send(receiver).result()
+    cluster.destroy_sandbox(sender)
+    cluster.destroy_sandbox(receiver)
+
+
+def fail_a_stored_call(cluster, prometheus):
+    class Clerk:
+        def send(self, other):
+            sl.call_later(0, other.refuse)
+
+        def refuse(self):
+            raise ConnectionError
+
+    sender, receiver = (cluster.actor(Clerk, name=name, durable=True) for name in ("payer", "payee"))
+    with alerting(cluster, "failed_calls", "payee"), prometheus.expecting("failed_calls"):
         sender.send(receiver).result()
     cluster.destroy_sandbox(sender)
     cluster.destroy_sandbox(receiver)

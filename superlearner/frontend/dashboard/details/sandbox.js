@@ -2,6 +2,7 @@
 import { button, html, setText, uniqueId } from "../../shared/elements.js";
 import { clock } from "../axis.js";
 import { sandboxIn } from "../keys.js";
+import { FailedTab } from "./failed.js";
 import { drawCheckpoints, drawOptions, drawProcesses, drawStory } from "./lists.js";
 import { LogTab } from "./log.js";
 import { Send } from "./send.js";
@@ -11,7 +12,7 @@ import { StateTab } from "./state.js";
 /** @import { Poll } from "./poll.js" */
 /** @import { Details } from "./types.js" */
 
-const TABS = ["State", "Processes", "Log", "Checkpoints", "Story", "Options"];
+const TABS = ["State", "Processes", "Log", "Checkpoints", "Story", "Options", "Failed calls"];
 /** @type {Record<string, import("./lists.js").DrawList>} */
 const LISTS = {
   Processes: drawProcesses,
@@ -54,13 +55,15 @@ export class SandboxDetails {
     this.state = new StateTab(redraw);
     this.log = new LogTab(redraw);
     this.list = html("div");
-    this.send = new Send(sandboxIn(this.key), toolbar.connection, () => {
+    const refresh = () => {
       poll.isDue = true;
       redraw();
-    });
+    };
+    this.send = new Send(sandboxIn(this.key), toolbar.connection, refresh);
+    this.failed = new FailedTab(sandboxIn(this.key), toolbar.connection, refresh);
     this.message = html("p", { class: "soft" });
     const id = uniqueId();
-    const panes = [this.message, this.state.element, this.log.element, this.list];
+    const panes = [this.message, this.state.element, this.log.element, this.failed.element, this.list];
     this.content = html("div", { id, class: "content", role: "tabpanel", tabindex: 0 }, ...panes);
     this.tabs = TABS.map((name) => button(name, () => this.open(name), { role: "tab", "aria-controls": id }));
     const tabList = html("div", { role: "tablist" }, ...this.tabs);
@@ -97,7 +100,8 @@ export class SandboxDetails {
     const next = { ArrowRight: here + 1, ArrowLeft: here - 1, Home: 0, End: -1 }[event.key];
     if (next === undefined) return;
     event.preventDefault();
-    const index = (next + TABS.length) % TABS.length;
+    const shown = this.tabs.filter((tab) => !tab.hidden).length; // only the last one may be hidden
+    const index = (next + shown) % shown;
     this.open(TABS[index]);
     this.tabs[index].focus();
   }
@@ -109,19 +113,29 @@ export class SandboxDetails {
     for (const [index, element] of this.tabs.entries()) {
       element.ariaSelected = String(TABS[index] === tab);
       element.tabIndex = TABS[index] === tab ? 0 : -1;
+      element.hidden = TABS[index] === "Failed calls" && TABS[index] !== tab && !known.has_failed;
     }
     this.content.ariaLabel = tab;
-    const { log, checkpoints, story, summary, options } = known;
-    const contents = { Log: log, Checkpoints: checkpoints, Story: story, State: summary, Options: options };
+    const { log, checkpoints, story, summary, options, failed } = known;
+    const contents = {
+      Log: log,
+      Checkpoints: checkpoints,
+      Story: story,
+      State: summary,
+      Options: options,
+      "Failed calls": failed,
+    };
     const hasArrived = /** @type {Record<string, unknown>} */ (contents)[tab] !== undefined;
     setText(this.message, tab === "Processes" || hasArrived ? "" : (known.error ?? whyNone));
     this.state.element.hidden = tab !== "State";
     this.log.element.hidden = tab !== "Log" || !hasArrived;
+    this.failed.element.hidden = tab !== "Failed calls" || !hasArrived;
     this.list.hidden = !(tab in LISTS);
 
     this.exception.draw(known);
     this.send.draw(details);
     this.state.draw(known);
+    this.failed.draw(known);
     this.log.draw(tab === "Log" ? known : {});
     LISTS[tab]?.(this.list, sandboxIn(this.key), this.toolbar, known);
   }

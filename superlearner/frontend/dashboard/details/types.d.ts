@@ -25,6 +25,14 @@ export interface Inspection {
   methods: { name: string; signature: string; doc: string }[];
 }
 
+export interface FailedCall {
+  id: string;
+  at: number;
+  call: string;
+  sender: string;
+  error: string;
+}
+
 export interface Details {
   error?: string;
   summary?: string[];
@@ -34,6 +42,8 @@ export interface Details {
   /** Why there is no `process`. */
   unavailable?: string;
   exception?: { at: number; text: string; where: string; traceback: string };
+  has_failed?: boolean;
+  failed?: { calls: FailedCall[]; note: string };
   log?: string;
   checkpoints?: { id: string; at: number; text: string }[];
   warnings?: string[];
@@ -47,6 +57,7 @@ export interface Details {
 export interface Answers {
   details: Details;
   send: { ok: boolean; text: string; seconds: number; python: string };
+  settle: { was_kept: boolean };
   examples: { examples: Record<string, string>; refusal: string };
   create: { created: string[] };
 }

@@ -1,0 +1,89 @@
+// The tab of an actor's failed stored calls, with Retry and Discard.
+import { button, html, setText } from "../../shared/elements.js";
+import { clock } from "../axis.js";
+import { refill } from "../refill.js";
+import { note } from "./parts.js";
+
+/** @import { Connection } from "../connection.js" */
+/** @import { Details, FailedCall } from "./types.js" */
+
+export class FailedTab {
+  /**
+   * @param {string} sandbox
+   * @param {Connection} connection
+   * @param {() => void} refresh
+   */
+  constructor(sandbox, connection, refresh) {
+    this.sandbox = sandbox;
+    this.connection = connection;
+    this.refresh = refresh;
+    /** The id of the call whose Discard awaits confirmation. */
+    this.armed = "";
+    this.outcome = html("p", { role: "status" });
+    this.list = html("div");
+    this.element = html("div", { class: "failed-calls", hidden: true }, this.outcome, this.list);
+  }
+
+  /** @param {Details} details */
+  draw({ failed, refusal }) {
+    refill(this.list, [failed, refusal, this.armed], () => {
+      if (!failed) return [];
+      const rows = failed.calls.map((call) => this.row(call, !refusal));
+      const why = refusal && rows.length ? `Arguments, Retry and Discard are hidden. ${refusal}` : "";
+      return [html("ul", {}, ...rows), note(failed.note), note(why)];
+    });
+  }
+
+  /** @type {(call: FailedCall, mayOperate: boolean) => HTMLElement} */
+  row(call, mayOperate) {
+    return html(
+      "li",
+      {},
+      html("code", {}, call.call),
+      html("div", { class: "soft" }, `from ${call.sender}, failed at ${clock(call.at)}`),
+      html("div", { class: "bad" }, call.error),
+      mayOperate ? html("div", { class: "row" }, ...this.buttons(call)) : "",
+    );
+  }
+
+  /** @param {FailedCall} call */
+  buttons(call) {
+    /** @type {(label: string, place: string, click: () => void) => HTMLElement} */
+    const named = (label, place, click) =>
+      button(label, click, { "aria-label": `${label} ${call.call}`, "data-focus": `${place} ${call.id}` });
+    if (this.armed !== call.id)
+      return [
+        named("Retry", "first", () => this.settle(call, true)),
+        named("Discard", "second", () => this.arm(call.id)),
+      ];
+    // Keep takes the place of Discard, so that a double click deletes nothing.
+    return [
+      named("Yes, discard", "first", () => this.settle(call, false)),
+      named("Keep", "second", () => this.arm("")),
+    ];
+  }
+
+  /** @param {string} id */
+  arm(id) {
+    this.armed = id;
+    this.refresh();
+  }
+
+  /** @type {(call: FailedCall, retry: boolean) => Promise<void>} */
+  async settle(call, retry) {
+    this.outcome.className = "";
+    setText(this.outcome, `${retry ? "Retrying" : "Discarding"} ${call.call} …`);
+    const { error, was_kept } = await this.connection.ask("settle", {
+      sandbox: this.sandbox,
+      call: call.id,
+      retry,
+    });
+    const done = retry ? "was sent again. If it fails again, it returns here." : "was discarded.";
+    this.outcome.className = error ? "bad" : "";
+    setText(
+      this.outcome,
+      error ?? `${call.call} ${was_kept ? done : "had already been retried or discarded."}`,
+    );
+    this.arm("");
+  }
+}

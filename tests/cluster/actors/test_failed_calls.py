@@ -1,0 +1,460 @@
+"""Stored calls that fail are kept, and can be retried or discarded."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import re
+import sys
+import time
+from dataclasses import dataclass
+
+import pytest
+
+import superlearner as sl
+from superlearner import errors
+from superlearner.core.durability import stored_calls
+from superlearner.sandbox.host import stored_arguments
+from superlearner.sandbox.host.timers import timers_here
+from superlearner.testing import VirtualCluster
+
+slow = pytest.mark.slow
+
+
+@dataclass
+class Invoice:
+    number: str
+
+
+class Unloadable:
+    def __reduce__(self):
+        return int, ("not a number",)
+
+
+class Gateway:
+    def __init__(self):
+        self.outage = "raise"
+        self.attempts = 0
+        self.charged = []
+
+    def set_outage(self, outage):
+        self.outage = outage
+
+    def bill(self, other, invoices, method="charge"):
+        for invoice in invoices:
+            sl.call_later(0, getattr(other, method), invoice)
+
+    def run(self, function, *args):
+        return function(self, *args)
+
+    def charge(self, invoice):
+        self.attempts += 1
+        if self.outage == "raise":
+            raise ConnectionError("the <card> processor is unreachable")
+        if self.outage == "exit":
+            os._exit(1)
+        self.charged.append(invoice)
+
+    async def wait(self, seconds):
+        self.charged.append(seconds)
+        await asyncio.sleep(seconds)
+
+    async def block(self, seconds):
+        self.charged.append(seconds)
+        time.sleep(seconds)  # noqa: ASYNC251
+
+
+@pytest.fixture
+def simulated():
+    with VirtualCluster(nodes=3) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def shop(simulated):
+    return simulated.actor(Gateway, name="shop", durable=True, node="alpha")
+
+
+@pytest.fixture
+def gateway(simulated):
+    return simulated.actor(Gateway, name="gateway", durable=True, node="beta")
+
+
+def failed(cluster):
+    cluster.wait_for_deliveries(timeout=100)
+    return cluster.failed_calls()
+
+
+def alerts(cluster, rule):
+    cluster.sleep(3)
+    return " ".join(alert.summary for alert in cluster.alerts("firing") if alert.rule == rule)
+
+
+def losses(cluster):
+    cluster.sleep(0.1)
+    return " ".join(
+        f"{event.reason}. {event.detail['advice']}" for event in cluster.events(kind="state_lost")
+    )
+
+
+# -- Keeping, retrying and discarding
+
+
+def test_every_failed_call_is_found_after_a_failover(simulated, shop, gateway):
+    invoices = [*range(299), Invoice("in an object")]
+    shop.bill(gateway, invoices)
+    simulated.wait_for_deliveries(timeout=60)
+    simulated.chaos.kill_node("beta")
+    calls = failed(simulated)
+    assert [call.args for call in calls] == [(invoice,) for invoice in invoices]
+    assert repr(calls[-1]) == (
+        "<FailedCall gateway.charge(Invoice(number='in an object')) from shop: "
+        "ConnectionError: the <card> processor is unreachable>"
+    )
+    assert gateway.attempts == 300
+    table = calls._repr_html_()
+    assert "the &lt;card&gt; processor" in table
+    assert "the first 50 of 300" in table
+
+
+def test_a_retry_runs_once_and_a_second_failure_has_a_new_id(simulated, shop, gateway):
+    shop.bill(gateway, ["kept", "discarded"])
+    first, unwanted = failed(simulated)
+    assert "gateway holds 2 failed calls" in alerts(simulated, "failed_calls")
+    assert [unwanted.discard(), unwanted.discard(), unwanted.retry()] == [True, False, False]
+    assert first.retry()
+    (second,) = failed(simulated)
+    assert (second.holder, second.sender, second.may_have_run) == ("gateway", "shop", False)
+    assert second.id != first.id
+    assert not first.retry()
+
+    gateway.set_outage(None).result()
+    assert [second.retry(), second.retry()] == [True, False]
+    simulated.chaos.kill_sandbox("gateway")
+    assert failed(simulated) == []
+    assert (gateway.charged, gateway.attempts) == (["kept"], 4)
+    assert not alerts(simulated, "failed_calls")
+    assert alerts(simulated, "lost_state")
+
+
+def test_a_lost_error_reply_neither_hides_nor_repeats_the_failure(simulated, shop, gateway):
+    with simulated.chaos.lose_messages("gateway", "shop"):
+        shop.bill(gateway, [1]).result()
+        simulated.sleep(0.1)
+    assert len(failed(simulated)) == gateway.attempts == 1
+
+
+def test_a_call_that_does_not_load_is_kept_through_a_reload(simulated, shop, gateway):
+    class Reloaded(Gateway):
+        pass
+
+    class Local(Unloadable):
+        pass
+
+    shop.run(lambda self, other: self.bill(other, [(Local(), Invoice("1"))]), gateway)
+    (before,) = failed(simulated)
+    assert "cannot be unpickled" in before.error
+    simulated.sandbox("gateway").reload(Reloaded)
+    assert [call.id for call in failed(simulated)] == [before.id]
+    with pytest.raises(errors.NotSerializable):
+        _ = before.args
+
+
+def test_a_dropped_call_is_kept_by_its_sender(simulated, shop, gateway):
+    simulated.destroy_sandbox("gateway")
+    shop.bill(gateway, [1])
+    (call,) = failed(simulated)
+    assert (call.holder, call.receiver, call.may_have_run) == ("shop", "gateway", True)
+    assert "It may have run" in simulated.failed_calls(shop)._repr_html_()
+    gateway = simulated.actor(Gateway, name="gateway", durable=True)
+    gateway.set_outage(None).result()
+    call.retry()
+    assert failed(simulated) == []
+    assert gateway.charged == [1]
+
+
+def test_a_sender_that_crashes_before_it_has_saved_a_drop_loses_no_call(
+    simulated, shop, gateway, monkeypatch
+):
+    monkeypatch.setattr(stored_calls, "MAX_DEATHS", 1)
+    shop.bill(gateway, [5, 0], "wait").result()
+    shop.wait(30)  # prevents a checkpoint
+    simulated.sleep(1)
+    simulated.chaos.kill_sandbox("gateway")
+    simulated.sleep(10)
+    assert len(simulated.failed_calls("shop")) == 1
+    simulated.chaos.kill_sandbox("shop")
+    assert failed(simulated) == []
+    assert gateway.charged == [5, 0]
+
+
+def test_an_actor_that_cannot_be_read_is_named(simulated, shop, caplog):
+    caplog.set_level(logging.INFO, "superlearner")
+    gateway = simulated.actor(Gateway, name="gateway", durable=True, restart="temporary")
+    shop.bill(gateway, [1])
+    failed(simulated)
+    simulated.chaos.kill_sandbox("gateway")
+    simulated.sleep(1)
+    for calls in (simulated.failed_calls(), simulated.failed_calls("gateway")):
+        assert list(calls.unreadable) == ["gateway"]
+        assert "gateway could not be read" in calls._repr_html_()
+    assert "could not read these actors: gateway" in caplog.text
+    with pytest.raises(errors.NoSandbox):
+        simulated.failed_calls("nobody")
+    simulated.sandbox("gateway").restart(skip_call=True)
+    assert len(failed(simulated)) == 1
+
+
+@pytest.mark.parametrize(("limit", "value"), [("MAX_CALLS", 2), ("MAX_BYTES", 2500)])
+def test_beyond_the_limits_the_oldest_are_deleted(simulated, shop, gateway, monkeypatch, limit, value):
+    monkeypatch.setattr(stored_calls, limit, value)
+    for letter in "abc":
+        shop.bill(gateway, [letter * 1000])
+        calls = failed(simulated)
+    assert [call.args[0][0] for call in calls] == ["b", "c"]
+    unit = "2 calls" if limit == "MAX_CALLS" else "MiB"
+    assert re.search(f"deleted the oldest 1 of its failed calls.* limit of .*{unit}", losses(simulated))
+    gateway.set_outage(None).result()  # not overloaded
+
+
+@slow
+def test_the_work_of_a_listing_is_proportional_to_its_length(simulated, gateway):
+    def keep(_, count):
+        table = timers_here().outbox.failed
+        for _ in range(count):
+            table.add(sender="a", receiver="b", method="c", arguments=b"", error="", at=0, may_have_run=False)
+
+    def steps(added, total):
+        gateway.run(keep, added).result()
+        count = 0
+
+        def note(*_):
+            nonlocal count
+            count += 1
+
+        async def listing():
+            sys.setprofile(note)
+            try:
+                return await simulated.awaited().failed_calls("gateway")
+            finally:
+                sys.setprofile(None)
+
+        assert len({call.id for call in simulated.run(listing())}) == total
+        return count
+
+    short = steps(1000, 1000)
+    assert 5 < steps(9000, 10_000) / short < 12
+
+
+# -- Calls that hang
+
+
+def mailer_class(*, is_fixed):
+    @dataclass
+    class Address:
+        host: str
+
+    class Mailer:
+        sent = ()
+
+        def confirm(self, mailer, host):
+            sl.call_later(0, mailer.send, Address(host))
+
+        async def send(self, address):
+            self.sent += ((address.host, isinstance(address, Address)),)
+            if address.host == "silent" and not is_fixed:
+                await asyncio.sleep(86_400)
+
+    return Mailer
+
+
+def test_a_skip_frees_an_actor_for_the_reload_that_fixes_it(simulated):
+    broken = mailer_class(is_fixed=False)
+    shop, mailer = (simulated.actor(broken, name=name, durable=True) for name in ("shop", "mailer"))
+    for host in ("before", "silent", "after"):
+        shop.confirm(mailer, host).result()
+    sandbox = simulated.sandbox("mailer")
+    sandbox.restart()
+    with pytest.raises(errors.CallTimeout, match=r"restart\(skip_call=True\)"):
+        simulated.wait_for_deliveries(timeout=10)
+
+    sandbox.restart(skip_call=True)
+    (call,) = failed(simulated)
+    assert "skipped" in call.error
+    assert [host for host, _ in mailer.sent] == ["before", "after"]
+    sandbox.reload(mailer_class(is_fixed=True))
+    call.retry()
+    assert failed(simulated) == []
+    assert mailer.sent[2:] == (("silent", True),)
+
+
+def test_a_call_that_finishes_during_the_restart_is_not_skipped(simulated, shop, gateway):
+    shop.bill(gateway, [3], "wait").result()
+    simulated.sleep(1)
+    simulated.sandbox("gateway").restart(skip_call=True)
+    assert failed(simulated) == []
+    assert gateway.charged == [3]
+
+
+def test_a_skip_lasts_until_the_call_is_sent_again(simulated, shop, gateway):
+    shop.bill(gateway, [86_400], "wait").result()
+    simulated.sleep(1)
+    with simulated.chaos.lose_messages("shop", "gateway"):
+        simulated.sandbox("gateway").restart(skip_call=True)
+        simulated.sleep(1)
+        simulated.chaos.kill_node("beta")
+        assert gateway.charged == []
+    assert len(failed(simulated)) == 1
+
+
+def test_a_holder_that_hangs_is_listed_and_says_how_to_free_it(simulated, shop, gateway):
+    shop.bill(gateway, [1])
+    failed(simulated)
+    shop.bill(gateway, [86_400], "wait").result()
+    simulated.sleep(1)
+    (call,) = simulated.failed_calls()
+    with pytest.raises(errors.CallTimeout, match=r"repeating it is harmless.*skip_call=True"):
+        call.discard()
+
+
+def test_a_slow_receiver_does_not_delay_the_alert_for_a_dead_one(simulated, shop, gateway):
+    dead = simulated.actor(Gateway, name="dead", durable=True, restart="temporary")
+    simulated.chaos.kill_sandbox("dead")
+    shop.bill(gateway, [10] * 20, "wait")
+    shop.bill(dead, [1]).result()
+    simulated.sleep(67)
+    assert "1 stored call pending, starting with dead.charge()" in alerts(simulated, "undelivered_calls")
+
+
+# -- Interventions
+
+
+@pytest.mark.parametrize("how", ["destroyed", "replaced", "reset", "released"])
+def test_an_intervention_reports_the_failed_calls_that_it_loses(simulated, shop, how):
+    name = None if how == "released" else "gateway"
+    gateway = simulated.actor(Gateway, name=name, durable=True, restart="temporary")
+    shop.bill(gateway, [1, 2]).result()
+    assert len(failed(simulated)) == 2
+    if how == "destroyed":
+        simulated.destroy_sandbox(name)
+    elif how == "replaced":
+        simulated.actor(Gateway, name=name, durable=True, if_exists="replace")
+    elif how == "reset":
+        simulated.chaos.kill_sandbox(name)
+        simulated.sleep(1)
+        simulated.sandbox(name).reset()
+    else:
+        del gateway
+    assert not alerts(simulated, "failed_calls")
+    assert "with 2 failed calls, as last reported. Its failed calls are lost" in losses(simulated)
+
+
+def test_a_restore_reports_the_failed_calls_that_it_revives(simulated, shop):
+    gateway = simulated.actor(Gateway, name="gateway", durable=True, checkpoint=sl.Checkpoint(keep=9))
+    shop.bill(gateway, [1])
+    (call,) = failed(simulated)
+    sandbox = simulated.sandbox("gateway")
+    saved = sandbox.checkpoint()
+    call.discard()
+    sandbox.restore(saved["epoch"], saved["seq"])
+    assert "It now holds the 1 failed call of its checkpoint" in losses(simulated)
+    assert [one.id for one in failed(simulated)] == [call.id]
+
+
+# -- Upgrades and refusals
+
+
+def release(number):
+    class Ledger:
+        total = 0
+
+        def book(self, amount):
+            self.total += amount
+
+    class Shop:
+        def __init__(self, ledger):
+            self.ledger = ledger
+            self.branches = sl.DurableDict(web=[ledger])
+
+        def sell(self, amount):
+            memo = {"memo": "web"} if number > 1 else {}
+            sl.call_later(0, self.ledger.book, amount, **memo)
+
+        def sell_through(self, ledger, **kwargs):
+            sl.call_later(0, (ledger or self.branches["web"][0]).book, 10, **kwargs)
+
+    if number > 1:
+        Ledger.book = lambda self, amount, memo="": setattr(self, "total", self.total + amount)  # noqa: ARG005
+    return Ledger, Shop
+
+
+def test_a_compatible_upgrade_of_both_actors_loses_nothing(simulated):
+    options = {"durable": True, "if_exists": "reload"}
+    for number in (1, 2):
+        ledger_class, shop_class = release(number)
+        ledger = simulated.actor(ledger_class, name="ledger", **options)
+        shop = simulated.actor(shop_class, ledger, name="shop", **options)
+        shop.sell(10).result()
+    simulated.chaos.kill_sandbox("shop")
+    shop.sell(10).result()
+    shop.sell_through(None, memo="branch").result()
+    with pytest.raises(errors.InvalidSpec, match="do not fit"):
+        shop.sell_through(ledger, note="a new proxy still checks").result()
+    assert failed(simulated) == []
+    assert ledger.total == 40
+
+
+def test_a_refusal_names_the_limit_that_applies(simulated, shop, gateway, monkeypatch):
+    monkeypatch.setattr(stored_arguments, "MAX_BYTES", 1000)
+    with pytest.raises(errors.MessageTooLarge) as refused:
+        shop.bill(gateway, [bytes(2000)]).result()
+    assert "message-limit" not in str(refused.value)
+
+    monkeypatch.setattr(stored_calls, "MAX_CALLS", 1)
+    shop.bill(gateway, [5, 5], "wait").result()
+    with pytest.raises(errors.Overloaded, match="the limit of 1 calls"):
+        shop.bill(gateway, [1]).result()
+
+
+# -- Real processes
+
+
+@pytest.fixture
+def pair(cluster):
+    options = {"durable": True, "if_exists": "replace", "shutdown": 0.5}
+    yield [cluster.actor(Gateway, name=name, **options) for name in ("shop", "gateway")]
+    for name in ("shop", "gateway"):
+        cluster.destroy_sandbox(name)
+
+
+@slow
+def test_an_actor_whose_event_loop_is_blocked_is_listed_and_freed(cluster, pair):
+    shop, gateway = pair
+    large = os.urandom(2**20)
+    shop.bill(gateway, [large, 1])
+    failed(cluster)
+    shop.bill(gateway, [86_400], "block").result()
+    while not cluster.sandbox("gateway").inspect(timeout=30).running:
+        time.sleep(0.05)
+    assert [call.args for call in cluster.failed_calls()] == [(large,), (1,)]
+
+    cluster.sandbox("gateway").restart(skip_call=True)
+    first, _, skipped = failed(cluster)
+    assert skipped.method == "block"
+    gateway.set_outage(None).result()
+    first.retry()
+    assert len(failed(cluster)) == 2
+    assert gateway.charged == [large]
+
+
+@slow
+def test_a_retry_that_keeps_killing_its_holder_fails_again(cluster, pair):
+    shop, gateway = pair
+    shop.bill(gateway, [1])
+    (call,) = failed(cluster)
+    gateway.set_outage("exit").result()
+    call.retry()
+    (again,) = failed(cluster)
+    assert "died 3 times" in again.error
+    assert gateway.attempts == 1
