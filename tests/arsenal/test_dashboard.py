@@ -409,7 +409,6 @@ def test_an_operator_retries_and_discards_failed_calls_and_a_reader_only_looks(s
 
     with lab.browser_page(1366, 650, password=server.tokens["read"]) as shown:
         content = open_tab(shown)
-        shown.screenshot(path="/tmp/w/calls/tmp/read.png")
         assert "cake" not in content.inner_text()
         assert content.get_by_role("button").count() == 0
 
@@ -418,7 +417,6 @@ def test_an_operator_retries_and_discards_failed_calls_and_a_reader_only_looks(s
         content.get_by_role("button", name=f"Discard {holder}.charge('cake')").press("Enter")
         confirm = content.get_by_role("button", name="Yes, discard")
         confirm.wait_for()
-        shown.screenshot(path="/tmp/w/calls/tmp/operate.png")
         assert len(world.cluster.failed_calls(holder)) == 2
         confirm.click()
         content.get_by_text("was discarded").wait_for()

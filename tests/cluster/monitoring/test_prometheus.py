@@ -10,6 +10,7 @@ from distributed import Client
 
 from superlearner.cluster.control.prometheus import Collector, Totals
 from superlearner.core.health.alerts import Alert
+from superlearner.core.health.deliveries import OutboxStatus
 from superlearner.core.health.latency import CallDurations
 from superlearner.core.health.node_losses import NodeLosses
 from superlearner.core.health.overload import Overloads
@@ -69,6 +70,13 @@ def test_each_alert_rule_always_has_a_series():
     assert set(quiet.values()) == {0}
     failure = Alert("node_failure-1", "node_failure", "critical", "firing", "Node beta is lost.", 1.0)
     assert firing(failure) == quiet | {("node_failure", "critical"): 1}
+
+
+def test_failed_calls_are_counted_by_holder():
+    totals = Totals(CallDurations(), NodeLosses(), Overloads(), {"bob": OutboxStatus(failed=2)})
+    families = {one.name: one for one in Collector(ClusterSnapshot, totals).collect()}
+    (sample,) = families["superlearner_sandbox_failed_calls"].samples
+    assert (sample.labels, sample.value) == ({"sandbox": "bob"}, 2)
 
 
 def test_other_users_cannot_read_logs_and_tasks(cluster):

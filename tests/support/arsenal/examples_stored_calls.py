@@ -38,7 +38,7 @@ def a_holder(world: World):
 
 
 def lists_them_in_pages(world: World, result, given) -> None:
-    assert [call["call"] for call in result["calls"]] == ["charge('tea')"]
+    assert [call["method"] for call in result["calls"]] == ["charge"]
     rest = world.cluster.ops.list_failed_calls(**given, cursor=result["next"])
     assert [call.call for call in rest.calls] == ["charge('cake')"]
     assert rest.next is None
