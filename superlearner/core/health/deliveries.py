@@ -131,8 +131,8 @@ def failed_conditions(statuses: Mapping[str, OutboxStatus]) -> list[Condition]:
         Condition(
             Subject("failed_calls", sandbox=actor),
             "warning",
-            f"Actor {actor} holds {_count_failed(status.failed)}. cluster.failed_calls() and the actor's details in "
-            "the dashboard list what has failed: fix the cause, then retry or discard each call.",
+            f"Actor {actor} holds {_count_failed(status.failed)}. Retry or discard each of "
+            "cluster.failed_calls().",
         )
         for actor, status in sorted(statuses.items())
         if status.failed

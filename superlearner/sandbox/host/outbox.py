@@ -42,10 +42,7 @@ _NOT_STORED = "the sender's checkpoint cannot be stored"
 #: Maximum length of a failed call's error, and the number of receivers that the alert about overdue calls names.
 _MAX_ERROR = 500
 _MAX_OVERDUE = 5
-_KEPT = (
-    "Later calls continue, and nothing is undone, not even what a method changed before it raised. "
-    "cluster.failed_calls() lists what has failed: fix the cause, then retry or discard each call."
-)
+_KEPT = "Later calls continue, and earlier changes stay. Fix the cause, then retry it from cluster.failed_calls()."
 _SKIPPED = "was skipped by restart(skip_call=True)"
 
 
