@@ -933,7 +933,15 @@ class SandboxHandle(HasMode[Mode]):
         return found
 
     async def _change_version(self, verb: str, **fields: Any) -> Any:
-        status, answer = await self._session.transport.ask(verb, sandbox=self.id, **fields)
+        try:
+            self._check_change(*await self._session.transport.ask(verb, sandbox=self.id, **fields))
+        except CallTimeout as error:
+            error.advice = (
+                f"It may still take effect. inspect() shows what the sandbox is running. {IF_HANGING}"
+            )
+            raise
+
+    def _check_change(self, status: int, answer: Any) -> None:
         try:
             warn_after_reload(unpack(status, answer, self.id))
         except NotDurable as error:

@@ -278,6 +278,8 @@ def test_a_skip_frees_an_actor_for_the_reload_that_fixes_it(simulated):
     sandbox.restart()
     with pytest.raises(errors.CallTimeout, match=r"restart\(skip_call=True\)"):
         simulated.wait_for_deliveries(timeout=10)
+    with pytest.raises(errors.CallTimeout, match=r"restart\(skip_call=True\)"):
+        sandbox.reload(mailer_class(is_fixed=True))
 
     sandbox.restart(skip_call=True)
     (call,) = failed(simulated)
