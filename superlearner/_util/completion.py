@@ -5,7 +5,13 @@ from __future__ import annotations
 from types import FrameType
 
 #: They evaluate attributes to learn their types, and an object has no way to opt out.
-_COMPLETERS = ("jedi.", "rlcompleter.", "IPython.core.completer.", "IPython.core.guarded_eval.")
+_COMPLETERS = (
+    "jedi.",
+    "rlcompleter.",
+    "_pyrepl.fancycompleter.",
+    "IPython.core.completer.",
+    "IPython.core.guarded_eval.",
+)
 #: Answers a front end's request for a tooltip, as on Shift-Tab. A cell with ``name?`` does not go through it.
 _TOOLTIP = "object_inspect_mime"
 

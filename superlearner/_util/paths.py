@@ -99,8 +99,8 @@ def full_disk(error: BaseException | None) -> str | None:
     >>> full_disk(OSError(errno.ENOENT, "No such file or directory"))
     """
     while error is not None:
-        if isinstance(error, OSError) and error.errno in _FULL:
-            name, path = min(used_dirs().items(), key=lambda used: shutil.disk_usage(used[1]).free)
+        if isinstance(error, OSError) and error.errno in _FULL and (used := used_dirs()):
+            name, path = min(used.items(), key=lambda one: shutil.disk_usage(one[1]).free)
             return f"no space is left on the disk of the {name} {path}"
         error = error.__cause__ or error.__context__
     return None

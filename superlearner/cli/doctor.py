@@ -83,6 +83,17 @@ def packages() -> Iterator[Check]:
         yield Check(f"package {one.name}", one.is_satisfied, found, advice, needed=not one.extra)
 
 
+def fallbacks() -> Iterator[Check]:
+    """Check for an untested Dask, and for the private names of dependencies."""
+    try:
+        from superlearner.cli.doctor_fallbacks import check_fallbacks
+
+        yield from check_fallbacks()
+    except (ImportError, SuperlearnerError) as error:
+        advice = "install the required versions of the packages above, or upgrade superlearner"
+        yield Check("internals of dependencies", ok=False, found=str(error), advice=advice)
+
+
 def chromium() -> Iterator[Check]:
     """Check for the browser that the browser tests use."""
     names = ("chromium", "chromium-browser", "google-chrome")
@@ -177,7 +188,7 @@ def simulator() -> Iterator[Check]:
         yield Check("simulator", ok=True, found="an actor has survived the loss of its node")
 
 
-PROBES = (python, packages, simulator, machine, disks, kernel, runtime, loopback, chromium)
+PROBES = (python, packages, fallbacks, simulator, machine, disks, kernel, runtime, loopback, chromium)
 
 
 def examine() -> list[Check]:

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from dataclasses import replace
 
 from distributed import Client
 
 from superlearner import setting
 from superlearner.cli.doctor import Check
+from superlearner.cli.doctor_fallbacks import check_fallbacks
 from superlearner.cluster.client.routes import NodeRoutes
 from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.control import install, store_check, versions
@@ -64,15 +66,30 @@ async def _checks(client: Client, scheduler: SchedulerAddress) -> AsyncIterator[
     )
     if not own.compatible:
         return
+    usable = [address for address, one in workers.items() if one.compatible]
+    for check in await _fallbacks(client, usable):
+        yield check
+    if (step := await client.run_on_scheduler(install.why_not_preloaded)) is not None:
+        advice = "run this command again once that is done"
+        yield Check("control plane", ok=False, found=step, advice=advice)
+        return
     installed, state_dir = await client.run_on_scheduler(install.plane_state)
     advice = "call superlearner.connect(address) to install it"
     yield Check(
         "control plane", installed, "installed" if installed else "not installed", advice, needed=False
     )
     if installed:
-        yield await _store(client, [address for address, one in workers.items() if one.compatible], state_dir)
+        yield await _store(client, usable, state_dir)
         async for check in _nodes(scheduler):
             yield check
+
+
+async def _fallbacks(client: Client, workers: list[str]) -> list[Check]:
+    found = [("the scheduler", await client.run_on_scheduler(check_fallbacks, "scheduler"))]
+    replies = await client.run(check_fallbacks, "worker", workers=workers)
+    found += [("workers", checks) for checks in replies.values()]
+    named = (replace(check, name=f"{check.name} on {who}") for who, checks in found for check in checks)
+    return list(dict.fromkeys(named))
 
 
 async def _store(client: Client, workers: list[str], state_dir: str | None) -> Check:

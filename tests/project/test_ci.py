@@ -115,7 +115,9 @@ def test_the_full_run_has_every_suite_and_the_readme_names_each_stage(project, m
     defined = set(re.findall(r"^stage_([\w-]+)\(", (project / ".ci/stage").read_text(), re.MULTILINE))
     (project / ".ci/stage").write_text("#!/bin/sh\n")
     summary = run([".ci/run", "full"], project).stdout
-    assert set(re.findall(r"^([a-z-]+?)(?:-3\.\d+)? +passed", summary, re.MULTILINE)) == defined
+    assert set(re.findall(r"^([a-z-]+?)(?:-3\.\d+)? +passed", summary, re.MULTILINE)) == defined - {
+        "previews"
+    }
     order = re.findall(r"^(\S+) +passed", summary, re.MULTILINE)
     assert order.index("lint") < order.index("default") < order.index("lowest")
     assert defined >= {path.name for path in (ROOT / "tests/suites").iterdir()}

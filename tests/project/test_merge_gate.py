@@ -111,6 +111,11 @@ FUNCTIONS = {
         "test_busy_worker_restarts_lose_no_acknowledged_call",
     ],
     "cluster/dask_clusters/test_batch_jobs.py": ["test_closing_saves_and_the_next_run_reports_a_killed_job"],
+    "cluster/dask_clusters/test_cluster_managers.py": [
+        "test_ledgers_are_exact_after_closing_and_reopening",
+        "test_ledgers_are_exact_through_zero_workers",
+        "test_a_later_change_survives_if_durable_and_is_reported_otherwise",
+    ],
     "cluster/dask_clusters/test_deployments.py": [
         "test_sigterm_saves_sandboxes_whichever_process_of_the_worker_gets_it"
     ],

@@ -21,7 +21,7 @@ from typing import Any
 get_signal_handler = _signal.getsignal
 set_signal_handler = _signal.signal
 #: Returns the reentrant lock of a `concurrent.futures.Future`. Unlike its condition, it is acquired in a single step.
-lock_of = attrgetter("_condition._lock")
+lock_of = attrgetter("_condition._lock" if hasattr(threading.Condition(), "_lock") else "_condition")
 #: Returns the result of a future, also of asyncio's, without waiting or raising; None if it has none.
 result_of = attrgetter("_result")
 #: The attributes of a dataclass that hold its decorator's arguments, and its fields by name.

@@ -12,8 +12,10 @@ from typing import Any, Protocol, TypeVar, cast
 from weakref import WeakValueDictionary
 
 from superlearner import setting
+from superlearner._util.cpython_compat import features as cpython
 from superlearner._util.dependencies import naming_old_dependencies
 from superlearner._util.durations import in_seconds
+from superlearner._util.private_names import lost_guarantees, warn_once
 from superlearner._util.running_cell import cells
 from superlearner.cluster.client import validation
 from superlearner.cluster.client.calling_context import in_sandbox, this_worker
@@ -167,6 +169,8 @@ class Session:
     def _new_output(self, *, quiet: bool) -> SandboxOutput:
         if quiet:
             return SandboxOutput(quiet=True)
+        if self.real:
+            warn_once(lost_guarantees(cpython.FEATURES))
         cells.track()
         if cells.latest is not None:
             return CellOutput()

@@ -94,6 +94,9 @@ class MonitoredCluster(ClusterView, EventSink, Protocol):
     def save_unwritten(self) -> list[Condition]:
         """Retry failed writes to the state directory; return what is still wrong."""
 
+    def queued_jobs(self) -> str:
+        """Describe the batch jobs that are queued or starting."""
+
     def publish(self, topic: str, message: Any) -> None:
         """Publish a message under a Dask topic."""
 
@@ -265,7 +268,9 @@ class AlertMonitor:
 
     def sandboxes(self) -> list[SandboxFacts]:
         """Return the facts about all sandboxes, by id."""
-        return [self._sandbox(record) for _, record in sorted(self._plane.state.sandboxes.items())]
+        records = [record for _, record in sorted(self._plane.state.sandboxes.items())]
+        queued = self._plane.queued_jobs() if any(record.status == "lost" for record in records) else ""
+        return [self._sandbox(record, queued) for record in records]
 
     def disk(self) -> DiskFacts | None:
         """Return the facts about the disk with the journal and the checkpoints; None: nothing is kept there."""
@@ -298,7 +303,7 @@ class AlertMonitor:
             fault=fault,
         )
 
-    def _sandbox(self, record: SandboxRecord) -> SandboxFacts:
+    def _sandbox(self, record: SandboxRecord, queued: str) -> SandboxFacts:
         samples = self._plane.samples.get(record.node or "")
         metrics = samples[-1]["sandboxes"].get(record.id, {}) if samples else {}
         running = record.status == "running"
@@ -316,6 +321,7 @@ class AlertMonitor:
             unsaved_advice=self._plane.snapshots.unsaved.advice(record.id),
             planned=record.id in self.planned.sandboxes or record.node in self.planned.nodes,
             deadlocked=record.id in self._deadlocks.stuck,
+            queued=queued if record.status == "lost" else "",
         )
 
     def _samples_of(self, sandbox: SandboxFacts) -> list[dict[str, Any]]:

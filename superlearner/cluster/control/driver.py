@@ -100,6 +100,8 @@ class ControlDriver(Effects):
     has_disks = False
     #: Whether it runs on a Dask cluster that superlearner did not start.
     is_external = False
+    #: Where it creates temporary files; None: in the system's temporary directory.
+    scratch_dir: str | None = None
 
     def __init__(self, directory: Registry | None = None) -> None:
         super().__init__(directory)
@@ -205,6 +207,10 @@ class ControlDriver(Effects):
         """Describe the batch jobs that have yet to provide a node; "" if there are none."""
         return ""
 
+    def queued_jobs(self) -> str:
+        """Describe those of them that are queued or starting; "" if there are none."""
+        return ""
+
     # -- Reports of the nodes --------------------------------------------------------------------
 
     def on_report(self, kind: str, fields: dict[str, Any], worker: str) -> None:
@@ -303,7 +309,7 @@ class ControlDriver(Effects):
         segment = partial(self.nodes.ask, address, "segment", head["sandbox"])
         with suppress(OSError):  # the next checkpoint may succeed
             before = self._held_checkpoints.get(head["sandbox"])
-            self.hold_checkpoint(await hold_copy(head, read, segment, before))
+            self.hold_checkpoint(await hold_copy(head, read, segment, before, self.scratch_dir))
             self.send_to_node(worker, SETTLED_OP, number=number)
 
     def _end_predecessors(self, joined: Mapping[str, Any]) -> None:

@@ -13,9 +13,11 @@ import threading
 import weakref
 from collections.abc import Callable, Coroutine, Mapping
 from functools import partial
+from pathlib import Path
 from typing import IO, Any
 
 from superlearner._util.os_compat.file_io import MOVES_OPEN_FILES
+from superlearner._util.paths import recreate_private
 from superlearner.cluster.node.state_copies import copy_blocks, gather_segments
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.segments import SegmentId, size_of, verified
@@ -69,10 +71,12 @@ async def hold_copy(
     read: Callable[[int], Coroutine[Any, Any, bytes]],
     segment: Callable[..., Coroutine[Any, Any, Any]] | None = None,
     before: CheckpointVersion | None = None,
+    directory: str | None = None,
 ) -> CheckpointVersion:
     """Copy a state block by block with ``read(offset)``; raise OSError if it is incomplete.
 
-    `segment` is the node's command of that name, used for the segments that the version `before` lacks.
+    `segment` is the node's command of that name, used for the segments that the version `before` lacks. The file is
+    created in `directory`, by default the temporary one.
     """
     if segment is not None and "manifest" in head:
         held = [] if before is None else [before]
@@ -82,7 +86,9 @@ async def hold_copy(
         }
     if isinstance(head["payload"], bytes):
         return CheckpointVersion(**head)
-    file = tempfile.TemporaryFile(buffering=0)  # noqa: SIM115 - held open
+    if directory is not None:
+        recreate_private(Path(directory))
+    file = tempfile.TemporaryFile(buffering=0, dir=directory)  # noqa: SIM115 - held open
     try:
         await copy_blocks(head["size"], read, file)
     except BaseException:

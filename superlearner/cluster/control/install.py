@@ -15,6 +15,7 @@ from weakref import WeakKeyDictionary
 from distributed import Client, Security
 
 from superlearner import setting
+from superlearner._util.private_names import warn_once
 from superlearner.cluster.client.patience import Progress, scheduler_timeout
 from superlearner.cluster.control import versions
 from superlearner.cluster.dask_compat import features
@@ -31,6 +32,7 @@ from superlearner.sandbox.pickling.parcel import Deferred
 
 logger = logging.getLogger(__name__)
 _EXAMPLE = 'pass an address such as "tls://host:8786", or a Dask client'
+_STARTING = "starting superlearner on the scheduler and the workers"
 #: Seconds between polls of a control plane that is starting.
 _READY_POLL = 0.5
 #: By scheduler: held while a client starts its control plane.
@@ -97,12 +99,16 @@ async def install(
             await _check_scheduler(client)
             patience = setting.get("start-timeout") + await client.run_on_scheduler(_longest_takeover)
             limit.reschedule(asyncio.get_running_loop().time() + patience)
-            progress.step = "starting superlearner on the scheduler and the workers"
+            progress.step = _STARTING
+            while (step := await client.run_on_scheduler(why_not_preloaded)) is not None:
+                progress.step = step
+            progress.step = _STARTING
             await _ensure_started(client, address, state_dir)
             while (step := await client.run_on_scheduler(_why_not_ready)) is not None:
                 progress.step = step
             progress.step = "waiting for the workers to join"
             await client.run_on_scheduler(_wait_for_agents, timeout=setting.get("connect-timeout"))
+            warn_once(await client.run_on_scheduler(features.lost_by, "scheduler"))  # its log may go unread
             dashboard = _dashboard(client)
     except (OSError, TimeoutError) as error:
         raise_if_expired(address, error, security)
@@ -177,6 +183,15 @@ async def _uninstall(dask_scheduler: Any) -> str | None:
     except Unsupported as error:
         return error.what()
     return None
+
+
+async def why_not_preloaded(dask_scheduler: Any) -> str | None:
+    """Wait briefly until no preload is starting the control plane; otherwise return what it is waiting for."""
+    from superlearner.cluster.control.plane import starting, waiting
+
+    if starting:
+        await asyncio.wait(starting, timeout=_READY_POLL)
+    return waiting.get(dask_scheduler, _STARTING) if starting else None
 
 
 async def plane_state(dask_scheduler: Any) -> tuple[bool, str | None]:
@@ -284,13 +299,15 @@ async def _check_scheduler(client: Client) -> None:
 
 
 async def _check_dask(client: Client, workers: list[str]) -> None:
-    """Refuse a scheduler or a worker whose Dask lacks an internal that superlearner needs."""
+    """Refuse a scheduler or a worker whose Dask lacks a required internal; warn of the workers' fallbacks."""
     found = {"the scheduler": await client.run_on_scheduler(features.why_unsupported, "scheduler")}
     replies = await client.run(features.why_unsupported, "worker", workers=workers, on_error="return")
     found |= {f"the worker at {address}": answer for address, answer in replies.items()}
     for who, problem in found.items():
         if isinstance(problem, str):  # unresponsive workers are checked when they join
             raise Unsupported(f"Cannot use {who}. {problem}")
+    for lost in (await client.run(features.lost_by, "worker", workers=workers, on_error="ignore")).values():
+        warn_once(lost)
 
 
 async def _check_settings(client: Client, workers: list[str]) -> None:

@@ -1,7 +1,7 @@
 """Saves the sandboxes of a batch job before its cluster cancels it, and reports those of a job that ends otherwise.
 
 Cancelling kills all processes of a job within milliseconds. But ``close``, ``scale`` and ``adapt`` first wait for a
-``retire_workers`` request, so this wraps its handler.
+``retire_workers`` request, so this wraps its handler. `worker_kills` covers clusters whose scheduler runs elsewhere.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from weakref import WeakSet
 
 from distributed import Scheduler
 
-from superlearner.cluster.control.alert_monitor import AlertMonitor
-from superlearner.cluster.control.protocols import ClusterView, EventSink
+from superlearner.cluster.control.protocols import EventSink
 from superlearner.cluster.control.registry_files import RegistryFiles
+from superlearner.cluster.control.worker_kills import KillableCluster, WorkerKills
 from superlearner.cluster.dask_compat import servers
 from superlearner.cluster.dask_compat.jobs import Job, Jobs
 from superlearner.core.control.saved_registry import SavedSandbox
@@ -33,11 +33,10 @@ SAVE_TIMEOUT = 15.0
 SAVE_TIMEOUT_AT_EXIT = 7.0
 
 
-class StoppableCluster(ClusterView, EventSink, Protocol):
+class StoppableCluster(KillableCluster, EventSink, Protocol):
     """What `JobStops` needs of the control plane."""
 
     scheduler: Scheduler
-    alert_monitor: AlertMonitor
 
     def stop(self) -> None:
         """Mark the cluster as stopping."""
@@ -54,6 +53,7 @@ class JobStops:
         self._jobs = jobs
         self._files = files
         self._unsaved = FinalCheckpoints()
+        self.kills = WorkerKills(plane, self._unsaved, self._store)
         #: The addresses of the connected workers whose jobs are being cancelled.
         self.cancelled: set[str] = set()
         self._cancelled_jobs: WeakSet[object] = WeakSet()
@@ -62,6 +62,7 @@ class JobStops:
     def close(self) -> None:
         """Restore Dask's own handler."""
         servers.replace_handler(self._plane.scheduler, "retire_workers", self._dask_retire)
+        self.kills.close()
 
     def add_worker(self, address: str) -> None:
         """Record a worker, which may belong to a job that is about to be cancelled."""
@@ -72,6 +73,8 @@ class JobStops:
         try:
             if jobs := self._jobs.cancelled_after(options):
                 await self._stop(jobs)
+            elif workers := self._jobs.killed_after(options):
+                await self.kills.prepare(workers, SAVE_TIMEOUT)
         except Exception:  # a job that is not cancelled would keep using its allocation
             logger.exception("superlearner: jobs are cancelled although their sandboxes could not be saved")
         return await self._dask_retire(**options)
@@ -105,9 +108,11 @@ class JobStops:
     # -- Final checkpoints --
 
     def restore(self, sandboxes: Collection[SavedSandbox]) -> None:
-        """Record which sandboxes an earlier run has left unsaved, and that waiting for a job is no failure."""
-        if self._jobs.is_queue:
-            self._plane.alert_monitor.planned.sandboxes.update(saved.spec.id for saved in sandboxes)
+        """Record which sandboxes an earlier run has left unsaved, and that waiting for a worker is no failure."""
+        monitor = self._plane.alert_monitor
+        if sandboxes and (self._jobs.is_queue or not self._plane.state.nodes):
+            monitor.evaluate()  # resolves the earlier run's alerts, which would otherwise fire without a wait
+            monitor.planned.sandboxes.update(saved.spec.id for saved in sandboxes)
         unsaved = [saved.spec.id for saved in sandboxes if saved.reason == UNSAVED]
         self._unsaved.restore(unsaved)
         self._store(unsaved)

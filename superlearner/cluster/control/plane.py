@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import pickle
 import uuid
 from collections import deque
@@ -36,6 +37,7 @@ from superlearner.cluster.dask_compat.spans import own_span
 from superlearner.cluster.node.agent import IDENTIFY_OP, LEASE_OP, RENEWER_OP, REPORT_OP, START_OP
 from superlearner.cluster.node.commands import ChannelNodeClient
 from superlearner.cluster.node.plugin import NodePlugin, find_instance
+from superlearner.cluster.node.precautions import EXPOSED
 from superlearner.cluster.storage.bucket import Bucket
 from superlearner.cluster.storage.bucket_registry import BucketRegistry
 from superlearner.cluster.storage.state_dir import StateDirectory
@@ -52,6 +54,7 @@ from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.health.close_losses import LOSS_KINDS
 from superlearner.core.history import Event
 from superlearner.core.link_faults import SCHEDULER
+from superlearner.core.scheduling.crowding import Crowding
 from superlearner.core.scheduling.lease import safe_expiry
 from superlearner.core.scheduling.placement import Domain
 from superlearner.core.spec import SandboxSpec
@@ -60,9 +63,12 @@ from superlearner.errors import InvalidSpec, Unsupported
 from superlearner.sandbox.host.actor import UNNAMED_ACTOR
 from superlearner.sandbox.host.held_actors import CREATOR
 
+logger = logging.getLogger(__name__)
 PLUGIN_NAME = "superlearner"
 #: Control plane starts in progress in this process, by a preload.
 starting: set[asyncio.Task[None]] = set()
+#: By scheduler: what its preload is waiting for, while another process holds the state.
+waiting: dict[Scheduler, str] = {}
 #: Seconds that a retired worker has to save and stop its sandboxes.
 _LEAVE_TIMEOUT = 10.0
 #: How many events about losses are remembered to recognise a repetition.
@@ -117,6 +123,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         self.node_names = NodeNames()
         #: The event loop's time at which the workers of an earlier run can no longer be serving.
         self.old_leases_expire = 0.0
+        self._has_lock = False
 
     async def start(self, scheduler: Scheduler) -> None:
         """Register with the scheduler: handle requests and reports, and install a node agent on each worker."""
@@ -132,10 +139,8 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         self.address = scheduler.address
         keep_errors_apart_in(scheduler)
         dask_tasks.install_on_scheduler(scheduler)
-        if isinstance(self.state_path, Bucket):
-            await self._take_over_store(self.state_path)
-        elif self._directory is not None:
-            self._directory.lock()
+        await self.lock_state()
+        self.scratch_dir = scheduler.local_directory
         lease = setting.get("lease")
         partition = setting.get("partition")
         self.begin(ControlPolicy(lease=lease, partition=partition, object_store=self._store is not None))
@@ -162,9 +167,12 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
             uuid.uuid4().hex if self._directory is None else self._directory.cluster_id()
         )
         self._scheduler_log = SchedulerLog()
+        self._crowding = Crowding()
         jobs = Jobs(scheduler, self.node_facts)
         self._job_stops = JobStops(self, jobs, self._files)
-        self._scaling = Scaling(scheduler, self.state, jobs, self._job_stops.cancelled)
+        self._scaling = Scaling(
+            scheduler, self.state, jobs, self._job_stops.cancelled, self.alert_monitor.evaluate_soon
+        )
         undo.callback(self._scaling.close)
         if self.is_external:
             self._scaling.poll()
@@ -236,6 +244,16 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         """Wait until clients may send requests."""
         await self._ready.wait()
 
+    async def lock_state(self) -> None:
+        """Take the state directory or the bucket, unless that is done; raise `InUse` if another process has it."""
+        if self._has_lock:
+            return
+        if isinstance(self.state_path, Bucket):
+            await self._take_over_store(self.state_path)
+        elif self._directory is not None:
+            self._directory.lock()
+        self._has_lock = True
+
     async def _take_over_store(self, bucket: Bucket) -> None:
         """Take ownership of an object store, once the previous owner's leases have certainly expired."""
         lease = setting.get("lease")
@@ -296,9 +314,15 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
 
     def expected_jobs(self) -> str:
         """Describe the batch jobs that have yet to provide a node."""
+        return self._scaling.expected(self._failed_addresses())
+
+    def queued_jobs(self) -> str:
+        """Describe the batch jobs that are queued or starting."""
+        return self._scaling.queued(self._failed_addresses())
+
+    def _failed_addresses(self) -> set[str]:
         workers = self.scheduler.workers.values()
-        failed = {worker.address for worker in workers if self.node_names.of(worker.name) in self.failed}
-        return self._scaling.expected(failed)
+        return {worker.address for worker in workers if self.node_names.of(worker.name) in self.failed}
 
     def _hosts(self) -> Iterable[str | None]:
         return (record.address for record in self.state.sandboxes.values())
@@ -331,6 +355,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
                 else:
                     kept.append(saved)
             self._job_stops.restore(kept)
+            self._crowding.waited(saved.spec.id for saved in kept)
             self.restore_sandboxes(kept, self._directory.load_groups())
             self.report_unreadable(self._directory)
             records = self.state.sandboxes.values()
@@ -402,6 +427,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         if node is None:
             return
         facts = self.node_facts[node]
+        self._job_stops.kills.disconnected(node)
         if not self._stopping:
             stays = self.launcher is not None
             self.handle(WorkerRemoved(node, worker, stays, cause=self.new_cause("removed"), at=self.now()))
@@ -411,6 +437,12 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
             self._spawn(self._fail_over_retired(node, worker))
         elif not facts["watched"] and self.state.policy.lease is None:
             self._node_ended(node, worker, "its connection was closed")
+
+    def _node_ended(self, node: str, address: str, reason: str) -> None:
+        """Also recognise an expected kill, which the kernel may report before Dask does."""
+        if self._node_at(address) == node:
+            self._job_stops.kills.disconnected(node)
+        super()._node_ended(node, address, reason)
 
     async def _fail_over_retired(self, node: str, address: str) -> None:
         """Have a retired worker save and stop its sandboxes, and start them elsewhere."""
@@ -506,10 +538,22 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         for event in events:
             self._scaling.note(event)
             self._job_stops.note(event)
+            if event.kind == "sandbox_lost":
+                self._crowding.waited([str(event.sandbox)])
+            elif event.kind == "node_joined" and self.is_external:
+                self._suggest_rebalance(str(event.node))
+
+    def _suggest_rebalance(self, joined: str) -> None:
+        movable = {one.id: one.node for one in self.state.sandboxes.values() if one.spec.node == "auto"}
+        if (hint := self._crowding.hint(joined, movable)) is not None:
+            logger.warning("superlearner: %s", hint)
 
     def on_report(self, kind: str, fields: dict[str, Any], worker: str) -> None:
         """Also keep the workers of cancelled jobs from joining, and note which nodes have saved their sandboxes."""
         if kind == "node_ready" and worker in self._job_stops.cancelled:
+            return
+        if kind == EXPOSED:
+            self._job_stops.kills.expose(**fields)
             return
         if kind == "node_left" and (node := self._node_at(fields["address"])) is not None:
             self._job_stops.left(node)

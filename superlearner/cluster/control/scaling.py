@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import math
 from collections import Counter
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any
 from weakref import WeakKeyDictionary
@@ -35,21 +35,36 @@ from superlearner.core.spec import SandboxSpec
 _DASK_FIRST = 0.5
 #: Seconds between two runs of `Scaling.poll`.
 _POLL_INTERVAL = 0.5
+_QUEUED = "queued or about to start"
+_STARTING = "starting"
+
+
+def _count_jobs(statuses: Iterable[str]) -> str:
+    counts = Counter(statuses)
+    return " and ".join(f"{n} {'job is' if n == 1 else 'jobs are'} {what}" for what, n in counts.items())
 
 
 class Scaling:
     """Wraps ``Scheduler.workers_to_close`` and ``adaptive_target``, since the plugin hook lacks the requested size.
 
-    `cancelled` has the addresses of the workers whose jobs are being cancelled.
+    `cancelled` has the addresses of the workers whose jobs are being cancelled. While a sandbox waits,
+    `on_queue_change` is called when jobs are submitted or dropped, which raises no event.
     """
 
     def __init__(
-        self, scheduler: Scheduler, state: ControlState, jobs: Jobs, cancelled: Container[str]
+        self,
+        scheduler: Scheduler,
+        state: ControlState,
+        jobs: Jobs,
+        cancelled: Container[str],
+        on_queue_change: Callable[[], None],
     ) -> None:
         self._scheduler = scheduler
         self._state = state
         self._jobs = jobs
         self._cancelled = cancelled
+        self._on_queue_change = on_queue_change
+        self._last_queued = ""
         self._demand = Demand()
         #: The sandboxes whose creation waits for a place, by request.
         self._creations: dict[object, SandboxSpec] = {}
@@ -83,6 +98,10 @@ class Scaling:
             self._jobs.restore()  # adaptive scaling may have stopped asking
         elif self._creations or not self._state.nodes:
             servers.postpone_idle_timeout(self._scheduler)
+        queued = self.queued(failed=()) if self._jobs.is_queue and self._waiting() else ""
+        if queued != self._last_queued:
+            self._last_queued = queued
+            self._on_queue_change()
 
     def add_worker(self, address: str) -> str:
         """Record a worker; return the name of its job, or "" if it has none."""
@@ -146,25 +165,34 @@ class Scaling:
 
     def expected(self, failed: Container[str]) -> str:
         """Describe the jobs without a node, given the addresses of the workers that have `failed` to become one."""
+        is_submitted = any(job.handle is not None for job in self._jobs.all())
+        if self._jobs.is_queue and not is_submitted and not self._jobs.maximum:
+            return "no job is submitted, so call scale() or adapt()"
+        statuses = self._statuses(failed)
+        text = _count_jobs(statuses)
+        if "gone" in statuses and not self._jobs.maximum:
+            text += "; call adapt(), which replaces such jobs"
+        return text
+
+    def queued(self, failed: Container[str]) -> str:
+        """Describe only those of the `expected` jobs that will provide a node."""
+        return _count_jobs(status for status in self._statuses(failed) if status in (_QUEUED, _STARTING))
+
+    def _statuses(self, failed: Container[str]) -> list[str]:
+        """Return the status of each submitted job that has no node."""
 
         def status(job: Job) -> str:
             if not job.workers:
-                return "gone" if job.handle in self._shrunk_at else "queued or about to start"
+                return "gone" if job.handle in self._shrunk_at else _QUEUED
             if not any(map(self._stays, job.workers)):
                 return "being cancelled"
             if all(address in failed for address in job.workers):
                 return "unable to run sandboxes (see alerts())"
-            return "starting"
+            return _STARTING
 
         nodes = {node.address for node in self._state.nodes.values()}
-        submitted = [job for job in self._jobs.all() if job.handle is not None]
-        if self._jobs.is_queue and not submitted and not self._jobs.maximum:
-            return "no job is submitted, so call scale() or adapt()"
-        counts = Counter(status(job) for job in submitted if nodes.isdisjoint(job.workers))
-        text = " and ".join(f"{n} {'job is' if n == 1 else 'jobs are'} {what}" for what, n in counts.items())
-        if "gone" in counts and not self._jobs.maximum:
-            text += "; call adapt(), which replaces such jobs"
-        return text
+        submitted = (job for job in self._jobs.all() if job.handle is not None)
+        return [status(job) for job in submitted if nodes.isdisjoint(job.workers)]
 
     def _stays(self, address: str | None) -> bool:
         return address in self._scheduler.workers and address not in self._cancelled

@@ -1,51 +1,25 @@
 """The Dask internals that superlearner uses, grouped by purpose, and the check that they exist.
 
 A feature with a `fallback` is optional. Without any other, `require` raises an error that names the tested versions.
-The check sees names, not behaviour: the tests cover that.
 """
 
 from __future__ import annotations
 
-import inspect
-import logging
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
-from functools import cached_property
 from pkgutil import resolve_name
-from types import CodeType
-from typing import Any, Literal
+from typing import Literal
 
+from superlearner._util.cpython_compat import features as cpython
+from superlearner._util.private_names import PrivateNames, lost_guarantees, names_of, warn_once
 from superlearner.errors import Unsupported
 
-logger = logging.getLogger(__name__)
 #: The oldest and the newest tested release of ``distributed``.
 TESTED = ("2026.3", "2026.11")
 #: What a process does. Every process is a client; the daemon of a local cluster has all roles.
 Role = Literal["client", "scheduler", "worker", "daemon"]
 
 
-@dataclass
-class Feature:
-    """Internal names that one part of superlearner depends on."""
-
-    purpose: str
-    #: ``module:name`` or ``module:Class.attribute``. ``module:Class#name`` is an instance attribute or a message key,
-    #: which counts as present if a method of the class mentions it.
-    names: tuple[str, ...]
-    #: What happens instead if a name is missing; None: the feature is required.
-    fallback: str | None = None
-
-    def missing(self) -> list[str]:
-        """Return the names that this installation lacks."""
-        return [name for name in self.names if not _exists(name)]
-
-    @cached_property
-    def available(self) -> bool:
-        """Whether all names exist; checked once per process."""
-        missing = self.missing()
-        if missing and self.fallback is not None:
-            logger.info("superlearner: %s not found, so %s", ", ".join(missing), self.fallback)
-        return not missing
+class Feature(PrivateNames):
+    """Internal names of Dask that one part of superlearner depends on."""
 
     def require(self) -> None:
         """Raise `Unsupported` if a name is missing."""
@@ -58,39 +32,11 @@ class Feature:
             )
 
 
-def _exists(name: str) -> bool:
-    path, _, member = name.partition("#")
-    try:
-        found = resolve_name(path)
-    except (ImportError, AttributeError):
-        return False
-    if not member:
-        return True
-    methods = (inspect.unwrap(one) for base in found.__mro__ for one in vars(base).values() if callable(one))
-    return member in _words(getattr(method, "__code__", None) for method in methods)
-
-
-def _words(constants: Iterable[Any]) -> Iterator[str]:
-    """Yield the attribute names and strings in compiled code."""
-    for constant in constants:
-        if isinstance(constant, str):
-            yield constant
-        elif isinstance(constant, tuple):
-            yield from _words(constant)
-        elif isinstance(constant, CodeType):
-            yield from constant.co_names
-            yield from _words(constant.co_consts)
-
-
-def _of(prefix: str, names: str) -> tuple[str, ...]:
-    return tuple(prefix + name for name in names.split())
-
-
 HELPERS = Feature(
     "addresses and resource limits",
     (
-        *_of("distributed.comm.addressing:", "get_address_host_port parse_address parse_host_port"),
-        *_of("distributed.comm.registry:", "backends get_backend"),
+        *names_of("distributed.comm.addressing:", "get_address_host_port parse_address parse_host_port"),
+        *names_of("distributed.comm.registry:", "backends get_backend"),
         "distributed.diskutils:DIR_LOCK_EXT",
         "distributed.system:MEMORY_LIMIT",
         "dask.system:CPU_COUNT",
@@ -99,11 +45,13 @@ HELPERS = Feature(
 TRANSPORT = Feature(
     "its transport with fault injection",
     (
-        *_of("distributed.comm.tcp:", "MAX_BUFFER_SIZE BaseTCPBackend convert_stream_closed_error"),
-        *_of("distributed.comm.tcp:", "TLS TLSConnector TLSListener TCP.handshake_info"),
-        *_of("distributed.comm.tcp:TCP#", "stream allow_offload _closed _write_buffer _total_write_index"),
-        *_of("distributed.comm.tcp:TCPConnector#", "prefix comm_class"),
-        *_of("distributed.comm.tcp:TCPListener#", "prefix comm_class server_args tcp_server"),
+        *names_of("distributed.comm.tcp:", "MAX_BUFFER_SIZE BaseTCPBackend convert_stream_closed_error"),
+        *names_of("distributed.comm.tcp:", "TLS TLSConnector TLSListener TCP.handshake_info"),
+        *names_of(
+            "distributed.comm.tcp:TCP#", "stream allow_offload _closed _write_buffer _total_write_index"
+        ),
+        *names_of("distributed.comm.tcp:TCPConnector#", "prefix comm_class"),
+        *names_of("distributed.comm.tcp:TCPListener#", "prefix comm_class server_args tcp_server"),
         "distributed.comm.tcp:TCPListener._handle_stream",
     ),
 )
@@ -112,18 +60,18 @@ FAST_FRAMES = Feature(
     (
         "distributed.comm.utils:from_frames",
         "distributed.protocol.serialize:msgpack_decode_default",
-        *_of("distributed.protocol.utils:", "host_array msgpack_opts unpack_frames"),
+        *names_of("distributed.protocol.utils:", "host_array msgpack_opts unpack_frames"),
     ),
     "all messages take Dask's slower path",
 )
 QUIET_CLOSE = Feature(
     "closing a Dask client with its cluster",
-    _of("distributed:Client.", "_reconnect _close"),
+    names_of("distributed:Client.", "_reconnect _close"),
     "a client that outlives its cluster tries to reconnect and logs errors",
 )
 STOP_SENDER = Feature(
     "stopping the sender of a closed Dask client",
-    ("distributed:Client#scheduler_comm", *_of("distributed.batched:BatchedSend.", "abort close")),
+    ("distributed:Client#scheduler_comm", *names_of("distributed.batched:BatchedSend.", "abort close")),
     "closing a client may log a timeout",
 )
 DASHBOARD_LINK = Feature(
@@ -133,36 +81,52 @@ DASHBOARD_LINK = Feature(
 )
 STREAM_FLUSH = Feature(
     "flushing Dask's batched streams",
-    _of("distributed.batched:BatchedSend#", "next_deadline waker"),
+    names_of("distributed.batched:BatchedSend#", "next_deadline waker"),
     "reports and orders wait for Dask's next batch",
 )
 SCHEDULER = Feature(
     "the control plane",
     (
-        *_of(
+        *names_of(
             "distributed:Scheduler#",
             "handlers stream_handlers stream_comms connection_args listeners preloads",
         ),
-        *_of("distributed:Scheduler#", "restart restart_workers events run_function idle_since"),
-        *_of("distributed:Scheduler.", "listen identity adaptive_target register_scheduler_plugin"),
+        *names_of("distributed:Scheduler#", "restart restart_workers events run_function idle_since"),
+        *names_of("distributed:Scheduler.", "listen identity adaptive_target register_scheduler_plugin"),
     ),
 )
 RETIREMENT = Feature(
     "retiring workers that run sandboxes",
     (
-        *_of("distributed:Scheduler#", "retire-workers- closing_gracefully"),
-        *_of("distributed:Scheduler.", "client_releases_keys workers_to_close"),
+        *names_of("distributed:Scheduler#", "retire_workers retire-workers- closing_gracefully"),
+        *names_of("distributed:Scheduler.", "client_releases_keys workers_to_close"),
         "distributed.scheduler:WorkerState#actors",
     ),
 )
 JOBS = Feature(
     "finding the batch jobs of workers",
     (
-        *_of("distributed:SpecCluster.", "_instances plan"),
-        *_of("distributed:SpecCluster#", "worker_spec new_spec group shutdown_scheduler _lock _adaptive"),
-        *_of("distributed:Adaptive#", "_adapting log state minimum maximum"),
+        *names_of("distributed:SpecCluster.", "_instances plan"),
+        *names_of(
+            "distributed:SpecCluster#", "worker_spec new_spec group shutdown_scheduler _lock _adaptive"
+        ),
+        *names_of("distributed:Adaptive#", "_adapting log state minimum maximum"),
     ),
     "a job that hosts sandboxes may be cancelled, and without saving them",
+    is_guarantee=True,
+)
+#: Checked only for a cluster of dask-jobqueue, which is no dependency.
+JOBQUEUE = Feature(
+    "recognising the workers of dask-jobqueue",
+    names_of("dask_jobqueue.core:", "JobQueueCluster._dummy_job Job#worker_processes Job#job_id"),
+    "a job with several or renamed workers may be cancelled without saving its sandboxes",
+    is_guarantee=True,
+)
+SIGTERM = Feature(
+    "closing a worker on SIGTERM",
+    ("distributed._signals:wait_for_signals",),
+    "a worker without a nanny may exit on SIGTERM without saving its sandboxes",
+    is_guarantee=True,
 )
 WORKER_TTL = Feature(
     "reporting workers that Dask has timed out",
@@ -172,26 +136,30 @@ WORKER_TTL = Feature(
 WORKER = Feature(
     "the node agent",
     (
-        *_of("distributed:Worker#", "handlers stream_handlers batched_stream connection_args listeners rpc"),
+        *names_of(
+            "distributed:Worker#", "handlers stream_handlers batched_stream connection_args listeners rpc"
+        ),
         "distributed:Worker.batched_send",
-        *_of("distributed:Nanny#", "plugins run"),
+        *names_of("distributed:Nanny#", "plugins run"),
     ),
 )
 TASK_INPUTS = Feature(
     "finding the classes that a task was given",
     (
         "distributed.worker:thread_state",
-        *_of("distributed:Worker#", "state data thread_id loop"),
-        *_of("distributed.worker_state_machine:WorkerState#", "tasks executing"),
-        *_of("distributed.worker_state_machine:TaskState.", "run_spec run_id dependencies annotations"),
+        *names_of("distributed:Worker#", "state data thread_id loop"),
+        *names_of("distributed.worker_state_machine:WorkerState#", "tasks executing"),
+        *names_of("distributed.worker_state_machine:TaskState.", "run_spec run_id dependencies annotations"),
     ),
     "actors' replies get the classes of a worker's latest task, which may be another program's",
 )
 TASK_SUBMITTERS = Feature(
     "finding the program that submitted a task",
     (
-        *_of("distributed:Scheduler#", "tasks client_comms"),
-        *_of("distributed.scheduler:", "TaskState#who_wants TaskState#dependents ClientState#client_key"),
+        *names_of("distributed:Scheduler#", "tasks client_comms"),
+        *names_of(
+            "distributed.scheduler:", "TaskState#who_wants TaskState#dependents ClientState#client_key"
+        ),
     ),
     "replies to a task that was not given their class may get another program's copy of it",
 )
@@ -208,9 +176,9 @@ WORKER_RESOURCES = Feature(
 SPANS = Feature(
     "forgetting the tasks of destroyed sandboxes",
     (
-        *_of("distributed:Scheduler#", "extensions task_groups computations"),
-        *_of("distributed.spans:", "Span#groups Span#collections Span.metadata"),
-        *_of("distributed.spans:SpansSchedulerExtension#", "spans ids"),
+        *names_of("distributed:Scheduler#", "extensions task_groups computations"),
+        *names_of("distributed.spans:", "Span#groups Span#collections Span.metadata"),
+        *names_of("distributed.spans:SpansSchedulerExtension#", "spans ids"),
         "distributed.scheduler:Computation#groups",
     ),
     "the scheduler keeps a task group for each time that the last sandbox was destroyed",
@@ -218,50 +186,64 @@ SPANS = Feature(
 DAEMON = Feature(
     "the local cluster",
     (
-        *_of("distributed:Scheduler#", "aliases http_server"),
+        *names_of("distributed:Scheduler#", "aliases http_server"),
         "distributed:Scheduler.start_http_server",
         "distributed.config:get_loop_factory",
-        *_of("distributed:Nanny.", "_on_worker_exit _on_worker_exit_sync"),
+        *names_of("distributed:Nanny.", "_on_worker_exit _on_worker_exit_sync"),
     ),
 )
 QUIET_SCHEDULER = Feature(
     "fewer heartbeats and timers",
     (
         "distributed:Scheduler.heartbeat_worker",
-        *_of("distributed:Scheduler#", "heartbeat-interval periodic_callbacks"),
+        *names_of("distributed:Scheduler#", "heartbeat-interval periodic_callbacks"),
     ),
     "an idle cluster uses more CPU",
 )
 SLEEP_GRACE = Feature(
     "a grace period for overdue workers",
-    ("distributed:Scheduler.check_worker_ttl", *_of("distributed:Scheduler#", "worker_ttl last_seen")),
+    ("distributed:Scheduler.check_worker_ttl", *names_of("distributed:Scheduler#", "worker_ttl last_seen")),
     "the nodes of a local cluster may restart after the machine has slept",
 )
 FAST_NANNY = Feature(
     "starting workers sooner",
-    ("distributed.nanny:WorkerProcess._init_msg_interval", *_of("distributed:Nanny#", "rpc scheduler")),
+    ("distributed.nanny:WorkerProcess._init_msg_interval", *names_of("distributed:Nanny#", "rpc scheduler")),
     "nannies poll at Dask's interval and connect over TLS",
 )
 SHARED_IMPORTS = Feature(
     "choosing what the workers' fork server imports",
-    ("distributed.utils:get_mp_context", *_of("distributed.versions:", "get_versions optional_packages")),
+    (
+        "distributed.utils:get_mp_context",
+        *names_of("distributed.versions:", "get_versions optional_packages"),
+    ),
     "workers start later and use more memory",
 )
 
 FEATURES: dict[Role, tuple[Feature, ...]] = {
     "client": (HELPERS, TRANSPORT, FAST_FRAMES, QUIET_CLOSE, STOP_SENDER, DASHBOARD_LINK),
     "scheduler": (SCHEDULER, RETIREMENT, JOBS, WORKER_TTL, STREAM_FLUSH, TASK_SUBMITTERS, SPANS),
-    "worker": (WORKER, WORKER_MEMORY, WORKER_RESOURCES, STREAM_FLUSH, TASK_INPUTS),
+    "worker": (WORKER, SIGTERM, WORKER_MEMORY, WORKER_RESOURCES, STREAM_FLUSH, TASK_INPUTS),
     "daemon": (DAEMON, QUIET_SCHEDULER, SLEEP_GRACE, FAST_NANNY, SHARED_IMPORTS),
 }
 
 
+def used_by(*roles: Role) -> list[Feature]:
+    """Return the features of a client, and of a process with these roles."""
+    every: tuple[Role, ...] = ("client", *roles)
+    return list({feature.purpose: feature for role in every for feature in FEATURES[role]}.values())
+
+
+def lost_by(*roles: Role) -> list[str]:
+    """Describe the guarantees that this process lacks in these roles, because of its Dask or its Python."""
+    return lost_guarantees([*used_by(*roles), *cpython.FEATURES])
+
+
 def require(*roles: Role) -> None:
     """Raise `Unsupported` if a client, or a process with these roles, lacks a required feature; log each fallback."""
-    every: tuple[Role, ...] = ("client", *roles)
-    for feature in (feature for role in every for feature in FEATURES[role]):
+    for feature in used_by(*roles):
         if not feature.available and feature.fallback is None:
             feature.require()
+    warn_once(lost_by(*roles))
 
 
 def why_unsupported(role: Role) -> str | None:

@@ -15,7 +15,8 @@ from typing import Any, NamedTuple
 
 from distributed import Nanny, Scheduler, SpecCluster, Worker
 
-from superlearner.cluster.dask_compat.features import JOBS
+from superlearner._util.private_names import lost_guarantees, warn_once
+from superlearner.cluster.dask_compat.features import JOBQUEUE, JOBS
 
 
 class Job(NamedTuple):
@@ -43,6 +44,8 @@ class Jobs:
         self._nodes = nodes
         self._cluster: Any = (lambda: None) if found is None else weakref.ref(found)
         self._adjustments = ExitStack()
+        if any(base.__module__.startswith("dask_jobqueue.") for base in type(found).__mro__):
+            warn_once(lost_guarantees([JOBQUEUE]))
 
     @property
     def is_queue(self) -> bool:
@@ -129,6 +132,16 @@ class Jobs:
         names = set(retirement.get("names") or ()) & set(recommendation.get("workers", ())) & cluster.plan
         workers = self._scheduler.workers
         return [job for job in self.all() if any(workers[address].name in names for address in job.workers)]
+
+    def killed_after(self, retirement: Mapping[str, Any]) -> int:
+        """Return how many workers a cluster object that is out of reach kills after this ``retire_workers`` request.
+
+        It passes its own names for them as addresses, so which workers it means is unknown.
+        """
+        if self._cluster() is not None:
+            return 0
+        given = retirement.get("workers") or ()
+        return sum("://" not in str(name) for name in given)
 
     async def cancel(self, jobs: list[Job]) -> None:
         """Cancel jobs, and remove them from the cluster's plan."""

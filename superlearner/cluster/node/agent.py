@@ -25,6 +25,7 @@ from superlearner.cluster.node.membership import Membership
 from superlearner.cluster.node.message_router import MessageRouter
 from superlearner.cluster.node.node import Node, failure_reason
 from superlearner.cluster.node.peers import Peers
+from superlearner.cluster.node.precautions import EXPOSED, Precautions
 from superlearner.cluster.node.replicator import Replicator
 from superlearner.cluster.node.sandbox_actor import SandboxActor
 from superlearner.cluster.wire.channel import CHANNEL_OP, PEER_OP
@@ -142,6 +143,7 @@ class NodeAgent(Node):
         )
         self.lease = self._membership.lease
         self._replicator = Replicator(self, self.address, self.lease, self._peers, self._reports)
+        self._precautions = Precautions(self, self._replicator)
         self._clients = ClientServer(self, self.lease)
         self._departure = Departure(self, self.lease, self._clients)
 
@@ -196,7 +198,7 @@ class NodeAgent(Node):
     def make_shared_lease(self) -> SharedLease:
         """Return the lease as the node's other processes see it."""
         if self.fork_server.forks:
-            return SharedLease.create()
+            return SharedLease.create(self.worker.local_directory)
         return SharedLease.create_in(self.worker.local_directory)
 
     def make_fork_server(self, directory: str) -> ForkServer:
@@ -224,6 +226,7 @@ class NodeAgent(Node):
         if failure is None:
             # First, since its nanny may kill it before it has left.
             self.report("node_leaving", node=self.node, address=self.address)
+        self._precautions.end()
         await self.leave()
         self._telemetry.cancel()
         await asyncio.gather(self._telemetry, return_exceptions=True)
@@ -240,6 +243,10 @@ class NodeAgent(Node):
         """Save and stop every sandbox before shutdown; return the checkpoints that are stored nowhere else."""
         return await self._departure.leave(retired=retired)
 
+    async def take_precautions(self, seconds: float) -> list[str]:
+        """Save every sandbox without stopping it, see `Precautions.take`."""
+        return await self._precautions.take(seconds)
+
     @property
     def last_losses(self) -> list[dict[str, Any]]:
         """The events about what `leave` has lost."""
@@ -252,6 +259,7 @@ class NodeAgent(Node):
         for _, address in order.peers:
             if address not in self._peers.lost:
                 self._peers.client.prepare(address)
+        self._precautions.watch(instance)
         super().begin(instance, order)
 
     async def expect(self, spec: SandboxSpec, peers: Iterable[str]) -> None:
@@ -277,8 +285,8 @@ class NodeAgent(Node):
             self._departure.note(fields["events"])
         # Serialised here: Dask would otherwise measure every object in the report.
         message = {"op": REPORT_OP, "kind": kind, "fields": pickle.dumps(fields)}
-        # Callers may be waiting for a start.
-        servers.send_to_scheduler(self.worker, message, now=kind == "instance_started")
+        # Callers may be waiting for a start, and a reply must not overtake the report that it could be undone.
+        servers.send_to_scheduler(self.worker, message, now=kind in ("instance_started", EXPOSED))
 
     async def settled(self, patience: float) -> bool:
         """Wait until the control plane has handled all reports so far; return False after `patience` seconds."""

@@ -166,6 +166,10 @@ class Node(NodeServices):
         """Have the sandboxes serve again after a tentative `wind_down`, unless they are being stopped."""
         await asyncio.gather(*(one.cancel_wind_down() for one in self.instances.values()))
 
+    async def take_precautions(self, seconds: float) -> list[str]:
+        """Save every sandbox without stopping it, as the node may be killed; return those that were saved."""
+        raise NotImplementedError
+
     async def end_instances(self, *, keep: bool = False) -> None:
         """Stop every sandbox of this node; with `keep`, after a final checkpoint."""
         for task in self._tasks:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import pickle
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -43,6 +43,8 @@ class Replicator:
         self._reports = reports
         #: By sandbox: the Unix time at which its newest replica here last had all its segment files.
         self._complete_at: dict[str, float] = {}
+        #: Set while all workers may be killed: it is called with each sandbox whose checkpoint would not survive that.
+        self.on_exposed: Callable[[str], None] | None = None
 
     async def replicate(
         self,
@@ -128,6 +130,8 @@ class Replicator:
                 copies = await self._spread(version, copies, separation, limit)
             elif copies.is_empty and not written:
                 copies = await writer.write(version, policy)
+            if self.on_exposed is not None and written:
+                copies = await self._outlive_workers(version, copies, limit, self.on_exposed)
         finally:
             for _, _, answer in asked:
                 answer.cancel()
@@ -145,6 +149,18 @@ class Replicator:
             trouble = "" if left else "the control plane does not answer"
             copies = replace(copies, on_control_plane=left, trouble=trouble)
         return replace(copies, confined=True) if separation.is_confined(copies) else copies
+
+    async def _outlive_workers(
+        self, version: CheckpointVersion, copies: Replication, limit: float, on_exposed: Callable[[str], None]
+    ) -> Replication:
+        """Add a copy on the control plane, unless it or the state directory has one."""
+        if copies.in_directory or copies.on_control_plane:
+            return copies
+        if self._node.writer is None and version.total_size <= MAX_LEFT_SIZE:
+            copies = replace(copies, on_control_plane=await self._leave_copy(version, limit))
+        if not copies.on_control_plane:
+            on_exposed(version.sandbox)
+        return copies
 
     async def _leave_copy(self, version: CheckpointVersion, limit: float) -> bool:
         """Store a checkpoint on the control plane; return whether that was acknowledged.

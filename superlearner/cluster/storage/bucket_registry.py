@@ -28,6 +28,7 @@ from superlearner._util.clocks import monotonic
 from superlearner.cluster.storage.bucket import Bucket
 from superlearner.cluster.storage.bucket_checkpoints import ROOT, on_head, read_head
 from superlearner.cluster.storage.file_format import sealed, unsealed
+from superlearner.cluster.storage.interfaces import InUse
 from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.durability import conditional_writes as rules
 from superlearner.core.durability.conditional_writes import Head, NotOwner, Requests, Root, Tagged
@@ -133,7 +134,7 @@ class BucketRegistry:
             self._committer.start()
             list(self._threads.map(self._load, self._entries))
         except NotOwner:
-            raise InvalidSpec(
+            raise InUse(
                 f"state_dir={self.path!r} is in use by another scheduler: two would run each sandbox twice. Nothing "
                 "was changed. Stop the other one, or choose another prefix."
             ) from None

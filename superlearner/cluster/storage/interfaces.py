@@ -10,8 +10,13 @@ from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.retention import Version
 from superlearner.core.info import CheckpointInfo
+from superlearner.errors import InvalidSpec
 
 Location = str | os.PathLike[str]
+
+
+class InUse(InvalidSpec):
+    """Another process holds the state directory or the bucket."""
 
 
 class Registry(Protocol):
@@ -32,7 +37,7 @@ class Registry(Protocol):
         """Its path or URL."""
 
     def lock(self) -> None:
-        """Acquire exclusive use; raise `InvalidSpec` if it is in use or unusable."""
+        """Acquire exclusive use; raise `InUse` if it is in use, and `InvalidSpec` if it is unusable."""
 
     def close(self) -> None:
         """Wait until all changes are durable, and unlock it."""

@@ -37,6 +37,7 @@ from superlearner._util.os_compat.id_names import id_of, portable_name
 from superlearner._util.os_compat.own_files import open_own
 from superlearner._util.paths import local_path
 from superlearner.cluster.storage.file_format import checkpoint_name, peek_checkpoint, stored_versions
+from superlearner.cluster.storage.interfaces import InUse
 from superlearner.cluster.storage.privacy import GROUPS, SANDBOXES, is_our_name, prepare_directory
 from superlearner.cluster.storage.staged_files import StagedFiles, read_newest, recover
 from superlearner.cluster.wire.processes import machine_id
@@ -108,7 +109,7 @@ class StateDirectory:
                 "the same time. Choose a directory on a file system that supports locking."
             ) from None
         if not is_taken:
-            raise InvalidSpec(
+            raise InUse(
                 f"state_dir={str(self.path)!r} is in use by another manager: two managers would run each sandbox "
                 "twice. Close the other manager, or choose another directory."
             )

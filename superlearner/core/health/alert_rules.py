@@ -21,6 +21,8 @@ _FAILS = frozenset(
 )
 #: Seconds that a worker's planned shutdown and its failovers may take before an alert fires.
 REPLACED_WITHIN = 30.0
+#: Seconds for which a sandbox may wait for a queued job before its alert is critical.
+QUEUED_WITHIN = 600.0
 _GONE = frozenset({"node_forgotten", "sandbox_destroyed"})
 #: The events that begin or end a risk to a sandbox's state.
 STATE_KINDS = frozenset(
@@ -75,6 +77,8 @@ class SandboxFacts:
     unsaved_advice: str = ""
     #: Whether it is stuck in or behind a deadlock.
     deadlocked: bool = False
+    #: If it has no node: the batch jobs that are about to provide one, as in "1 job is starting".
+    queued: str = ""
 
 
 @immutable
@@ -262,6 +266,9 @@ def _of_sandbox(sandbox: SandboxFacts, limits: Thresholds) -> Iterator[Condition
         yield Condition(failure, "critical", f"{summary} {StateLost.plain_advice}", sandbox.node)
     elif sandbox.status == "failed":
         yield Condition(failure, "critical", f"{who} has failed permanently{why}.", sandbox.node)
+    elif sandbox.status == "lost" and sandbox.queued:
+        summary = f"{who} is waiting for a worker: {sandbox.queued}."
+        yield Condition(failure, "warning", summary, sandbox.node, wait, critical_after=QUEUED_WITHIN)
     elif sandbox.status == "lost":
         summary = f"No node can take sandbox {sandbox.id}{why}."
         yield Condition(failure, "critical", summary, sandbox.node, wait)

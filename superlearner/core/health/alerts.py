@@ -7,6 +7,7 @@ firing alert is ``resolved`` and a pending one is dropped. ``alert_rules`` compu
 
 from __future__ import annotations
 
+import math
 import re
 from collections import deque
 from collections.abc import Iterable, Mapping
@@ -57,6 +58,8 @@ class Condition(NamedTuple):
     at_node: str | None = None
     #: The minimum seconds that it must hold before its alert fires, whatever its rule's wait.
     wait: float = 0.0
+    #: The seconds after which it is critical, whatever its severity.
+    critical_after: float = math.inf
 
 
 @immutable
@@ -238,10 +241,12 @@ class AlertManager:
 
     def _updated(self, condition: Condition, at: float) -> Alert:
         """Return the updated alert of a condition, or a new one."""
-        subject, severity, summary, where, _ = condition
+        subject, severity, summary, where, *_ = condition
         node = subject.node or where
         known = self._active.get(subject)
         if known is not None:
+            if at >= known.since + condition.critical_after:
+                severity = "critical"
             return replace(known, severity=severity, summary=summary, node=node)
         self._last_number += 1
         return Alert(

@@ -6,7 +6,7 @@ unsaved from its start until its node has left in an orderly way.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from datetime import UTC, datetime
 
 from superlearner.core.history import Event
@@ -15,8 +15,8 @@ from superlearner.core.history import Event
 UNSAVED = "no final checkpoint"
 _REASON = "its job ended, or its process was killed, without a confirmed final checkpoint"
 _ADVICE = (
-    "Use durable=True, or end jobs in a way that saves: with the cluster's scale() or close(), or with "
-    "Dask's --lifetime before a time limit."
+    "Use durable=True. Or let its calls finish, and end jobs and workers in a way that saves: with the cluster's "
+    "scale() or close(), or with Dask's --lifetime before a time limit."
 )
 
 
@@ -46,6 +46,17 @@ class FinalCheckpoints:
     def restore(self, sandboxes: Iterable[str]) -> None:
         """Add the sandboxes that an earlier run has left unsaved."""
         self._interrupted.update(sandboxes)
+
+    def expose(self, sandbox: str, node: str) -> None:
+        """Add a sandbox with unsaved changes on a node that is in no job, but may be about to be killed."""
+        self._running[sandbox] = node
+
+    def spare(self, sandboxes: Iterable[str], nodes: Container[str | None]) -> list[str]:
+        """Undo `expose` for those of the sandboxes that run on these nodes, which were not killed; return them."""
+        spared = [id for id in sandboxes if self._running.get(id) in nodes]
+        for id in spared:
+            self._forget(id)
+        return spared
 
     def left(self, node: str) -> list[str]:
         """Record that a node has stopped its sandboxes and reported all failures; return those that it has saved."""

@@ -14,7 +14,7 @@ import contextlib
 import functools
 import math
 from collections import Counter, defaultdict
-from collections.abc import Coroutine, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, TypeVar
 
@@ -63,6 +63,10 @@ SAVE_TIMEOUT = 10.0
 SAVED_IN_A_SECOND = 10 * 2**20
 #: Maximum length of an exit reason in the message that a supervisor gave up.
 MAX_REASON = 200
+#: The requests that reach no mailbox.
+_WITHOUT_MESSAGE = frozenset({"command", "watch", "unwatch"})
+#: Seconds that `Instance.checkpoint_backlog` waits for the requests in flight.
+_BACKLOG_WAIT = 1.0
 
 
 class Instance:
@@ -81,6 +85,8 @@ class Instance:
         )
         self._requests = self._durable_requests or RequestQueue(order.spec.id, order.epoch, services)
         self._host: HostConnection | None = None
+        #: Called once, before the next call, cast or send is passed on.
+        self.before_next_message: Callable[[], None] | None = None
         #: Decides about the messages from other sandboxes during a planned stop; otherwise None.
         self.gate: HostGate | None = None
         #: The gate of the latest planned stop, which may have dropped messages even if it was rolled back.
@@ -207,6 +213,12 @@ class Instance:
         """Take a checkpoint now and store it on the node and its peers, see `InstanceState.checkpoint`."""
         return await self._run(self._state.checkpoint())
 
+    async def checkpoint_backlog(self) -> bool:
+        """Take a checkpoint after a short wait for the requests in flight; return whether it has all their effects."""
+        is_idle = await self._requests.idle(_BACKLOG_WAIT)
+        outcome = await self._run(self._state.save())
+        return is_idle and not outcome.unhandled
+
     async def quiesce(self, target: str | None = None) -> dict[str, Any]:
         """Pause for a migration to the node `target`, see `quiescing.quiesce`; return the same as `checkpoint`."""
         usual = stopping.MIGRATION
@@ -267,6 +279,9 @@ class Instance:
             # Clients only know this epoch if this instance is the owner, although `set_peers` has not arrived yet.
             self._confirm_owner()
             self._spawn(self._run(self._checkpoints.confirm_owner()))
+        if self.before_next_message is not None and Request(*frame).verb not in _WITHOUT_MESSAGE:
+            self.before_next_message()
+            self.before_next_message = None
         self._requests.request(frame, answer)
 
     def forget(self, answer: ResponseCallback) -> None:

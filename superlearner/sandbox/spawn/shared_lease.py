@@ -38,8 +38,8 @@ class SharedLease:
         self.on_change: Callable[[], None] = lambda: None
 
     @classmethod
-    def create(cls) -> SharedLease:
-        """Return an expired lease in new shared memory."""
+    def create(cls, directory: str | None = None) -> SharedLease:
+        """Return an expired lease in new shared memory, or else in an unlinked file in `directory`."""
         from superlearner.sandbox.protocol import shared_memory
 
         try:
@@ -47,7 +47,7 @@ class SharedLease:
         except OSError:
             import tempfile
 
-            with tempfile.TemporaryFile() as file:
+            with tempfile.TemporaryFile(dir=directory) as file:
                 descriptor = os.dup(file.fileno())
         os.write(descriptor, bytes(_SIZE))
         return cls(descriptor)

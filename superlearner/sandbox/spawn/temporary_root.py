@@ -62,7 +62,10 @@ def _is_short(path: Path) -> bool:
 
 def _link_to(folder: Path) -> Path:
     """Return a short link to `folder`; the folder itself if none can be created."""
-    usual = Path(tempfile.gettempdir())
+    try:
+        usual = Path(tempfile.gettempdir())
+    except FileNotFoundError:  # a read-only root file system
+        return folder
     # A local cluster deletes its own folder even if its nodes were killed.
     own = [one for one in folder.parents if one.parent == usual and one.name.startswith(_PREFIX)]
     for place in (*own, usual, Path("/tmp")):  # noqa: S108 - for a private folder

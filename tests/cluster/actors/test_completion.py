@@ -27,6 +27,14 @@ def in_python(text, names):
     return rlcompleter.Completer(names).attr_matches(text)
 
 
+def at_the_prompt(text, names):
+    if sys.version_info < (3, 15):
+        return in_python(text, names)
+    from _pyrepl.fancycompleter import Completer
+
+    return Completer(names, use_colors=False).attr_matches(text)
+
+
 def in_ipython(text, names, **options):
     completer = IPCompleter(namespace=names, **options)
     completer.disable_matchers = ["IPCompleter.magic_matcher", "IPCompleter.custom_completer_matcher"]
@@ -38,8 +46,8 @@ def without_jedi(text, names):
     return in_ipython(text, names, use_jedi=False, evaluation="unsafe")
 
 
-@pytest.mark.slow_after(1)
-@pytest.mark.parametrize("complete", [in_python, in_ipython, without_jedi])
+@pytest.mark.slow_after(2)
+@pytest.mark.parametrize("complete", [in_python, at_the_prompt, in_ipython, without_jedi])
 def test_completion_lists_names_without_reading_them(complete, monkeypatch, tmp_path):
     monkeypatch.setattr("jedi.settings.cache_directory", str(tmp_path))
     with VirtualCluster() as cluster:

@@ -270,6 +270,8 @@ def test_jobs_are_kept_and_requested_whole_and_replicas_prefer_another_job(queue
         assert queue.jobs_after_adapting() == [third]  # for as long as it is queued
         reason = "no worker is connected; 1 job is queued or about to start"
         wait_until(lambda: cluster.sandbox("counter").info().reason == reason)
+        waiting = ("warning", "Sandbox counter is waiting for a worker: 1 job is queued or about to start.")
+        wait_until(lambda: waiting in [(alert.severity, alert.summary) for alert in cluster.alerts()])
         queue.run(third)
         assert add(counter) == count + 1
 

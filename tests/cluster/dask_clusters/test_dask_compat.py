@@ -9,6 +9,8 @@ import multiprocessing.forkserver
 import multiprocessing.util
 import os
 import re
+import subprocess
+import sys
 import tomllib
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -19,8 +21,12 @@ import pytest
 from distributed import Client, Scheduler, Worker
 from distributed.comm import connect, listen
 from distributed.nanny import WorkerProcess
+from packaging.requirements import Requirement
 
 import superlearner as sl
+from superlearner._util import private_names
+from superlearner._util.cpython_compat import features as cpython
+from superlearner.cli.doctor_fallbacks import check_fallbacks
 from superlearner.cluster.control.install import install
 from superlearner.cluster.control.plane import ControlPlane
 from superlearner.cluster.dask_compat import clients, features, local_cluster, servers
@@ -38,7 +44,7 @@ ALL = [
     one
     for module in (features, fork_server)
     for one in vars(module).values()
-    if isinstance(one, features.Feature)
+    if isinstance(one, features.Feature) and one is not features.JOBQUEUE
 ]
 NAMES = [pytest.param(feature, name, id=name) for feature in ALL for name in feature.names]
 TESTED = re.escape(f"({features.TESTED[0]} to {features.TESTED[1]})")
@@ -60,7 +66,8 @@ def remove(monkeypatch):
     """Remove a name from Dask, as a later release might."""
 
     def check_again():
-        for feature in ALL:
+        private_names._warned.clear()
+        for feature in (*ALL, *cpython.FEATURES):
             vars(feature).pop("available", None)
 
     def remove(name):
@@ -104,10 +111,60 @@ def test_each_internal_exists_and_its_loss_is_detected(feature, name, remove, ca
         with pytest.raises(Unsupported, match=f"lacks .*{re.escape(name)}.*nothing was started.*{TESTED}"):
             features.require(*features.FEATURES)
     else:
-        with caplog.at_level(logging.INFO, features.__name__):
+        with caplog.at_level(logging.INFO, "superlearner"):
             features.require(*features.FEATURES)
             assert not feature.available
         assert f"{name} not found, so {feature.fallback}" in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("name", "warns"),
+    [
+        ("distributed:Adaptive#_adapting", True),
+        ("distributed._signals:wait_for_signals", True),
+        ("asyncio.tasks:_GatheringFuture#_children", True),
+        ("distributed:Worker#memory_manager", False),
+    ],
+)
+def test_a_lost_guarantee_warns_once_and_doctor_lists_every_fallback(name, warns, remove, caplog):
+    remove(name)
+    for _ in range(2):
+        features.require(*features.FEATURES)
+    warnings = [record.getMessage() for record in caplog.records if record.levelno == logging.WARNING]
+    assert [name in text for text in warnings] == [True] * warns
+    (check,) = (check for check in check_fallbacks() if check.name != "tested Dask")
+    assert (check.found.startswith(f"{name} not found, so "), check.needed) == (True, False)
+
+
+@pytest.mark.network
+def test_a_renamed_internal_of_dask_jobqueue_warns_on_connecting():
+    script = """
+import dask_jobqueue, superlearner as sl
+from superlearner.cluster.dask_compat.features import JOBQUEUE
+assert not JOBQUEUE.missing()
+options = {"host": "127.0.0.1", "dashboard": False, "dashboard_address": "127.0.0.1:0"}
+with dask_jobqueue.PBSCluster(cores=1, memory="1 GB", scheduler_options=options) as queue:  # submits no job
+    JOBQUEUE.names += ("dask_jobqueue.core:Job#renamed",)
+    sl.connect(queue).close()
+"""
+    done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
+    assert done.stderr.count("Job#renamed not found") == 1
+
+
+def test_this_python_has_the_names_that_guarantees_depend_on():
+    assert [name for feature in cpython.FEATURES for name in feature.missing()] == []
+
+
+@pytest.mark.parametrize(("newest", "found"), [("2020.1", ["tested Dask"]), ("2999.1", [])])
+def test_doctor_names_an_untested_dask(newest, found, monkeypatch):
+    monkeypatch.setattr(features, "TESTED", ("2020.1", newest))
+    assert [check.name for check in check_fallbacks()] == found
+
+
+def test_bokeh_4_is_excluded_because_it_cannot_embed_the_charts():
+    project = tomllib.loads((Path(__file__).parents[3] / "pyproject.toml").read_text(encoding="utf-8"))
+    lab = map(Requirement, project["project"]["optional-dependencies"]["lab"])
+    assert "4.0.0" not in next(one.specifier for one in lab if one.name == "bokeh")
 
 
 def test_a_missing_module_counts_as_a_missing_name():

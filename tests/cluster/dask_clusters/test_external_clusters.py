@@ -2,23 +2,17 @@
 
 from __future__ import annotations
 
-import getpass
 import json
 import os
-import shutil
 import subprocess
 import sys
-from contextlib import contextmanager
-from pathlib import Path
 
 import pytest
 from distributed import Client, LocalCluster, Security, SSHCluster
 
 import superlearner as sl
 from tests.support.cluster.cluster_kit import dask_by_hand, wait_for_nodes
-
-#: Debian's sshd wants this folder, and its package makes it only when it starts a server of its own.
-_SEPARATION = Path("/run/sshd")
+from tests.support.cluster.ssh_kit import SSHD, ssh_server
 
 
 class Counter:
@@ -91,29 +85,6 @@ def test_commands_with_keys_in_files(tmp_path):
             counts(cluster)
 
 
-@contextmanager
-def ssh_server(folder, port):
-    """Run an SSH server on this machine that accepts one new key; yield the client's options."""
-    for name in ("host", "user"):
-        subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", folder / name], check=True)
-    (folder / "config").write_text(
-        f"ListenAddress 127.0.0.1:{port}\nHostKey {folder}/host\nAuthorizedKeysFile {folder}/user.pub\n"
-        "StrictModes no\nUsePAM no\nPasswordAuthentication no\nPidFile none\n"
-    )
-    command = [shutil.which("sshd", path="/usr/sbin"), "-D", "-e", "-f", folder / "config"]
-    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as server:
-        try:
-            assert "listening" in server.stderr.readline()
-            yield {
-                "port": port,
-                "username": getpass.getuser(),
-                "client_keys": [str(folder / "user")],
-                "known_hosts": None,
-            }
-        finally:
-            server.terminate()
-
-
 def count_by_ssh(options):
     """Count on three hosts, which are all this one."""
     here = {"host": "127.0.0.1"}
@@ -132,9 +103,7 @@ def count_by_ssh(options):
 
 
 @pytest.mark.network
-@pytest.mark.skipif(
-    not (shutil.which("sshd", path="/usr/sbin") and _SEPARATION.is_dir()), reason="there is no SSH server"
-)
+@pytest.mark.skipif(SSHD is None, reason="there is no SSH server")
 def test_a_cluster_by_ssh(tmp_path, unused_port):
     pytest.importorskip("asyncssh")
     with ssh_server(tmp_path, unused_port) as options:

@@ -1,0 +1,70 @@
+"""Saves the sandboxes of a node that may be about to be killed, without stopping them.
+
+`superlearner.cluster.control.worker_kills` says when that happens.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+
+from superlearner.cluster.node.node import Node
+from superlearner.cluster.node.replicator import Replicator
+from superlearner.cluster.node.sandbox_actor import SandboxActor
+from superlearner.errors import CheckpointFailed
+
+#: The report that a sandbox may have changes which would be lost with the workers.
+EXPOSED = "sandbox_exposed"
+#: Seconds between two attempts to save a busy sandbox.
+_RETRY_DELAY = 0.5
+
+
+class Precautions:
+    """For a while after `take`, the checkpoints of `node` outlive all workers, and later changes are reported."""
+
+    def __init__(self, node: Node, replicator: Replicator) -> None:
+        self._node = node
+        self._replicator = replicator
+        #: Ends the precautions; None while there are none.
+        self._timer: asyncio.TimerHandle | None = None
+
+    async def take(self, seconds: float) -> list[str]:
+        """Begin precautions that last `seconds`, and checkpoint every sandbox; return those that were saved."""
+        self.end()
+        self._timer = asyncio.get_running_loop().call_later(seconds, self.end)
+        self._replicator.on_exposed = self._report
+        instances = list(self._node.instances.values())
+        for instance in instances:  # first, so that no message falls between a checkpoint and the watch
+            self.watch(instance)
+        saved = await asyncio.gather(*map(self._save, instances))
+        return [instance.spec.id for instance, is_saved in zip(instances, saved, strict=True) if is_saved]
+
+    def watch(self, instance: SandboxActor) -> None:
+        """During precautions, report the next message to an instance whose replies do not wait for a checkpoint."""
+        if self._timer is not None and instance.spec.checkpoint.durability != "reply":
+            instance.before_next_message = partial(self._report, instance.spec.id)
+
+    def end(self) -> None:
+        """End the precautions, if there are any."""
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer = None
+        self._replicator.on_exposed = None
+        for instance in self._node.instances.values():
+            instance.before_next_message = None
+
+    async def _save(self, instance: SandboxActor) -> bool:
+        is_durable = instance.spec.checkpoint.durability == "reply"
+        while self._timer is not None and instance.status == "running":
+            try:
+                if await instance.checkpoint_backlog() or is_durable:
+                    return True
+            except CheckpointFailed:
+                break
+            if not is_durable and instance.before_next_message is None:
+                break  # it is still being called, so it would never catch up
+            await asyncio.sleep(_RETRY_DELAY)
+        return False
+
+    def _report(self, sandbox: str) -> None:
+        self._node.report(EXPOSED, sandbox=sandbox, node=self._node.node)
