@@ -30,10 +30,6 @@ def check_fallbacks(*roles: dask.Role) -> list[Check]:
         _import_jobqueue()
     if "dask_jobqueue" in sys.modules:
         features.append(dask.JOBQUEUE)
-    if not roles:
-        from superlearner.cluster.local.fork_server import SHORT_FOLDER, WARM_FORK
-
-        features += [WARM_FORK, SHORT_FOLDER]
     if not roles and _release("ipykernel") >= (7, 4):
         features.append(_SUBSHELLS)
     return [*_tested_dask(), *(_finding(feature) for feature in features if feature.missing())]

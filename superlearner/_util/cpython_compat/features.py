@@ -1,7 +1,8 @@
-"""The private names of CPython without which a guarantee would be lost in silence. Missing others raise errors."""
+"""The private names of CPython that have a fallback. Where any other is missing, its use raises an error."""
 
 from __future__ import annotations
 
+from superlearner._util.cpython_compat.stdlib import FORK_SERVER
 from superlearner._util.private_names import PrivateNames, names_of
 
 INTERRUPTS = PrivateNames(
@@ -33,4 +34,18 @@ BACKGROUND_WORK = PrivateNames(
     "a sandbox may be saved without its pending callbacks and without a warning, or fail to save its locks and queues",
     is_guarantee=True,
 )
-FEATURES = (INTERRUPTS, DEADLOCKS, BACKGROUND_WORK)
+WARM_FORK = PrivateNames(
+    "forking the workers' fork server",
+    (
+        "multiprocessing.util:spawnv_passfds",
+        "multiprocessing.forkserver:ensure_running",
+        FORK_SERVER,
+    ),
+    "multiprocessing starts its fork server as a new interpreter",
+)
+SHORT_FOLDER = PrivateNames(
+    "keeping socket paths short",
+    ("multiprocessing.util:get_temp_dir",),
+    "multiprocessing chooses the folder for its sockets",
+)
+FEATURES = (INTERRUPTS, DEADLOCKS, BACKGROUND_WORK, WARM_FORK, SHORT_FOLDER)

@@ -16,31 +16,16 @@ from multiprocessing import forkserver, util
 from pathlib import Path
 from typing import Any, NoReturn
 
+from superlearner._util.cpython_compat.features import SHORT_FOLDER, WARM_FORK
 from superlearner._util.cpython_compat.stdlib import (
-    FORK_SERVER,
     forget_unreachable_fork_server,
     reset_fork_server,
 )
 from superlearner._util.paths import recreate_private
-from superlearner.cluster.dask_compat.features import Feature
 from superlearner.sandbox.spawn import template
 
 #: Maximum bytes in a temporary directory's path that leave room for socket names.
 _LONGEST = 70
-WARM_FORK = Feature(
-    "forking the workers' fork server",
-    (
-        "multiprocessing.util:spawnv_passfds",
-        "multiprocessing.forkserver:ensure_running",
-        FORK_SERVER,
-    ),
-    "multiprocessing starts its fork server as a new interpreter",
-)
-SHORT_FOLDER = Feature(
-    "keeping socket paths short",
-    ("multiprocessing.util:get_temp_dir",),
-    "multiprocessing chooses the folder for its sockets",
-)
 
 
 def start(directory: str) -> None:

@@ -44,7 +44,7 @@ ALL = [
     one
     for module in (features, fork_server)
     for one in vars(module).values()
-    if isinstance(one, features.Feature) and one is not features.JOBQUEUE
+    if isinstance(one, private_names.PrivateNames) and one is not features.JOBQUEUE
 ]
 NAMES = [pytest.param(feature, name, id=name) for feature in ALL for name in feature.names]
 TESTED = re.escape(f"({features.TESTED[0]} to {features.TESTED[1]})")
@@ -339,8 +339,8 @@ def test_a_local_cluster_fails_over_with_every_optional_feature_off(at_startup):
             return features.FAST_FRAMES.available
 
     at_startup(
-        "from superlearner.cluster.dask_compat.features import Feature\n"
-        "Feature.available = property(lambda feature: feature.fallback is None)"
+        "from superlearner._util.private_names import PrivateNames\n"
+        "PrivateNames.available = property(lambda feature: feature.fallback is None)"
     )
     with sl.Cluster(nodes=3) as cluster:
         counter = cluster.actor(Counter, name="counter", durable=True)
