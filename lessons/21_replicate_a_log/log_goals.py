@@ -85,13 +85,14 @@ def _ignoring_logs(network: Network) -> Network:
     return replace(network, members=type("CarelessRaft", (raft,), {"on_vote_request": on_vote_request}))
 
 
-def _a_confirmed_order_is_lost(run: Any) -> bool:
-    if run.violation is None:
-        return False
-    log = max(_statuses(run).values(), key=lambda status: (status.commit > 0, status.term)).log
+def _another_entry_is_committed_in_its_place(run: Any) -> bool:
     confirmed = (one for one in run.history if one.outcome == "ok")
-    seats = {one.argument if one.kind == "order" else one.argument[0] for one in confirmed}
-    return not seats <= {command for _, command in log}
+    seats = {one.value: one.argument if one.kind == "order" else one.argument[0] for one in confirmed}
+    return run.violation is not None and any(
+        index in seats and command != seats[index]
+        for status in _statuses(run).values()
+        for index, (_, command) in enumerate(status.log[: status.commit], 1)
+    )
 
 
 GOALS = (
@@ -139,7 +140,7 @@ GOALS = (
         "The follower had missed the order, but its lost elections gave it the highest term. The other node voted for "
         "it without comparing logs, so it became the leader, and overwrote a committed entry. The comparison in "
         "`on_vote_request` prevents this: every majority includes a node that has the entry.",
-        reached=_a_confirmed_order_is_lost,
+        reached=_another_entry_is_committed_in_its_place,
         variant=("changed to ignore logs when voting", _ignoring_logs),
     ),
 )
