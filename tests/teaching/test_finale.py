@@ -91,7 +91,7 @@ def test_prediction_is_compared_with_experiment_runs(lesson, capsys):
             run = q.network("price", q.use("price")).run()
             run.request("ann", "increment")
             run.deliver(run.in_flight[0])
-    assert "You predicted: One. What happened: Two." in capsys.readouterr().out
+    assert "You chose “One.” What happened instead: Two." in capsys.readouterr().out
 
 
 def test_a_finale_is_not_simulated(lesson):

@@ -115,7 +115,8 @@ def test_a_prediction_is_compared_with_the_record(predicted, events, outcome):
 def test_wrong_prediction_shows_expected_and_actual():
     verdict = compare(PREDICTION, "gone", Observation((EXIT,)))
     assert (
-        verdict.message == "You predicted: It is gone. What happened: It comes back. Its supervisor saw it."
+        verdict.message
+        == "You chose “It is gone.” What happened instead: It comes back. Its supervisor saw it."
     )
     assert verdict.evidence == (EXIT,)
 

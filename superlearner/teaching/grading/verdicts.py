@@ -265,7 +265,7 @@ def compare(
     if choice == predicted:
         text = f"{AS_PREDICTED} {result}"
         return Verdict(prediction.id, "passed", text, tuple(evidence), changed=changed, why=why)
-    text = f"You predicted: {as_sentence(prediction.choices[predicted])} What happened: {result}"
+    text = f"You chose “{as_sentence(prediction.choices[predicted])}” What happened instead: {result}"
     return Verdict(prediction.id, "wrong", text, tuple(evidence), changed=changed, why=why)
 
 
