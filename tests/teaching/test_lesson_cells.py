@@ -56,6 +56,7 @@ def test_a_repeated_pass_does_not_mention_unchanged_code(q):
     ("source", "is_collapsed"),
     [
         (SWEEP, True),
+        (f"async {SWEEP}", True),
         ("panel = sweep(run, n=(1, 2))", False),
         (SWEEP.replace("panel", "# panel"), False),
         (f":tags: [exercise-run]\n\n{SWEEP}", False),

@@ -19,7 +19,7 @@ PROOF = "proof"
 _READ_ON = "Open this after you have run it."
 #: Tags a cell that defines a run and sweeps it. It starts collapsed, so that the charts are in view.
 _SWEEP = "sweep"
-_DEFINES_AND_SWEEPS = re.compile(r"^def .*^ *(\w+ = )?sweep\(", re.MULTILINE | re.DOTALL)
+_DEFINES_AND_SWEEPS = re.compile(r"^(async )?def .*^ *(\w+ = )?sweep\(", re.MULTILINE | re.DOTALL)
 _METADATA: dict[str, Any] = {
     "kernelspec": {"display_name": "Python 3 (ipykernel)", "language": "python", "name": "python3"},
     "language_info": {"name": "python"},
