@@ -6,16 +6,19 @@ With ``--basetemp DIR``, a screenshot of each explanation stays in that director
 from __future__ import annotations
 
 import json
+import re
 import shutil
 
 import pytest
 
-from superlearner.teaching.definition.lesson import find_lesson
+from superlearner.teaching.authoring.new_lesson import create_lesson
+from superlearner.teaching.definition.lesson import find_lesson, find_lessons
 from superlearner.teaching.definition.notebook import notebook
 from superlearner.teaching.learner.copy_versions import fingerprint
+from superlearner.teaching.site.build import build_site
 from tests.support.pace import scaled
 from tests.support.teaching.course_lab import IN_VIEW, running_lab, wait_until_in_view
-from tests.support.views import lab
+from tests.support.views import lab, static
 
 pytestmark = lab.marks()
 
@@ -88,7 +91,8 @@ def play(page, screenshots) -> int:
     return len(folds)
 
 
-def test_edits_are_run_before_a_check_and_an_explanation_opens_for_good(served, page, tmp_path):
+@pytest.mark.parametrize("reloads", [False, pytest.param(True, marks=pytest.mark.full)])
+def test_edits_are_run_before_a_check_and_an_explanation_opens(reloads, served, page, tmp_path):
     url, _ = served
     content = notebook(find_lesson("01", lab.ROOT))
     sources = ["".join(cell["source"]) for cell in content["cells"]]
@@ -124,6 +128,8 @@ def test_edits_are_run_before_a_check_and_an_explanation_opens_for_good(served, 
     advance(page)
     after = page.evaluate(f"{NOTEBOOK}.widgets.map(cell => cell.model.sharedModel.getSource())")
     assert after == [solved if index == exercise else source for index, source in enumerate(sources)]
+    if not reloads:
+        return
 
     # Nothing was saved: the page has the starter again, while the kernel has the solution.
     page.reload()
@@ -163,3 +169,47 @@ def test_a_released_copy_opens_its_explanations_and_keeps_its_fingerprint(served
     page.evaluate("jupyterapp.shell.currentWidget.context.save()")
     assert any(cell.get("outputs") for cell in json.loads(copy.read_bytes())["cells"])
     assert fingerprint(copy.name, copy.read_bytes()) == fingerprint(copy.name, released.read_bytes())
+
+
+@pytest.mark.full
+@pytest.mark.timeout(900)
+@pytest.mark.skipif(shutil.which("npm") is None, reason="building the site needs npm")
+def test_a_teachers_lesson_does_the_same_on_the_site(page, tmp_path):
+    pytest.importorskip("jupyterlite_pyodide_kernel")
+    create_lesson("Retries", tmp_path)
+    (lesson,) = find_lessons(tmp_path / "lessons")
+    text = lesson.text().replace("## Your turn", "The hall forgot.\n\n## Your turn")
+    (lesson.folder / "lesson.md").write_text(text, "utf-8")
+    build_site(tmp_path / "site", [lesson], record=False)
+    with static.served(tmp_path / "site") as server:
+        page.set_default_timeout(scaled(180_000))
+        page.goto(f"http://127.0.0.1:{server.server_port}/")
+        page.get_by_role("link", name=f"Notebook: {lesson.title}").click()
+        page.locator("details[data-sl-fold=waiting]:not([open])").wait_for(state="attached")
+
+        def run(source: str):
+            cell = page.locator(".jp-CodeCell", has_text=source)
+            cell.press("Shift+Enter")
+            cell.locator(".jp-InputPrompt", has_text=re.compile(r"\d")).wait_for()
+            return cell
+
+        run("sl.lesson(")
+        run("q.experiment(")
+        fold = page.locator(f".jp-Cell:focus {OPEN_EXPLANATIONS}")
+        fold.wait_for()
+        page.mouse.move(800, 300)
+        page.mouse.wheel(0, -5000)
+        page.wait_for_function("document.querySelector('.jp-WindowedPanel-outer').scrollTop === 0")
+        page.keyboard.press("Shift+Enter")
+        wait_until_in_view(fold)
+        page.screenshot(path=tmp_path / "explanation.png")
+
+        run("class SmallHall").locator(".cm-line").last.click()
+        page.keyboard.press("End")
+        page.keyboard.type("  # edited")
+        page.keyboard.press("Escape")
+        check = page.locator(".jp-CodeCell", has_text="q.check(")
+        check.press("Shift+Enter")
+        check.get_by_role("button", name="Run it and check").click()
+        check.locator(".sl-verdict").wait_for()
+        assert check.locator(".sl-stale").count() == 0
