@@ -35,13 +35,9 @@ class Frame(NamedTuple):
 
 
 @contextmanager
-def jupyterlab(home: Path, *sources: str) -> Iterator[str]:
-    """Run `superlearner lab` with all its files in `home`, and yield the URL of a notebook with these cells."""
+def running_lab(home: Path) -> Iterator[str]:
+    """Run `superlearner lab` on the folder ``course``, with all its files in `home`, and yield its URL."""
     course = home / "course"
-    course.mkdir()
-    cells = [nbformat.v4.new_code_cell(source) for source in (*sources, "\n" * 40)]
-    metadata = {"kernelspec": {"name": "python3", "display_name": "Python 3"}}
-    nbformat.write(nbformat.v4.new_notebook(cells=cells, metadata=metadata), course / "picture.ipynb")
     (home / "jupyter_server_config.json").write_text(json.dumps({"LabApp": {"expose_app_in_browser": True}}))
     environment = os.environ | {
         **dict.fromkeys(("JUPYTER_CONFIG_DIR", "JUPYTER_DATA_DIR", "IPYTHONDIR"), str(home)),
@@ -55,11 +51,35 @@ def jupyterlab(home: Path, *sources: str) -> Iterator[str]:
     with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True) as server:
         try:
             assert server.stdout is not None
-            url = next(line.split()[1] for line in server.stdout if line.startswith("JupyterLab: "))
-            yield f"http://127.0.0.1:{port}/lab/tree/picture.ipynb?{url.partition('?')[2]}"
+            yield next(line.split()[1] for line in server.stdout if line.startswith("JupyterLab: "))
         finally:
             server.terminate()
             server.communicate(timeout=60)
+
+
+@contextmanager
+def jupyterlab(home: Path, *sources: str) -> Iterator[str]:
+    """Run `superlearner lab` with all its files in `home`, and yield the URL of a notebook with these cells."""
+    course = home / "course"
+    course.mkdir()
+    cells = [nbformat.v4.new_code_cell(source) for source in (*sources, "\n" * 40)]
+    metadata = {"kernelspec": {"name": "python3", "display_name": "Python 3"}}
+    nbformat.write(nbformat.v4.new_notebook(cells=cells, metadata=metadata), course / "picture.ipynb")
+    with running_lab(home) as url:
+        yield url.replace("/lab?", "/lab/tree/picture.ipynb?")
+
+
+@contextmanager
+def new_page(width: int, height: int) -> Iterator[Page]:
+    """Open an empty page in headless Chromium."""
+    with sync_playwright() as playwright:
+        browser = playwright.chromium.launch(
+            executable_path=shutil.which("chromium"), args=["--no-sandbox", "--disable-gpu"]
+        )
+        page = browser.new_page(viewport={"width": width, "height": height})
+        page.set_default_timeout(90_000)
+        yield page
+        browser.close()
 
 
 @contextmanager
@@ -68,19 +88,13 @@ def notebook(*sources: str, width: int) -> Iterator[Page]:
     with (
         tempfile.TemporaryDirectory() as home,
         jupyterlab(Path(home), *sources) as url,
-        sync_playwright() as playwright,
+        new_page(width, 1250) as page,
     ):
-        browser = playwright.chromium.launch(
-            executable_path=shutil.which("chromium"), args=["--no-sandbox", "--disable-gpu"]
-        )
-        page = browser.new_page(viewport={"width": width, "height": 1250})
-        page.set_default_timeout(90_000)
         page.goto(url)
         session = "window.jupyterapp?.shell.currentWidget?.sessionContext?.session"
         page.wait_for_function(f"{session}?.kernel?.status === 'idle'")
         page.evaluate("jupyterapp.shell.collapseLeft()")
         yield page
-        browser.close()
 
 
 @contextmanager

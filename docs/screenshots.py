@@ -1,6 +1,6 @@
 """Take the manual's annotated screenshots from real runs: python docs/screenshots.py [NAME ...]
 
-Each picture numbers some parts of a view. The page that shows it explains those numbers.
+Each picture but `course` numbers some parts of a view. The page that shows it explains those numbers.
 """
 
 from __future__ import annotations
@@ -11,10 +11,11 @@ import sys
 import tempfile
 from pathlib import Path
 
-from picture import notebook
+from picture import new_page, notebook, running_lab
 from PIL import Image
 from playwright.sync_api import Locator, Page
 
+from superlearner.teaching import Exercise, Progress, Recall
 from superlearner.teaching.definition.lesson import find_lesson
 
 FOLDER = Path(__file__).with_name("screenshots")
@@ -189,13 +190,41 @@ def marking(page: Page) -> None:
         save("marking", page.locator("body"), "p:has-text('points')", ".sl-verdict", "iframe")
 
 
+def course() -> None:
+    """Show the whole lab with its Course panel, for a learner who returns to the first prediction of lesson 1."""
+    lesson = find_lesson("01")
+    with tempfile.TemporaryDirectory() as home, running_lab(Path(home)) as url, new_page(1366, 720) as page:
+        progress = Progress(Path(home, "progress.json"))
+        for id, question in lesson.questions().items():
+            if isinstance(question, Recall | Exercise):
+                progress.checked(lesson.name, id, "passed")
+        page.goto(url.replace("00_start_here", lesson.name))
+        page.get_by_role("button", name="Continue").click()
+        page.get_by_role("button", name="Run what it needs").click()
+        page.locator(".sl-resume").wait_for(state="detached")
+        prediction = page.locator(".jp-CodeCell", has_text='q.predict("process")')
+        prediction.locator(".cm-content").click()
+        page.keyboard.press("Shift+Enter")
+        prediction.get_by_text(lesson.questions()["process"].choices["fresh"]).click()
+        page.locator(".sl-course-step.next").click()
+        page.mouse.move(0, 0)
+        page.wait_for_timeout(3000)  # for scrolling and transitions
+        image = Image.open(io.BytesIO(page.screenshot())).convert("RGB")
+        image.save(FOLDER / "course.png", optimize=True)
+
+
 # The order matters: the scenes share a cluster, and the last one leaves JupyterLab.
 SCENES = (replay, debugger, sweep, dashboard, details, marking)
 
 if __name__ == "__main__":
     FOLDER.mkdir(exist_ok=True)
-    with notebook("", width=1200) as opened:
-        opened.add_style_tag(content=".jp-OutputPrompt, .jp-OutputArea-promptOverlay { visibility: hidden }")
-        for scene in SCENES:
-            if scene.__name__ in sys.argv[1:] or not sys.argv[1:]:
+    wanted = sys.argv[1:] or [scene.__name__ for scene in (course, *SCENES)]
+    if "course" in wanted:
+        course()
+    if scenes := [scene for scene in SCENES if scene.__name__ in wanted]:
+        with notebook("", width=1200) as opened:
+            opened.add_style_tag(
+                content=".jp-OutputPrompt, .jp-OutputArea-promptOverlay { visibility: hidden }"
+            )
+            for scene in scenes:
                 scene(opened)

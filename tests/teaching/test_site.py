@@ -314,6 +314,8 @@ def test_a_check_passes_in_pyodide(small_site, own):
         start_all(page)
         page.wait_for_function(SAYS, arg="The limit is 3|Traceback", timeout=scaled(180_000))
         said = page.locator(".jp-Notebook").text_content()
+        panel = page.get_by_role("region", name="Course", exact=True)
+        panel.get_by_text("1 of 1 lesson done").wait_for(timeout=scaled(30_000))
     assert own.questions()["hall"].praise in said
     assert "2 of 2 done" in said
 
