@@ -54,27 +54,16 @@ def open_panel(page, url):
     return panel
 
 
-def requests_while_idle(page):
-    requests = []
-    page.on("request", lambda request: requests.append(request.url))
-    page.clock.fast_forward("30:00")
-    page.clock.fast_forward("30:00")
-    page.evaluate("fetch('/api/status')")  # it is recorded after any request that a timer has sent
-    return requests
-
-
 def test_a_learner_resumes_with_the_keyboard_and_sees_their_progress(home, page):
     questions = find_lesson(FIRST).questions()
     for id, question in questions.items():
         if id not in ("program", "node"):
             Progress().checked(FIRST, id, "passed" if isinstance(question, Exercise) else "wrong")
     done, required = completion(questions, Progress().entries(FIRST))
-    page.clock.install()
     with lab.jupyterlab(home) as url:
         panel = open_panel(page, url)
         panel.get_by_role("button", name=f"A process that dies, 25 min, {done} of {required} done").wait_for()
         assert page.request.get(f"{url}/api/kernels?token={lab.TOKEN}").json() == []
-        assert [request for request in requests_while_idle(page) if "superlearner-work" in request] == []
 
         panel.get_by_role("button", name=re.compile("Continue.*Kill the sandbox")).press("Enter")
         page.locator(".sl-resume-accept:focus").wait_for()
@@ -98,6 +87,18 @@ def test_a_learner_resumes_with_the_keyboard_and_sees_their_progress(home, page)
         page.keyboard.press("Shift+Enter")
         panel.get_by_role("button", name=f"{done + 1} of {required} done").wait_for()
         panel.get_by_role("button", name=re.compile("Continue.*Kill the node")).wait_for()
+
+
+def test_an_idle_panel_sends_no_request(home, page):
+    page.clock.install()
+    with lab.jupyterlab(home) as url:
+        open_panel(page, url)
+        requests = []
+        page.on("request", lambda request: requests.append(request.url))
+        for _ in range(5):
+            page.clock.fast_forward("10:00")
+        page.evaluate("fetch('/api/status')")  # it is recorded after any request that a timer has sent
+        assert [request for request in requests if "superlearner-work" in request] == []
 
 
 @pytest.mark.full
