@@ -141,7 +141,7 @@ def test_edits_are_run_before_a_check_and_an_explanation_opens(reloads, served, 
     notice.wait_for()
     notice.locator("button:focus").wait_for()
     notice.get_by_role("button", name="class Counter").press("Enter")
-    page.wait_for_function(f"document.activeElement === {NOTEBOOK}.widgets[{exercise}].node")
+    page.wait_for_function(f"{NOTEBOOK}.widgets[{exercise}].node.contains(document.activeElement)")
     page.keyboard.press("Shift+Enter")
     notice.wait_for(state="detached")
 
