@@ -51,7 +51,7 @@ def test_the_saved_outputs_of_all_releases_display_in_one_notebook(tmp_path, mon
             if "data-sl-" in output.data.get("text/html", ""):
                 viewer = area.locator(".sl-replay")
                 viewer.locator(".position", has_text=re.compile("Step|Replay")).wait_for()
-                viewer.press("Home")
+                viewer.get_by_role("button", name="Next").press("Home")
                 first = viewer.locator(".position").inner_text()
                 viewer.get_by_role("button", name="Next").click()
                 expect(viewer.locator(".position"), name).not_to_have_text(first)
