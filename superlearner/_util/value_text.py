@@ -11,6 +11,7 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import Field
 from io import TextIOWrapper
+from types import NoneType
 from typing import Any, NamedTuple
 
 from superlearner._util.cpython_compat.stdlib import DATACLASS_FIELDS
@@ -32,6 +33,7 @@ from superlearner._util.value_parts import (
 _MAX_READ = 1000
 _BRACKETS = {list: "[]", deque: "[]", tuple: "()"}
 _NUMBER = re.compile(r"(?<!\w)-?\d+(?:[.,]\d+)*(?:e[-+]?\d+)?")
+_PLAIN_DATA = (NoneType, bool, int, float, str, bytes, list, tuple, set, frozenset, dict)
 
 
 def cut(text: str, length: int) -> str:
@@ -158,13 +160,41 @@ def _can_sort(keys: Iterable[Any]) -> bool:
     return all(kind is str for kind in kinds) or all(kind is int for kind in kinds)
 
 
+def _is_public(name: Any) -> bool:
+    return type(name) is str and not name.startswith("_")
+
+
+def class_defaults(value: Any) -> list[tuple[str, Any]]:
+    """Return the plain data that an object gets from its classes, because it has not assigned those attributes.
+
+    >>> class Tickets:
+    ...     sold = 0
+    ...     LIMIT = 9
+    ...     def sell(self): ...
+    >>> class_defaults(Tickets())
+    [('sold', 0)]
+    """
+    cls = type(value)
+    if class_attribute(cls, DATACLASS_FIELDS) is not None:  # it assigns its defaults
+        return []
+    stored = {name for name, _ in first_attributes(value, _MAX_READ) if type(name) is str}
+    inherited = {
+        name: part for base in reversed(cls.__mro__) for name, part in vars(base).items() if _is_public(name)
+    }
+    return [
+        (name, part)
+        for name, part in inherited.items()
+        if name not in stored and not name.isupper() and type(part) in _PLAIN_DATA
+    ]
+
+
 def public_fields(value: Any) -> list[tuple[str, Any]]:
     """Return an object's attributes, except private ones and those that a dataclass keeps out of its ``repr``."""
     cls = type(value)
     if issubclass(cls, tuple):
         return list(zip(field_names(cls), first_items(value, _MAX_READ), strict=False))
     stored = first_attributes(value, _MAX_READ)
-    public = {name: part for name, part in stored if type(name) is str and not name.startswith("_")}
+    public = {name: part for name, part in stored if _is_public(name)}
     declared = class_attribute(cls, DATACLASS_FIELDS)
     if type(declared) is not dict:
         return list(public.items())

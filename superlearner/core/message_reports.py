@@ -22,7 +22,8 @@ TASK = "@task "
 
 #: The caller observes the first five, the callee the next three. After ``timed_out``, the call continues. A sandbox
 #: reports ``started`` once, each new ``state`` of a process, and how many messages its rate limit has ``skipped``. Its
-#: node reports what it has ``printed``.
+#: node reports what it has ``printed``. The scheduler reports that a task's run has ``ended``, or was ``lost`` with
+#: its worker.
 Phase = Literal[
     "sent",
     "resent",
@@ -36,6 +37,8 @@ Phase = Literal[
     "state",
     "skipped",
     "printed",
+    "ended",
+    "lost",
 ]
 
 

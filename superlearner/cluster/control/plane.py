@@ -28,6 +28,7 @@ from superlearner.cluster.control.node_names import NodeNames
 from superlearner.cluster.control.protocols import NodeLauncher
 from superlearner.cluster.control.scaling import Scaling
 from superlearner.cluster.control.scheduler_log import SchedulerLog
+from superlearner.cluster.control.task_runs import TaskRuns
 from superlearner.cluster.control.worker_restarts import WorkerRestarts, wind_down
 from superlearner.cluster.dask_compat import features, servers
 from superlearner.cluster.dask_compat import tasks as dask_tasks
@@ -166,6 +167,8 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         self.requests.cluster_id = (
             uuid.uuid4().hex if self._directory is None else self._directory.cluster_id()
         )
+        self._task_runs = TaskRuns(scheduler, self.requests.push_reports)
+        self.requests.watch_task = self._task_runs.watch
         self._scheduler_log = SchedulerLog()
         self._crowding = Crowding()
         jobs = Jobs(scheduler, self.node_facts)
@@ -408,6 +411,10 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         return next((name for name, facts in self.node_facts.items() if facts["address"] == address), None)
 
     # -- Dask's hooks ----------------------------------------------------------------------------
+
+    def transition(self, key: Hashable, *_args: Any, **_kwargs: Any) -> None:
+        """Tell the recordings if this ends a run of one of their tasks."""
+        self._task_runs.on_transition(key)
 
     def add_worker(self, scheduler: Scheduler, worker: str) -> None:
         """Record a worker's job, even if the worker never becomes a node."""

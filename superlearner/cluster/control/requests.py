@@ -65,6 +65,7 @@ from superlearner.core.info import (
     SandboxInfo,
 )
 from superlearner.core.link_faults import SCHEDULER, FaultRecord
+from superlearner.core.message_reports import MessageReport
 from superlearner.core.offers import Offer
 from superlearner.core.scheduling.rebalance import Suggestion, planning
 from superlearner.core.snapshot.cluster import ClusterSnapshot
@@ -175,6 +176,8 @@ class Requests:
         self._plane = plane
         #: When each recording expires, as Unix time.
         self._recordings: dict[str, float] = {}
+        #: Follows a Dask task, given its key and one of its reports.
+        self.watch_task: Callable[[Any, MessageReport], None] = lambda _key, _report: None
         #: The id of the cluster; None for a local manager or a simulation.
         self.cluster_id: str | None = None
         #: Channels of clients that receive events, with the kinds they want; None: all kinds, and samples.
@@ -266,6 +269,11 @@ class Requests:
                 plain = plain or event.as_dict()
                 channel.push(("event", plain))
 
+    def push_reports(self, reports: list[dict[str, Any]]) -> None:
+        """Push message reports about Dask tasks to the recordings."""
+        now = self._plane.now()
+        self.push_event(EventWithRows(MEASURED, at=now, rows=Rows(now), detail={"messages": reports}))
+
     # -- Requests ----------------------------------------------------------------------------------
 
     async def hello(self) -> dict[str, Any]:
@@ -355,10 +363,12 @@ class Requests:
         """Return whether any of these recordings continues."""
         return any(self._recordings.get(id, 0.0) > unix_time() for id in ids)
 
-    async def report_messages(self, reports: list[dict[str, Any]]) -> None:
-        """Pass the message reports of Dask tasks on to the recordings."""
-        now = self._plane.now()
-        self.push_event(EventWithRows(MEASURED, at=now, rows=Rows(now), detail={"messages": reports}))
+    async def report_messages(self, reports: list[tuple[Any, dict[str, Any]]]) -> None:
+        """Pass the message reports of Dask tasks, each with its task's key, on to the recordings."""
+        self.push_reports([report for _, report in reports])
+        for key, report in reports:
+            if report["phase"] == "sent":
+                self.watch_task(key, MessageReport(**report))
 
     async def destroy(self, sandbox: str) -> None:
         """Destroy a sandbox; return once nothing of it is left."""

@@ -163,6 +163,14 @@ TASK_SUBMITTERS = Feature(
     ),
     "replies to a task that was not given their class may get another program's copy of it",
 )
+TASK_RUNS = Feature(
+    "following the runs of recorded tasks",
+    (
+        "distributed:Scheduler#tasks",
+        *_of("distributed.scheduler:", "TaskState#processing_on TaskState#run_id"),
+    ),
+    "a replay does not show that a task is lost with its node",
+)
 WORKER_MEMORY = Feature(
     "reading a worker's memory limit",
     ("distributed:Worker#memory_manager", "distributed.worker_memory:WorkerMemoryManager#memory_limit"),
@@ -221,7 +229,7 @@ SHARED_IMPORTS = Feature(
 
 FEATURES: dict[Role, tuple[Feature, ...]] = {
     "client": (HELPERS, TRANSPORT, FAST_FRAMES, QUIET_CLOSE, STOP_SENDER, DASHBOARD_LINK),
-    "scheduler": (SCHEDULER, RETIREMENT, JOBS, WORKER_TTL, STREAM_FLUSH, TASK_SUBMITTERS, SPANS),
+    "scheduler": (SCHEDULER, RETIREMENT, JOBS, WORKER_TTL, STREAM_FLUSH, TASK_SUBMITTERS, TASK_RUNS, SPANS),
     "worker": (WORKER, SIGTERM, WORKER_MEMORY, WORKER_RESOURCES, STREAM_FLUSH, TASK_INPUTS),
     "daemon": (DAEMON, QUIET_SCHEDULER, SLEEP_GRACE, FAST_NANNY, SHARED_IMPORTS),
 }

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import cloudpickle
 
 from superlearner import setting
-from superlearner.cluster.dask_compat.features import TASK_INPUTS, TASK_SUBMITTERS
+from superlearner.cluster.dask_compat.features import TASK_INPUTS, TASK_RUNS, TASK_SUBMITTERS
 from superlearner.cluster.dask_compat.servers import add_handlers
 from superlearner.otp.lowlevel import class_copies, cloudpickle_hook
 
@@ -64,6 +64,19 @@ def submitted_during(recording: str) -> AbstractContextManager[None]:
     # Dataframes warn that they ignore annotations, but the client adds this one when it submits their tasks.
     warnings.filterwarnings("ignore", rf"Dask annotations \{{'{_RECORDINGS}': \([^)]*\)\}} detected")
     return dask.annotate(**{_RECORDINGS: (*dask.get_annotations().get(_RECORDINGS, ()), recording)})
+
+
+def worker_of_run(scheduler: Scheduler, key: Any, run_id: int) -> str | None:
+    """Return the address of the worker that is executing this run of a task; None if the run is over."""
+    task = scheduler.tasks.get(key) if TASK_RUNS.available else None
+    if task is None or task.processing_on is None or task.run_id != run_id:
+        return None
+    return str(task.processing_on.address)
+
+
+def has_worker(scheduler: Scheduler, address: str) -> bool:
+    """Return whether a worker still belongs to the cluster."""
+    return address in scheduler.workers
 
 
 def _follow_tasks() -> None:

@@ -52,6 +52,17 @@ function checkpoints({ state, followed, several, chosen, selected, now, recorded
   });
 }
 
+/** @type {(frame: Frame, node: string) => Part[]} */
+function tasks({ state }, node) {
+  return (state.tasks ?? [])
+    .filter((task) => task.node === node)
+    .map(({ name, lost }) => {
+      const status = lost ? part("remark alarm", "✕ lost") : part("remark", "running");
+      const title = part("card-title", [part("name", name), status]);
+      return part(lost ? "ghost lost task" : "ghost task", [title], { key: name });
+    });
+}
+
 /** @type {(frame: Frame, name: string, height: number) => Part} */
 export function nodeCard(frame, name, height) {
   const { state, chosen, now } = frame;
@@ -85,6 +96,7 @@ export function nodeCard(frame, name, height) {
     [
       title,
       caption("remark", state.notes?.[key]),
+      ...tasks(frame, name),
       ...listing(frame, name, height - FRAME_HEIGHT),
       held.length && part("shelf", held),
     ],

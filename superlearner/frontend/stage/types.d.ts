@@ -121,6 +121,8 @@ export interface State {
   ties?: Tie[];
   /** The nodes that stay empty throughout a replay. */
   vacant?: string[];
+  /** The Dask tasks of a replay that are running, or were lost with their nodes. */
+  tasks?: { name: string; node: string; lost: boolean }[];
   /** See `superlearner.views.stage.captions`. */
   layers?: string[];
   labels?: Record<string, string>;

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from superlearner._util.clocks import unix_time
 from superlearner._util.value_parts import MAPPINGS, container_base, first_pairs, leaf_text
-from superlearner._util.value_text import ValueText, cut, public_fields
+from superlearner._util.value_text import ValueText, class_defaults, cut, public_fields
 from superlearner.core.message_reports import MessageReport
 from superlearner.otp import GenServer
 from superlearner.otp.lowlevel import ClassHost, Kernel, Pid, Process, ServerProcess, label, proxy_text
@@ -74,7 +74,11 @@ def state_fields(
         base = container_base(state)
         if base in MAPPINGS and (pairs := first_pairs(state, _MAX_FIELDS + 1)):
             return "{}", _fitted(fields((f"{cut(text(key), _MAX_LABEL)}: ", item) for key, item in pairs))
-        if base is None and leaf_text(state) is None and (pairs := public_fields(state)):
+        if (
+            base is None
+            and leaf_text(state) is None
+            and (pairs := public_fields(state) + class_defaults(state))
+        ):
             return "", _fitted(fields((f"{cut(name, _MAX_LABEL)}=", item) for name, item in pairs))
         return "", _fitted(fields([("", state)]))
     return "", [("", text(state))]

@@ -52,7 +52,7 @@ def call_steps(
         outcome = call.outcome if call.request.phase == "sent" else call.attempts[-1].reply
         if _is_withdrawn(call) and (last := outcome or call.attempts[-1].reply):
             yield _withdrawal(call, last.order, name)
-        elif outcome is not None and not call.request.stored:
+        elif outcome is not None and not (call.request.stored or call.is_unawaited):
             yield _outcome(call, outcome, name)
 
 

@@ -76,6 +76,8 @@ class Call:
     overlaps: bool = False
     #: When its caller stopped waiting, although the call continued.
     timed_out: Position | None = None
+    #: Whether its reply is a prompt None, which arrived when no method of its caller was left to await it.
+    is_unawaited: bool = False
 
     @property
     def has_failed(self) -> bool:
@@ -217,7 +219,7 @@ def waiting_at(calls: Iterable[Call], positions: Iterable[Position]) -> Iterator
         sent = call.attempts[0].sent
         target = sandbox_of(call.target)
         end = call.timed_out or (call.outcome.order if call.outcome else None)
-        is_measured = (call.request.verb, call.request.phase) == ("call", "sent")
+        is_measured = (call.request.verb, call.request.phase) == ("call", "sent") and not call.is_unawaited
         # A process that dies reports no outcome, so only this client is known to be still waiting.
         if is_measured and (end or call.source == CLIENT) and sandbox_of(call.source) != target:
             changes.append((sent, False, number, target))

@@ -114,10 +114,23 @@ class States:
             self._updates.append(_Update(Position(earlier.at, number), {}, stop=earlier))
         if event.kind in {"node_fenced", "host_exited"}:
             self._updates.append(_Update(Position(at, number), {}, stop=event))
-        if event.kind == "node_fenced" or self._snapshot.at - at > _LATE:
+        is_held = event.kind == "checkpoint_stored" and self.as_taken(event) != event
+        if event.kind == "node_fenced" or is_held or self._snapshot.at - at > _LATE:
             at = self._snapshot.at
         only = _sandboxes_with_values(event) if self._recent is recent else None
         self._update(Position(at, number), only, trailing=event.kind == MEASURED)
+
+    def as_taken(self, event: Event) -> Event:
+        """Return a ``checkpoint_stored`` without the nodes that could get their replicas only after a fault.
+
+        The event has the time at which the checkpoint was taken, but the nodes that had it by its report.
+        """
+        owner = self.endpoint(f"{event.sandbox}/", event.at)
+        nodes = event.detail["nodes"]
+        reached = [node for node in nodes if node == owner or not self._is_cut([owner, node], event.at)]
+        return (
+            event if len(reached) == len(nodes) else replace(event, detail={**event.detail, "nodes": reached})
+        )
 
     def suspension(self, event: Event) -> Event | None:
         """Return the suspension that preceded a fencing; a node without a lease can report it only afterwards."""
@@ -155,11 +168,15 @@ class States:
 
     def is_blocked(self, source: str, target: str, at: float) -> bool:
         """Return whether a fault is known to obstruct the messages from one lane to another."""
-        link = [self.endpoint(source, at), self.endpoint(target, at)]
+        return self._is_cut([self.endpoint(source, at), self.endpoint(target, at)], at) or any(
+            fault.kind == "pause_sandbox" and fault.detail.get("sandbox") == sandbox_of(target)
+            for fault in _as_of(self._faults, at)
+        )
+
+    def _is_cut(self, link: list[str | None], at: float) -> bool:
         return any(
             (fault.kind != "drop" and link in map(list, fault.detail.get("links", ())))
             or (fault.kind == "pause_node" and fault.detail["node"] in link)
-            or (fault.kind == "pause_sandbox" and fault.detail.get("sandbox") == sandbox_of(target))
             for fault in _as_of(self._faults, at)
         )
 
@@ -185,7 +202,10 @@ class States:
             if marks != before:
                 # The report of a durable call's checkpoint follows the reply, although the checkpoint preceded it.
                 is_prompt = _newest(marks) > max(_newest(before), at - _PROMPT)
-                history.append((min(at, _newest(marks)) if is_prompt else at, marks))
+                taken = min(at, _newest(marks)) if is_prompt else at
+                # But a fault may have held its replicas.
+                was_held = bool(_as_of(self._faults, taken)) and taken < self._faults[-1][0]
+                history.append((at if was_held else taken, marks))
 
     def _with_saved(self, state: State, at: float) -> State:
         sandboxes = {}
@@ -208,7 +228,8 @@ class States:
         """Return the sandboxes of a stage as a replay has them, and note their checkpoint marks."""
         self._take_saved(state, at)
         return {
-            "sandboxes": state["sandboxes"],
+            # A sample of the outbox would be out of date; see `pending_calls`.
+            "sandboxes": {id: without(row, "outbox") for id, row in state["sandboxes"].items()},
             "processes": {key: self._process(key, row) for key, row in state["processes"].items()},
             "ties": [
                 tie

@@ -24,6 +24,7 @@ from superlearner.views.replay.focus import felt_by_caller, step_of
 from superlearner.views.replay.folding import fold
 from superlearner.views.replay.lanes import is_process, namer, rows_of, titles_of
 from superlearner.views.replay.lifetimes import Lifetimes
+from superlearner.views.replay.pending_calls import with_pending_calls
 from superlearner.views.replay.placements import Placements
 from superlearner.views.replay.recording import Recording
 from superlearner.views.replay.restores import with_lost_calls
@@ -32,9 +33,10 @@ from superlearner.views.replay.size import MAX_PACKED, MAX_TEXT, Moment, fitted
 from superlearner.views.replay.startups import early_starts, shown_starting, with_inits
 from superlearner.views.replay.states import States
 from superlearner.views.replay.steps import CLIENT, CLUSTER, OUTSIDE, DiagramMark, Position, ReplayStep
+from superlearner.views.replay.task_runs import TaskRun, loss_steps, task_runs, with_tasks
 from superlearner.views.replay.ties import with_ties
 from superlearner.views.replay.timing import corrected_positions
-from superlearner.views.replay.transit import note_transits
+from superlearner.views.replay.transit import note_transits, note_unawaited
 from superlearner.views.stage import captions
 from superlearner.views.stage.layout import State
 from superlearner.views.stage.lesson_look import MAIN, main_label, short_names
@@ -92,6 +94,7 @@ class Storyboard:
         self._states = States(recording.first, self._wanted)
         #: When each idle sandbox from before the recording is replaced.
         self._hidden_until: dict[str, float] = {}
+        self._tasks: list[TaskRun] = []
 
     def view(
         self,
@@ -166,6 +169,11 @@ class Storyboard:
             steps, states = self._with_placements(steps, states)
         states[1:] = shown_starting(steps, states[1:])
         states[1:] = with_cards(steps, states[1:], reports, until)
+        states[1:] = with_pending_calls(steps, states[1:], calls)
+        if self._tasks:
+            name = self._namer(run.lane for run in self._tasks)
+            states[1:] = with_tasks(steps, states[1:], self._tasks, name)
+            states[0] |= {"tasks": []}
         start, *later = with_ties(states, self._stage.get("notes", {}))
         return start, list(map(Moment, steps, later))
 
@@ -237,7 +245,7 @@ class Storyboard:
         nodes = {name for state in states for name in state["nodes"]}
         for state in states:
             nodes -= {name for name in nodes if captions.note(state, f"@{name}")}
-            for row in [*state["sandboxes"].values(), *state["left"].values()]:
+            for row in [*state["sandboxes"].values(), *state["left"].values(), *state.get("tasks", ())]:
                 nodes -= {row["node"], row.get("target")}
                 if captions.shows(self._stage, "checkpoints"):
                     nodes -= {name for saved in row.get("saved", ()) for name in saved["nodes"]}
@@ -293,7 +301,10 @@ class Storyboard:
                 *(lane for call in calls for lane in (call.source, call.target)),
             ]
         )
-        steps = [event_step(event, restart, orders[id(event)], name) for event, restart in chosen]
+        steps = [
+            event_step(self._as_it_was(event), restart, orders[id(event)], name) for event, restart in chosen
+        ]
+        self._tasks = task_runs(calls, reports, ordered)
         drawn = [call for call in calls if call.request.id not in omit]
         steps = with_lost_calls(steps, ordered, drawn)
         steps += [
@@ -304,9 +315,14 @@ class Storyboard:
         note_transits(drawn, steps, self._states.is_blocked)
         # Tracing precedes a block's messages, so its sandboxes report them even if they have reported nothing else.
         complete = (traced | (self._chosen or set())) - self._skipped(reports).keys()
+        note_unawaited(calls)
         steps += call_steps(drawn, name, complete, live=live)
+        steps += loss_steps(self._tasks, name)
         steps = sorted((step for step in steps if step.end.at <= self._until), key=lambda step: step.start)
         return join_round_trips(with_inits(steps, calls, ordered, self._states.names, name)), calls, reports
+
+    def _as_it_was(self, event: Event) -> Event:
+        return self._states.as_taken(event) if event.kind == "checkpoint_stored" else event
 
     # -- Which sandboxes are shown
 

@@ -9,7 +9,7 @@ from typing import Any, Self
 
 from superlearner.cluster.client.trace_requests import TraceRequests
 from superlearner.core.history import Event
-from superlearner.core.message_reports import MessageReport
+from superlearner.core.message_reports import TASK, MessageReport
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import SuperlearnerError
 from superlearner.sandbox.host.message_reporter import SKIP_INTERVAL
@@ -31,7 +31,7 @@ class TaskRecording(Recording):
         self._senders: frozenset[str] = frozenset()
         #: The receivers of the other sandboxes. A report can overtake the one that shows its sender to be used.
         self._receivers: defaultdict[str, set[str]] = defaultdict(set)
-        #: By report id: the sandbox of the caller of each call without an outcome; empty for the block itself.
+        #: By report id: the caller of each call without an outcome: a sandbox, a task, or nothing for the block.
         self._unanswered: dict[str, str] = {}
         #: By receiver: how many more casts and sends were reported as sent than as delivered.
         self._undelivered: Counter[str] = Counter()
@@ -94,7 +94,10 @@ class TaskRecording(Recording):
                 return
 
     def _has_pending(self) -> bool:
-        is_waiting = any(not caller or caller in self._used for caller in self._unanswered.values())
+        is_waiting = any(
+            not caller or caller.startswith(TASK) or caller in self._used
+            for caller in self._unanswered.values()
+        )
         return is_waiting or any(self._undelivered[receiver] > 0 for receiver in self._used)
 
     def _track(self, report: MessageReport, caller: str) -> None:
@@ -132,7 +135,11 @@ class TaskRecording(Recording):
         """Note a report by the block itself, or by one of its tasks."""
         if report.phase == "sent":
             self._use(sandbox_of(report.target))
-        self._track(report, "")
+        if report.phase == "lost":  # a dead task reports no outcome
+            self._unanswered = {id: one for id, one in self._unanswered.items() if one != report.source_name}
+            self._reported.set()
+        elif report.phase != "ended":
+            self._track(report, report.source_name)
 
     def _add_message(self, report: MessageReport) -> None:
         if not report.recordings:

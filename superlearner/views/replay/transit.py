@@ -5,8 +5,10 @@ from __future__ import annotations
 from bisect import bisect
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
+from itertools import accumulate
 from math import inf
 
+from superlearner.core.info import ACTOR_PROCESS
 from superlearner.views.replay.calls import LONG_WAIT, Attempt, Call, sandbox_of
 from superlearner.views.replay.lifetimes import first_between
 from superlearner.views.replay.steps import CLUSTER, Position, ReplayStep
@@ -51,6 +53,32 @@ def note_transits(
                 call.overtaken |= attempt.is_reply_held
     _keep_order_of_lanes(calls)
     _note_overlaps(calls)
+
+
+def note_unawaited(calls: Sequence[Call]) -> None:
+    """Mark the calls of actors whose reply says nothing, and reaches nobody. Their transits must be noted first."""
+    methods: defaultdict[str, list[tuple[Position, Position]]] = defaultdict(list)
+    for call in calls:
+        for attempt in call.attempts:
+            if attempt.delivery and attempt.delivery.report.phase == "delivered":
+                methods[call.target].append(
+                    (attempt.arrival, attempt.reply.order if attempt.reply else _NEVER)
+                )
+    for spans in methods.values():
+        # Now each has the last end of the methods that had arrived by then.
+        spans[:] = accumulate(sorted(spans), lambda before, span: (span[0], max(before[1], span[1])))
+    for call in calls:
+        (first, *retries) = call.attempts
+        if retries or call.outcome is None or not call.source.endswith(f"/{ACTOR_PROCESS}"):
+            continue
+        is_empty = (call.outcome.report.phase, call.outcome.report.text) == ("returned", "None")
+        is_prompt = call.outcome.order.at - first.sent.at < LONG_WAIT and not (
+            first.is_held or first.is_reply_held
+        )
+        spans = methods[call.source]
+        earlier = bisect(spans, (first.sent, _NEVER))
+        has_returned = earlier > 0 and spans[earlier - 1][1] < call.outcome.order
+        call.is_unawaited = is_empty and is_prompt and has_returned and call.timed_out is None
 
 
 def _note_overlaps(calls: Iterable[Call]) -> None:

@@ -163,6 +163,9 @@ class _Picture:
         for id, sandbox in state["sandboxes"].items():
             if sandbox["node"] == name:
                 y = self._instance(id, x, y, width)
+        for task in state.get("tasks", ()):
+            if task["node"] == name:
+                y = self._title(task["name"], "lost" if task["lost"] else "running", x, y, width) + 6
         return y
 
     def _instance(self, id: str, x: int, y: int, width: int) -> int:
