@@ -167,7 +167,7 @@ TASK_RUNS = Feature(
     "following the runs of recorded tasks",
     (
         "distributed:Scheduler#tasks",
-        *_of("distributed.scheduler:", "TaskState#processing_on TaskState#run_id"),
+        *names_of("distributed.scheduler:", "TaskState#processing_on TaskState#run_id"),
     ),
     "a replay does not show that a task is lost with its node",
 )
