@@ -80,7 +80,7 @@ ALONE = Prediction(
         "nothing": "No seats in either hall.",
     },
     happened=without_majority("own", 3),
-    why="One node of three is no quorum, so nothing fails over. Alpha kept its lease, so its own hall stayed "
+    why="One node of three is not a quorum, so nothing fails over. Alpha kept its lease, so its own hall stayed "
     "open.",
 )
 FOUR = Prediction(

@@ -304,9 +304,10 @@ def finale_verdict(live):
         for one in live.history:
             assert one.outcome != "ok" or one.value in board, f"{name} does not show {one.value!r}."
     orders = len({tuple(board) for board in boards.values()})
+    order = "the same order" if orders == 1 else f"{orders} different orders"
     return (
         "Every kiosk shows each of these posts once, after all posts that it depends on. "
-        f"Different orders among the three boards: {orders}."
+        f"The three boards show them in {order}."
     )
 
 

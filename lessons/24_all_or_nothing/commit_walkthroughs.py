@@ -362,7 +362,7 @@ def saga(run):
     exchange(run, HALL)
     assert states(run, FIRST) == ["committed", None]
     run.say(
-        "The step is **done**. This is no hold: for the hall, A1 is sold. The shop goes on to the bank.",
+        "The step is **done**. This is not a hold: for the hall, A1 is sold. The shop goes on to the bank.",
         (HALL, 1),
     )
     run.deliver(run.oldest(SHOP, BANK))

@@ -75,7 +75,7 @@ def summary(live):
     seats = {seat_of(one) for one in answered if one.kind == "buy"}
     times = sorted(one.completed for one in answered)
     pause = max((later - earlier for earlier, later in pairwise(times)), default=0)
-    return f"Seats sold: {len(seats)}. The longest pause between two answers was {pause:.1f} s."
+    return f"Customers bought {len(seats)} seats. The longest pause between two replies was {pause:.1f} s."
 
 
 FINALE = Finale(finale_network, summary, seconds=_SECONDS, goals=GOALS)

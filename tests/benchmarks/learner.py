@@ -50,7 +50,7 @@ REST = 6.0
 #: The timeout of a cell, in seconds.
 CELL_TIMEOUT = 120
 #: Matches a verdict that a solved lesson should not get.
-UNEXPECTED = re.compile(r"^\[(?!passed|as you said)[\w ]+\].*", re.MULTILINE)
+UNEXPECTED = re.compile(r"^\[(?!passed|as predicted)[\w ]+\].*", re.MULTILINE)
 
 
 @dataclass

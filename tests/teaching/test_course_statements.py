@@ -195,5 +195,5 @@ def test_every_route_defines_a_term_before_an_exercise_needs_it(route):
 
 @pytest.mark.parametrize("name", [str(number) for number in range(1, 13)])
 def test_lessons_call_the_scheduler_what_the_pictures_do(name):
-    prose = re.sub(r"```.*?```|<a\s.*?</a>", "", text_of(name), flags=re.DOTALL)
-    assert "control plane" not in unwrapped(prose).lower()
+    text = re.sub(r"<a\s.*?</a>", "", text_of(name), flags=re.DOTALL)
+    assert "control plane" not in unwrapped(text).lower()

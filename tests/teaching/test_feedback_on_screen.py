@@ -73,7 +73,7 @@ def test_the_explanation_is_in_the_window(tmp_path):
         run(0)
         experiment = run(1)
         experiment.locator(".sl-replay[data-mode=pause]").wait_for()
-        verdict = experiment.locator(".sl-verdict", has_text="as you said")
+        verdict = experiment.locator(".sl-verdict", has_text="as predicted")
         stage = experiment.locator(".sl-replay .nodes")
         wait_until_in_view(verdict)
         wait_until_in_view(stage)

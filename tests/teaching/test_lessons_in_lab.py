@@ -126,7 +126,7 @@ def test_failures_are_visible_and_sliders_drive_the_chart(number, served, page, 
                     assert "live" in modes, seen
                 wait_until_in_view(cell.locator(".sl-verdict"))
                 wait_until_in_view(cell.locator(".sl-replay"))
-                cell.locator(".sl-verdict", has_text="as you said").wait_for()
+                cell.locator(".sl-verdict", has_text="as predicted").wait_for()
                 played.append(id)
             case [("ask", id)]:
                 cell.get_by_role("radio", name=questions[id].choices[questions[id].right]).click()
@@ -174,7 +174,7 @@ def test_a_lesson_runs_on_a_simulated_cluster_without_linux(tmp_path, monkeypatc
                         cell.get_by_role("radio", name=choice).click()
                         cell.get_by_text("You predict:").wait_for()
                     case [("experiment", id)]:
-                        cell.locator(".sl-verdict", has_text="as you said").wait_for()
+                        cell.locator(".sl-verdict", has_text="as predicted").wait_for()
                         cell.locator(".sl-replay").get_by_text("replay, simulated").wait_for()
                         page.screenshot(path=tmp_path / f"{id}.png")
                         judged.append(id)

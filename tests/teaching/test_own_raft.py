@@ -87,7 +87,7 @@ def test_a_raft_that_indexes_its_log_carries_the_store(q, given, save, capsys):
     save(**DIRECT)
     raft = q.load(FILE, given)
     assert capsys.readouterr().out == (
-        f"The next cells use your Raft, as saved in {FILE}. The worked CompactStore passes its check on it.\n"
+        f"The next cells use your Raft, as saved in {FILE}. The worked CompactStore passes its check with your code.\n"
     )
     assert not Progress().entries(STORE.name)
 
@@ -105,7 +105,7 @@ def test_a_raft_that_indexes_its_log_carries_the_store(q, given, save, capsys):
     assert {source.name.partition(".")[0] for source in run.trace.sources.values()} == {"Store"}
 
     q.use("store")
-    assert "runs on the given Raft, not on yours" in capsys.readouterr().out
+    assert "uses the given Raft, not yours" in capsys.readouterr().out
     assert q.load("missing.ipynb", raft) is given
 
 
@@ -113,7 +113,7 @@ def test_a_raft_that_indexes_its_log_carries_the_store(q, given, save, capsys):
 def test_a_worked_stage_is_named(q, given, save, capsys):
     save(["append", "restart"], commit="class Committer(Replicator): pass")
     assert q.load(FILE, given) is not given
-    assert "Up to Committer it is the worked solution" in capsys.readouterr().out
+    assert "It builds on the worked Committer" in capsys.readouterr().out
 
 
 @pytest.mark.full

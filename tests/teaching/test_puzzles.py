@@ -231,7 +231,7 @@ def test_the_best_run_is_kept(progress):
     )
     assert progress.entry(LESSON.name, "retry").tries == 3
     later = Player("retry", progress)
-    assert ("Your best: 3." in later.banner, "The fix" in later.text) == (True, True)
+    assert ("Your best is 3." in later.banner, "The fix" in later.text) == (True, True)
     assert "done in 3 steps (par 3): Charged twice" in later.q.progress().text
 
 

@@ -273,5 +273,5 @@ def test_a_thorough_search_of_one_file_runs_on_a_real_cluster(graded):
     source = spy + solved_file(lesson).partition("# %% " + exercises(lesson)["vector"].title)[0]
     first = graded("19", source, "--thorough")[0]
     assert first["outcome"] == "passed"
-    assert "20 times its usual budget" in first["feedback"]
+    assert "20 times as long as usual" in first["feedback"]
     assert "has workers: True" in first["feedback"]

@@ -215,15 +215,15 @@ def test_prediction_outcome_is_shown_beside_its_process(manager):
     app = supervisor([child(counter["Counter"], 0, id="counter", name="counter")])
     q.predict("process", "kept")
     with sandbox_panel(q.start(app)) as panel:
-        assert f"Your prediction of counter in {q.sandbox}: predicted." in panel.text()
+        assert f"You have made a prediction about counter in {q.sandbox}." in panel.text()
     with q.experiment("process"):
         box = q.start(app)
         box.call("counter", "increment")
         box.kill("counter")
         box.call("counter", "value")
     with sandbox_panel(box) as panel:
-        assert f"Your prediction of counter in {q.sandbox}: not as you said." in panel.text()
-    assert "not as you said" in q.replay().text()
+        assert f"For counter in {q.sandbox}, the outcome was not as predicted." in panel.text()
+    assert "not as predicted" in q.replay().text()
     q.clean_up()
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import shutil
 from pathlib import Path
 
@@ -46,7 +45,7 @@ def test_running_all_cells_ends_on_three_plain_cards(page):
     expect(page.get_by_text("Both halls restarted").last).to_be_hidden()
     expect(page.locator("[data-mime-type*='jupyter.std']")).to_have_count(0)
 
-    names = ["matinee", "premiere", re.compile("^Customers-[0-9a-f]{4}([0-9]{8})?$")]
+    names = ["matinee", "premiere", "customers"]
     expect(stage.locator(".sandbox .name")).to_have_text(names)
     expect(stage.locator("[data-checkpoint]")).to_have_count(0)
     page.locator(".sl-legend").scroll_into_view_if_needed()

@@ -38,8 +38,8 @@ export const FATES = { lost: "✕ lost", silent: "as last reported", fenced: "�
 /** By the outcome of a prediction. @type {Record<string, [symbol: string, words: string]>} */
 export const PREDICTIONS = {
   predicted: ["◉", "predicted"],
-  true: ["✓", "as you said"],
-  false: ["≠", "not as you said"],
+  true: ["✓", "as predicted"],
+  false: ["≠", "not as predicted"],
 };
 
 /** Join the parts that are present. @type {(parts: unknown[], separator?: string) => string} */

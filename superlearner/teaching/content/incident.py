@@ -77,6 +77,10 @@ class Incident:
         """The number of orders that have failed."""
         return sum(not sold for _, sold in self.orders)
 
+    def show(self, hall: str) -> str:
+        """Return the name of a hall's show, which is the last part of the hall's id."""
+        return hall.rpartition("-")[2]
+
     def serve(self, *, returning: bool = True) -> list[str]:
         """Send one round of orders to every hall, and return the halls in which an order failed."""
         before = len(self.orders)
@@ -131,7 +135,7 @@ class Incident:
         self.broken_node = None
         for hall in halls:
             node = self._cluster.sandbox(hall).info().node
-            box = self._start(application(), hall.rpartition("-")[2], node=node, **OPTIONS)
+            box = self._start(application(), self.show(hall), node=node, **OPTIONS)
             for customer in sorted(self._tickets[hall], key=self._tickets[hall].__getitem__):
                 box.call("Hall", ("buy", customer), PATIENCE)
         poll_until(self._cluster, self._alerting, set(halls).isdisjoint, PATIENCE)

@@ -61,14 +61,14 @@ def _on_repaired(seen: Observation) -> Shown:
     which = f"last {_CALLS} calls" if len(seen.calls) > _CALLS else "calls"
     return show_note(
         "Your attack on the repaired system (simulated)",
-        f"This time the claim held. Your {which}:",
+        f"This time the claim held. These were your {which}:",
         items=lines,
     )
 
 
 def _call_text(call: Operation) -> str:
     _, _, process = call.subject.rpartition("/")
-    return f"You asked {process} {short(call.argument)} and got {reply_text(call)}."
+    return f"You called {process} with {short(call.argument)} and got {reply_text(call)}."
 
 
 def _followed_by(shown: Shown, *notes: Shown) -> Shown:

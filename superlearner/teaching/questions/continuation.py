@@ -73,7 +73,7 @@ def _own_class(context: LessonContext, foundation: Foundation, path: Path, given
     report = [f"The next cells use your {given.__name__}, as saved in {path.name}."]
     for name, worked in saved.stand_ins.items():
         if issubclass(own, worked):
-            report.append(f"Up to {name} it is the worked solution, since your {name} has not passed.")
+            report.append(f"It builds on the worked {name}, because yours has not passed its check.")
     if has_proof:
         report.append(_prove(context, foundation.proof, {given.__name__: fitted}))
     return fitted, " ".join(report)
@@ -87,9 +87,9 @@ def _prove(context: LessonContext, about: str, classes: dict[str, type]) -> str:
     if verdict.outcome != "passed":
         problem = verdict.mismatch.observed if verdict.mismatch else verdict.message
         raise NotLoaded(
-            "wrong", f"Even the worked {exercise.defines} fails on yours, as it was last saved: {problem}"
+            "wrong", f"Even the worked {exercise.defines} fails when it runs on your saved code: {problem}"
         )
-    return f"The worked {exercise.defines} passes its check on it."
+    return f"The worked {exercise.defines} passes its check with your code."
 
 
 def _verdict(context: LessonContext, exercise: Exercise, solution: Any) -> Verdict:

@@ -27,6 +27,7 @@ from superlearner.teaching.questions import challenges, results
 from superlearner.teaching.questions.context import LessonContext, NoQuestion
 from superlearner.teaching.ui import feedback
 from superlearner.teaching.ui.feedback import Shown, show_note
+from superlearner.views.text import numbers as fmt
 
 _RERUN = "q.rerun() repeats only this case, with your current code."
 
@@ -181,7 +182,7 @@ def use(context: LessonContext, about: str, given: Any = None) -> Any:
             "place, so you can read on and come back."
         )
     for name in {one.__name__ for one in context.memory.loaded.values()}:
-        print(f"The worked {question.defines} runs on the given {name}, not on yours.")  # noqa: T201
+        print(f"The worked {question.defines} uses the given {name}, not yours.")  # noqa: T201
     worked = worked_solution(context.lesson, question)
     context.memory.borrowed.append((question.defines, worked))
     return worked
@@ -376,7 +377,7 @@ def _about_costs(
         return None
     costs = read(exercise.costs, seen) or {}
     listed = "; ".join(f"{label}: {round(value, 2):g}" for label, value in costs.items())
-    return f"Your costs, with no worked solution to compare them with. {listed}." if costs else None
+    return f"There is no worked solution to compare your costs with. {listed}." if costs else None
 
 
 def _about_search(exercise: Exercise, verdict: Verdict) -> str | None:
@@ -386,10 +387,12 @@ def _about_search(exercise: Exercise, verdict: Verdict) -> str | None:
     is_thorough = effort.get().factor > 1
     has_suite = exercise.network is not None and exercise.benchmark is not None
     if not has_suite and not exercise.explore:
-        return "This check has no search, so thorough=True adds nothing to it." if is_thorough else None
+        return (
+            "This check always runs the same cases, so thorough=True has no effect." if is_thorough else None
+        )
     if is_thorough:
         return (
-            f"The search then went on to {THOROUGH_FACTOR} times its usual budget. "
+            f"The check searched {THOROUGH_FACTOR} times as long as usual. "
             "That is stronger evidence, but still not proof."
         )
     arguments = ", ".join(part for part in (f'"{exercise.id}"', exercise.defines, "thorough=True") if part)
@@ -400,19 +403,20 @@ def _about_schedule(question: Exercise, verdict: Verdict, seen: Observation) -> 
     """Describe the simulated runs that a solution has passed, or the faults that broke it."""
     if verdict.outcome == "passed":
         schedules = [steps for steps in question.schedules.values() if steps]  # an empty one has no faults
-        counts = {"fault schedules": len(schedules), "runs with injected faults": seen.explored}
-        passed = " and ".join(f"{count} {what}" for what, count in counts.items() if count)
-        return f"{passed} were simulated." if passed else None
+        counts = {"scripted test": len(schedules), "fault-injection run": seen.explored}
+        passed = " and ".join(fmt.count(count, what) for what, count in counts.items() if count)
+        return f"In simulation, your code passed {passed}." if passed else None
     if verdict.outcome == "not tried":
         return None
     if seen.faults:
-        workload = f" The workload: {describe_steps(seen)}." if seen.steps else ""
+        workload = f" The check ran these steps: {describe_steps(seen)}." if seen.steps else ""
         return f"This is enough to break it: {'; then, '.join(seen.faults)}.{workload}"
     if verdict.traces:  # they describe the case
         return "This is the simplest failing case that the check found." if seen.shrunk else None
     if seen.shrunk:
-        return f"The simplest failing case that the check found: {describe_steps(seen)}."
+        return f"This is the simplest failing case that the check found: {describe_steps(seen)}."
     if seen.seed is None:
-        return f"The case: {describe_steps(seen)}." if seen.steps else None
+        return f"These steps are enough to cause this: {describe_steps(seen)}." if seen.steps else None
     number = list(question.schedules).index(seen.seed) + 1
-    return f"It failed simulated test {number} of {len(question.schedules)}: {describe_steps(seen)}."
+    test = f"simulated test {number} of {len(question.schedules)}"
+    return f"Your code failed {test}, which has these steps: {describe_steps(seen)}."

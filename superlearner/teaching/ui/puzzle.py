@@ -107,16 +107,16 @@ class PuzzleControls(RunControls):
         puzzle = self._puzzle
         steps = len(self.run.steps)
         if self.run.network is not self._network:
-            return [("goal", "The fixed protocol has survived the same steps. Play on, or start again.")]
+            return [("goal", "The fixed protocol has survived the same steps. Keep playing, or start again.")]
         if self.run.violation:
             score = "That is par." if steps == puzzle.par else f"Par is {puzzle.par}."
-            fix = "A real case and the fix are below." if puzzle.incident else "The fix is below."
+            fix = "Below are a real incident and the fix." if puzzle.incident else "The fix is below."
             below = fix if puzzle.fix else "The explanation is below."
             return [
                 ("solved", f"✓ Solved in {steps} steps. {score} {below}"),
                 ("broken", f"What broke: {self.run.violation.message}"),
             ]
-        best = f" Your best: {self._best}." if self._best else ""
+        best = f" Your best is {self._best}." if self._best else ""
         hints = [f"Hint {number}: {hint}" for number, hint in enumerate(puzzle.hints, 1)]
         hints.append("\u2003".join(f"({number})\xa0{step}" for number, step in enumerate(puzzle.solution, 1)))
         goal = ("goal", f"Goal: {puzzle.goal} Par: {puzzle.par} steps.{best}")

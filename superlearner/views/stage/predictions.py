@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 #: The word for each mark.
-WORDS = {"predicted": "predicted", "true": "as you said", "false": "not as you said"}
+WORDS = {"predicted": "predicted", "true": "as predicted", "false": "not as predicted"}
 #: By sandbox and process name. Live views read this on every redraw.
 MARKS: dict[str, dict[str, str]] = {}
 
@@ -12,10 +12,12 @@ def describe(marks: dict[str, dict[str, str]]) -> str:
     """Return the marks as text.
 
     >>> describe({"shop": {"till": "false"}})
-    'Your prediction of till in shop: not as you said.'
+    'For till in shop, the outcome was not as predicted.'
     """
     return "\n".join(
-        f"Your prediction of {name} in {sandbox}: {WORDS[mark]}."
+        f"You have made a prediction about {name} in {sandbox}."
+        if mark == "predicted"
+        else f"For {name} in {sandbox}, the outcome was {WORDS[mark]}."
         for sandbox, processes in marks.items()
         for name, mark in processes.items()
     )

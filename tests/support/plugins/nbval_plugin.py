@@ -16,7 +16,7 @@ sys.modules.setdefault("rfc3987_syntax", None)
 VARYING = {
     r"<\w+\.[\w-]+\.\d+>": "<pid>",
     r"\b(lesson-\w+|tour)-[0-9a-f]{6}": r"\1",
-    r"-hall-\d from": "-hall-<number> from",  # a rebalance orders its migrations by measured load
+    r"\bhall-\d from": "hall-<number> from",  # a rebalance orders its migrations by measured load
     r"\b(alpha|beta|gamma|delta)\b": "<node>",
     r"\bprocess \d+": "process <id>",
     r"\b\d[\d.,]* (s|ms|µs)\b": "<duration>",

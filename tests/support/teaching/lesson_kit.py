@@ -20,7 +20,7 @@ def cells_of(lesson, *, solution: bool) -> list[str]:
 def verdicts(played: list[tuple[str, str]]) -> list[tuple[str, str]]:
     """Return the question and outcome of each verdict in a lesson, in order."""
     asked = re.compile(r"""^(?:q\.check|with q\.experiment)\("(\w+)\"""", re.MULTILINE)
-    predicted = {"as you said": "passed", "not as you said": "wrong", "not judged": "not tried"}
+    predicted = {"as predicted": "passed", "not as predicted": "wrong", "not judged": "not tried"}
     return [
         (about[1], predicted.get(said[1], said[1]))
         for source, text in played
