@@ -608,8 +608,7 @@ class Host:
                 actor.outbox.on_running = self._report_stored_call
                 actor.outbox.report_own = self._report_timer
                 actor.outbox.own_deaths = config["timer_deaths"]
-                if config.get("skipped_call"):
-                    sender, number = config["skipped_call"]
+                for sender, number in config.get("skipped_calls", ()):
                     actor.outbox.skip(sender, int(number))
                 actor.outbox.report()
 

@@ -42,7 +42,16 @@ _NOT_STORED = "the sender's checkpoint cannot be stored"
 #: Maximum length of a failed call's error, and the number of receivers that the alert about overdue calls names.
 _MAX_ERROR = 500
 _MAX_OVERDUE = 5
-_KEPT = "Later calls continue, and earlier changes stay. Fix the cause, then retry it from cluster.failed_calls()."
+#: Of the calls that raise within `_BURST` seconds, this many get an event of their own; one more counts the rest.
+_MAX_REPORTED = 5
+_BURST = 10.0
+_RETRY = "Fix the cause, then retry it from cluster.failed_calls()."
+_IF_RAISED = f"Later calls continue, and earlier changes stay. {_RETRY}"
+_IF_NOT_RUN = f"Later calls continue, and it has changed no state. {_RETRY}"
+_IF_DROPPED = (
+    "Later calls continue. A dropped call may have run: check the receiver before you retry it from "
+    "cluster.failed_calls()."
+)
 _SKIPPED = "was skipped by restart(skip_call=True)"
 
 
@@ -69,7 +78,7 @@ class WithOutbox(NamedTuple):
     #: Its pending calls by number, oldest first.
     calls: DurableDict[int, tuple[Any, ...]]
     #: The number of the last call of each sender, by id. Nothing expires, as a sender may be down for any time.
-    #: Under `_timer_slot`, also the latest timer of each sender of delayed calls; under `_skip_slot`, a call to skip.
+    #: Under `_timer_slot`, also the latest timer of each sender of delayed calls; under `_skip_slot`, calls to skip.
     received: DurableDict[str, Any]
     #: Its timers up to this number were revived by ``restore``.
     revived: int = 0
@@ -118,6 +127,8 @@ class Outbox:
         self._context = contextvars.Context()
         #: The id of the sender whose call is running.
         self._running: str | None = None
+        #: How many calls have raised in the current burst.
+        self._raised = 0
 
         #: Takes a checkpoint, and tells its argument whether that is stored. None unless the sandbox is durable.
         self.store_then: Callable[[Callable[[bool], None]], None] | None = None
@@ -325,7 +336,9 @@ class Outbox:
     def _keep_dropped(self, receiver: str, dropped: Dropped) -> None:
         entries = [self._entry(number) for number in dropped.numbers]
         _log("Dropped the stored call", entries)
-        self._alert(f"it dropped {count_calls(len(entries))} to {receiver!r}, as {dropped.reason}")
+        self._alert(
+            f"it dropped {count_calls(len(entries))} to {receiver!r}, as {dropped.reason}", _IF_DROPPED
+        )
         for entry in entries:
             self.failed.add(
                 sender=entry.source or self._name,
@@ -338,7 +351,7 @@ class Outbox:
             )
         self._limit_failed()
 
-    def _alert(self, reason: str, advice: str = _KEPT) -> None:
+    def _alert(self, reason: str, advice: str) -> None:
         self._process.kernel.record("state_lost", reason=reason, detail={"advice": advice})
 
     def _check(self) -> None:
@@ -418,7 +431,7 @@ class Outbox:
             self._received[call.sender] = call.number
             self._report_skipped(method, call)
             return "duplicate", b""
-        if self._received.get(_skip_slot(call.sender)) == call.number:
+        if call.number in self._received.get(_skip_slot(call.sender), ()):
             return self._refuse_for_good(method, call, _SKIPPED)
         if call.sender == self._id:
             self.report_own(str(call.number), True)
@@ -432,16 +445,17 @@ class Outbox:
     def skip(self, sender: str, number: int) -> None:
         """Have a call fail without running when it arrives, unless the restored checkpoint counts it."""
         self._begin_use()
-        if number > self._received.get(sender, NO_CALL):
+        skips = self._received.get(_skip_slot(sender), ())
+        if number > self._received.get(sender, NO_CALL) and number not in skips:
             # In the checkpoints, because this actor may crash or migrate before the sender repeats the call.
-            self._received[_skip_slot(sender)] = number
+            self._received[_skip_slot(sender)] = (*skips, number)
             self.on_change()
 
     def _refuse_for_good(self, method: str, call: Delivery, what: str) -> MethodResult:
         """Keep a call as failed instead of running it."""
         self._count(call)
         sys.stderr.write(f"The stored call {call_text(method, call.arguments)} from {call.source} {what}.\n")
-        self._alert(f"a stored call of {method}() from {call.source!r} {what}")
+        self._alert(f"a stored call of {method}() from {call.source!r} {what}", _IF_NOT_RUN)
         self._keep(method, call, f"It {what}")
         return "error", dumps_error(SuperlearnerError(f"The call {what}."))
 
@@ -474,14 +488,33 @@ class Outbox:
             )
             traceback.print_exception(error)
             summary = one_line(error).partition("\n")[0]  # without the frames in its notes
-            self._alert(f"a stored call of {method}() from {call.source!r} raised {summary}")
+            self._alert_raised(f"a stored call of {method}() from {call.source!r} raised {summary}")
             self._keep(method, call, summary)
+
+    def _alert_raised(self, reason: str) -> None:
+        """Report a call that has raised. An outage must not flood every client, or displace the cluster's history."""
+        if not self._raised:
+            self._loop.call_later(_BURST, self._end_burst, context=self._context)
+        self._raised += 1
+        if self._raised <= _MAX_REPORTED:
+            self._alert(reason, _IF_RAISED)
+
+    def _end_burst(self) -> None:
+        more = self._raised - _MAX_REPORTED
+        self._raised = 0
+        if more > 0:
+            self._alert(
+                f"{count_calls(more)} raised within {_BURST:g} s, besides those already reported",
+                "cluster.failed_calls() lists each with its error.",
+            )
 
     def _count(self, call: Delivery) -> None:
         """Record that a call must not run again."""
         self._received[call.sender] = call.number
-        if self._received.get(_skip_slot(call.sender), call.number + 1) <= call.number:
-            del self._received[_skip_slot(call.sender)]
+        if (slot := _skip_slot(call.sender)) in self._received:
+            later = tuple(number for number in self._received.pop(slot) if number > call.number)
+            if later:
+                self._received[slot] = later
         if call.timer:
             slot = _timer_slot(call)
             self._received[slot] = max(call.timer, self._received.get(slot, call.timer))

@@ -115,8 +115,9 @@ class Instance:
         self._rewinds: list[tuple[int, int]] = []
         #: The checkpoint that a client has chosen to restore while the sandbox was down.
         self._chosen = order.exact if order.seed is None and not order.tentative else None
-        #: The stored call that its next hosts must not run; see `skip_call`.
-        self._skipped_call: list[str] | None = None
+        #: The stored calls that its next hosts must not run. Earlier ones stay, because the next call may hang before
+        #: a checkpoint has recorded their skip.
+        self._skipped_calls: list[list[str]] = []
 
     @property
     def status(self) -> str:
@@ -189,7 +190,8 @@ class Instance:
 
     async def skip_call(self) -> None:
         """Have later hosts fail the stored call that is running, unless their checkpoint counts it."""
-        self._skipped_call = self._requests.stored_call or self._skipped_call
+        if (call := self._requests.stored_call) is not None and call not in self._skipped_calls:
+            self._skipped_calls.append(call)
 
     async def restore(self, epoch: int, seq: int) -> dict[str, Any]:
         """Roll back to an existing checkpoint, see `InstanceState.restore`; return the same as `checkpoint`."""
@@ -450,7 +452,7 @@ class Instance:
             "rewinds": version is not None and version.version in self._rewinds,
             "revives": version is not None and version.version in (*self._rewinds, self._chosen),
             "timer_deaths": self._requests.timer_deaths,
-            "skipped_call": self._skipped_call,
+            "skipped_calls": self._skipped_calls,
             "traced": self._traced,
             "traced_for": self._traced_for(),
         }

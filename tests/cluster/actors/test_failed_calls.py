@@ -118,6 +118,15 @@ def test_every_failed_call_is_found_after_a_failover(simulated, shop, gateway):
     assert "the first 50 of 300" in table
 
 
+def test_a_burst_of_failures_is_reported_in_a_few_events(simulated, shop, gateway):
+    for bursts in (1, 2):
+        shop.bill(gateway, range(30))
+        failed(simulated)
+        simulated.sleep(11)
+        assert losses(simulated).count("raised ConnectionError") == 5 * bursts
+        assert losses(simulated).count("25 stored calls raised within 10 s") == bursts
+
+
 def test_a_retry_runs_once_and_a_second_failure_has_a_new_id(simulated, shop, gateway):
     shop.bill(gateway, ["kept", "discarded"])
     first, unwanted = failed(simulated)
@@ -167,6 +176,7 @@ def test_a_dropped_call_is_kept_by_its_sender(simulated, shop, gateway):
     (call,) = failed(simulated)
     assert (call.holder, call.receiver, call.may_have_run) == ("shop", "gateway", True)
     assert "It may have run" in simulated.failed_calls(shop)._repr_html_()
+    assert "may have run: check the receiver before you retry" in losses(simulated)
     gateway = simulated.actor(Gateway, name="gateway", durable=True)
     gateway.set_outage(None).result()
     call.retry()
@@ -284,11 +294,25 @@ def test_a_skip_frees_an_actor_for_the_reload_that_fixes_it(simulated):
     sandbox.restart(skip_call=True)
     (call,) = failed(simulated)
     assert "skipped" in call.error
+    assert "Later calls continue, and it has changed no state." in losses(simulated)
     assert [host for host, _ in mailer.sent] == ["before", "after"]
     sandbox.reload(mailer_class(is_fixed=True))
     call.retry()
     assert failed(simulated) == []
     assert mailer.sent[2:] == (("silent", True),)
+
+
+@pytest.mark.parametrize(("senders", "hangs"), [(1, 2), (2, 1)])
+def test_each_call_that_hangs_needs_only_one_skip(simulated, gateway, senders, hangs):
+    shops = [simulated.actor(Gateway, name=f"shop-{index}", durable=True) for index in range(senders)]
+    for shop in shops:
+        shop.bill(gateway, [0, 0, 0] + [86_400] * hangs, "wait")
+    for _ in range(senders * hangs):
+        simulated.sleep(3)
+        simulated.sandbox("gateway").restart(skip_call=True)
+    simulated.wait_for_deliveries(timeout=10)
+    assert len(simulated.failed_calls()) == senders * hangs
+    assert gateway.charged == [0, 0, 0] * senders
 
 
 def test_a_call_that_finishes_during_the_restart_is_not_skipped(simulated, shop, gateway):
