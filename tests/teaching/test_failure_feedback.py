@@ -10,9 +10,11 @@ from functools import partial
 import pytest
 
 import superlearner as sl
+from superlearner.core.history import Event
 from superlearner.otp import GenServer, Reply, child
 from superlearner.teaching import Progress, Questions
 from superlearner.teaching.content.retry_storm import Scenario, shop
+from superlearner.teaching.definition.check import Verdict
 from superlearner.teaching.definition.exercise_script import run_source, standalone
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.grading.kernel_history import NOTEBOOK
@@ -20,6 +22,7 @@ from superlearner.teaching.grading.printed import SHOWN
 from superlearner.teaching.grading.schedules import play
 from superlearner.teaching.grading.trial import observe
 from superlearner.teaching.grading.verdicts import judge
+from superlearner.teaching.questions import results
 from superlearner.testing import VirtualCluster
 from tests.support.teaching.failure_standard import assert_explains_itself
 from tests.support.teaching.judge_solution import LESSONS, cell_in, corpus
@@ -232,6 +235,16 @@ def test_the_replay_of_a_runbook_opens_at_its_request_and_has_no_purchases(noteb
     assert "your runbook" in view["steps"][view["opened"]]["text"].lower()
     assert "drains" in str(view["steps"][: view["opened"] + 1])
     assert "'buy'" not in str(view["steps"])
+
+
+@pytest.mark.parametrize("about", ["counter", "process"])
+def test_the_evidence_of_a_verdict_has_no_generated_id(notebook, about):
+    context = notebook("01", "counter").q._context
+    question = context.question(about)
+    pid = f"<alpha.{context.sandbox_for(question)}-hall.2>"
+    started = Event("process_started", at=1.0, sandbox="hall", name="Hall", pid=pid)
+    shown = results.show(context, Verdict(about, "wrong", "No.", (started,)), question, [], real=False)
+    assert "hall/Hall started as <alpha.hall.2>." in shown.text
 
 
 @pytest.mark.slow

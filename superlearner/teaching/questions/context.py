@@ -47,6 +47,12 @@ class LessonContext:
         """The id of the notebook's main sandbox."""
         return f"{self.stem}-{own_name()}"
 
+    def sandbox_for(self, question: Question) -> str:
+        """Return the id of the main sandbox in a question's run. Each exercise has its own."""
+        if isinstance(question, Exercise):
+            return f"{self.sandbox.replace('lesson', 'check')}-{question.id}"
+        return self.sandbox
+
     @property
     def real(self) -> bool:
         """Whether the lesson's cluster consists of real processes."""

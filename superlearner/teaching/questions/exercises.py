@@ -227,7 +227,7 @@ def _costs(
     if exercise.costs is None or not context.lesson.has_solutions:
         return ()
     worked = worked_solution(context.lesson, exercise)
-    id = _sandbox_id(context, exercise)
+    id = context.sandbox_for(exercise)
     if exercise.schedules:
         again = play(exercise, seen.steps, worked, None, id)
     else:
@@ -308,7 +308,7 @@ def _run(
     elif cluster is not None and (faults := forgotten_faults(cluster, is_used=_runs_on_cluster(exercise))):
         return Observation(forgotten_faults=faults)
     else:
-        id = _sandbox_id(context, exercise)
+        id = context.sandbox_for(exercise)
         other_nodes = restore_nodes(cluster) if exercise.needs_cluster else None
         seen = (
             repeat(exercise, only, given, cluster, id) if only else run_solution(exercise, given, cluster, id)
@@ -320,10 +320,6 @@ def _run(
 def _runs_on_cluster(exercise: Exercise) -> bool:
     """Return whether a solution runs in sandboxes, and not only in simulations of the check's own."""
     return exercise.needs_cluster or not exercise.traces
-
-
-def _sandbox_id(context: LessonContext, exercise: Exercise) -> str:
-    return f"{context.sandbox.replace('lesson', 'check')}-{exercise.id}"
 
 
 def _starter(context: LessonContext, exercise: Exercise) -> str:
