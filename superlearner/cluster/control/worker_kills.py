@@ -18,6 +18,8 @@ from superlearner.core.health.final_checkpoints import FinalCheckpoints
 
 #: Seconds after the response to the request within which the workers are killed.
 KILLED_WITHIN = 10.0
+#: The share of the time for saving after which a node responds, even if some of its sandboxes are still busy.
+_NODES_SHARE = 0.9
 
 
 class KillableCluster(ClusterView, Protocol):
@@ -42,8 +44,10 @@ class WorkerKills:
         self._store = store
         #: How many workers have yet to be killed.
         self._expected = 0
-        #: The sandboxes that were added to `unsaved`.
-        self._exposed: set[str] = set()
+        #: The node of each sandbox that was added to `unsaved`, while that node's worker is connected.
+        self._exposed: dict[str, str] = {}
+        #: The sandboxes that were added since the latest request began.
+        self._newly_exposed: set[str] = set()
         #: Ends the period in which kills are expected; None outside of one.
         self._timer: asyncio.TimerHandle | None = None
 
@@ -51,12 +55,14 @@ class WorkerKills:
         """Save every sandbox within `timeout` seconds, as this many workers are about to be killed."""
         plane = self._plane
         longest = timeout + KILLED_WITHIN
+        patience = timeout * _NODES_SHARE
         self._end_after(longest)
+        self._newly_exposed.clear()
         unsaved = {record.id: record.node for record in plane.state.sandboxes.values()}
 
         async def save(address: str) -> None:
             with suppress(OSError):  # it has exited
-                for sandbox in await plane.nodes.ask(address, "take_precautions", longest):
+                for sandbox in await plane.nodes.ask(address, "take_precautions", longest, patience):
                     unsaved.pop(sandbox, None)
 
         with suppress(TimeoutError):
@@ -66,6 +72,7 @@ class WorkerKills:
             record = plane.state.sandboxes.get(sandbox)
             if node is not None and record is not None and record.node == node:
                 self.expose(sandbox, node)
+        self._spare(self._exposed.keys() - self._newly_exposed - unsaved.keys())  # saved again
         self._expected += workers  # only now: a worker that exits before the response has crashed
         self._end_after(KILLED_WITHIN)
 
@@ -80,11 +87,13 @@ class WorkerKills:
             self._unsaved.restore([sandbox])
         elif record.node == node:
             self._unsaved.expose(sandbox, node)
-            self._exposed.add(sandbox)
+            self._exposed[sandbox] = node
+            self._newly_exposed.add(sandbox)
         self._store([sandbox])
 
     def disconnected(self, node: str) -> None:
-        """Count the exit of a node's worker as planned, if a kill is still expected."""
+        """Count the exit of a node's worker as planned, if a kill is still expected; its sandboxes stay unsaved."""
+        self._exposed = {sandbox: where for sandbox, where in self._exposed.items() if where != node}
         planned = self._plane.alert_monitor.planned
         if self._expected and node in self._plane.state.nodes and node not in planned.nodes:
             self._expected -= 1
@@ -101,11 +110,13 @@ class WorkerKills:
         self._timer = asyncio.get_running_loop().call_later(seconds, self._end)
 
     def _end(self) -> None:
-        state = self._plane.state
-        planned = self._plane.alert_monitor.planned.nodes
-        # A killed worker on another host remains a node until its lease expires.
-        spared = {name for name, node in state.nodes.items() if name not in planned and not node.domain.job}
-        self._store(self._unsaved.spare(self._exposed, spared))
-        self._exposed.clear()
+        self._spare(set(self._exposed))
         self._expected = 0
         self._timer = None
+
+    def _spare(self, sandboxes: set[str]) -> None:
+        """Undo `expose`, except in batch jobs, where a sandbox is unsaved for as long as it runs."""
+        nodes = {name for name, node in self._plane.state.nodes.items() if not node.domain.job}
+        self._store(self._unsaved.spare(sandboxes, nodes))
+        for sandbox in sandboxes:
+            del self._exposed[sandbox]

@@ -243,9 +243,9 @@ class NodeAgent(Node):
         """Save and stop every sandbox before shutdown; return the checkpoints that are stored nowhere else."""
         return await self._departure.leave(retired=retired)
 
-    async def take_precautions(self, seconds: float) -> list[str]:
+    async def take_precautions(self, seconds: float, timeout: float) -> list[str]:
         """Save every sandbox without stopping it, see `Precautions.take`."""
-        return await self._precautions.take(seconds)
+        return await self._precautions.take(seconds, timeout)
 
     @property
     def last_losses(self) -> list[dict[str, Any]]:

@@ -245,9 +245,9 @@ class Commands:
         """Save and stop every sandbox of this node, which is retired; return their last checkpoints and losses."""
         return await self._agent.leave(retired=True), self._agent.last_losses
 
-    async def take_precautions(self, seconds: float) -> list[str]:
-        """Save every sandbox, as this node may be killed within `seconds`; return those that were saved."""
-        return await self._agent.take_precautions(seconds)
+    async def take_precautions(self, seconds: float, timeout: float) -> list[str]:
+        """Save every sandbox, as this node may be killed within `seconds`; return those saved within `timeout`."""
+        return await self._agent.take_precautions(seconds, timeout)
 
     async def lease(self, verb: str, number: int) -> None:
         """Handle a lease response that can no longer be delivered through Dask."""

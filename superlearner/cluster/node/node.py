@@ -166,7 +166,7 @@ class Node(NodeServices):
         """Have the sandboxes serve again after a tentative `wind_down`, unless they are being stopped."""
         await asyncio.gather(*(one.cancel_wind_down() for one in self.instances.values()))
 
-    async def take_precautions(self, seconds: float) -> list[str]:
+    async def take_precautions(self, seconds: float, timeout: float) -> list[str]:
         """Save every sandbox without stopping it, as the node may be killed; return those that were saved."""
         raise NotImplementedError
 

@@ -27,17 +27,24 @@ class Precautions:
         self._replicator = replicator
         #: Ends the precautions; None while there are none.
         self._timer: asyncio.TimerHandle | None = None
+        #: The saves in progress. One that takes too long continues, since it may still finish before the kill.
+        self._saves: set[asyncio.Task[bool]] = set()
 
-    async def take(self, seconds: float) -> list[str]:
-        """Begin precautions that last `seconds`, and checkpoint every sandbox; return those that were saved."""
+    async def take(self, seconds: float, timeout: float) -> list[str]:
+        """Begin precautions that last `seconds`, and checkpoint every sandbox; return those saved within `timeout`."""
         self.end()
         self._timer = asyncio.get_running_loop().call_later(seconds, self.end)
         self._replicator.on_exposed = self._report
         instances = list(self._node.instances.values())
         for instance in instances:  # first, so that no message falls between a checkpoint and the watch
             self.watch(instance)
-        saved = await asyncio.gather(*map(self._save, instances))
-        return [instance.spec.id for instance, is_saved in zip(instances, saved, strict=True) if is_saved]
+        saves = {instance.spec.id: asyncio.create_task(self._save(instance)) for instance in instances}
+        for save in saves.values():
+            self._saves.add(save)
+            save.add_done_callback(self._saves.discard)
+        if saves:
+            await asyncio.wait(saves.values(), timeout=timeout)
+        return [id for id, save in saves.items() if save.done() and save.result()]
 
     def watch(self, instance: SandboxActor) -> None:
         """During precautions, report the next message to an instance whose replies do not wait for a checkpoint."""

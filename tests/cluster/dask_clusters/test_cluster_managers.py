@@ -26,9 +26,7 @@ RARELY = sl.Checkpoint(every=3600)
 pytestmark = pytest.mark.filterwarnings("ignore::superlearner.errors.DurabilityWarning")
 
 
-def books_on(cluster):
-    """Declare a plain actor that takes no periodic checkpoint, and a durable one."""
-
+def book_on(cluster, name, **options):
     class Book:
         def __init__(self):
             self.entries = []
@@ -40,10 +38,12 @@ def books_on(cluster):
         def read(self):
             return self.entries
 
-    return [
-        cluster.actor(Book, name="plain", get_if_exists=True, checkpoint=RARELY),
-        cluster.actor(Book, name="durable", get_if_exists=True, durable=True),
-    ]
+    return cluster.actor(Book, name=name, get_if_exists=True, **options)
+
+
+def books_on(cluster):
+    """Declare a plain actor that takes no periodic checkpoint, and a durable one."""
+    return [book_on(cluster, "plain", checkpoint=RARELY), book_on(cluster, "durable", durable=True)]
 
 
 def write(books, entries):
@@ -202,6 +202,52 @@ def test_the_next_scheduler_reports_a_later_change(dask, tmp_path):
             wait_until(lambda: firing(cluster) == [("lost_state", "plain")])
     finally:
         successor.kill()
+
+
+@pytest.mark.slow
+@pytest.mark.full
+def test_actors_that_the_last_retirement_has_saved_report_no_loss(dask):
+    def shorten(seconds):
+        from superlearner.cluster.control import job_stops
+
+        job_stops.SAVE_TIMEOUT = seconds
+
+    with sl.connect(dask.address) as cluster, Client(dask.address, set_as_default=False) as client:
+        client.run_on_scheduler(shorten, scaled(4))
+        books = [book_on(cluster, name, checkpoint=RARELY) for name in ("busy", "idle", "one", "two")]
+        write(books, [0])
+        retire(dask, 0)
+        write(books[2:], [1])
+        books[0].add(1, seconds=3600)
+        retire(dask, 1)
+        kill_workers(dask)
+        replace_workers(dask, cluster)
+        assert read(books[1:]) == [[0], [0, 1], [0, 1]]
+        wait_until(lambda: all(sandbox.status == "running" for sandbox in cluster.sandboxes()))
+        assert {event.sandbox for event in cluster.events(kind="state_lost")} == {"busy"}
+
+
+@pytest.mark.slow
+@pytest.mark.full
+def test_a_loss_is_reported_if_more_workers_are_killed_than_announced_and_leases_are_long(tmp_path):
+    async def disconnect_and_end_period(dask_scheduler):  # kills on other hosts look like this
+        for address in list(dask_scheduler.workers):
+            await dask_scheduler.remove_worker(address, stimulus_id="test", close=False)
+        plane = dask_scheduler.plugins["superlearner"]
+        plane._job_stops.kills._end()
+        return {id for id in plane.state.sandboxes if id in plane._job_stops._unsaved}
+
+    dask = Dask(tmp_path / "dask", env={"DASK_SUPERLEARNER__LEASE": "60"})
+    try:
+        with sl.connect(dask.address) as cluster, Client(dask.address, set_as_default=False) as client:
+            wait_for_nodes(cluster, 2)
+            books = [book_on(cluster, name, checkpoint=RARELY, node=name) for name in ("alpha", "beta")]
+            retire(dask, 0)  # SSHCluster has one name for all workers of a host
+            write(books, [0])
+            cluster.status()
+            assert client.run_on_scheduler(disconnect_and_end_period) == {"alpha", "beta"}
+    finally:
+        dask.kill()
 
 
 @pytest.mark.slow
