@@ -306,6 +306,22 @@ def test_a_long_restore_reports_its_progress(dask, url, s3_endpoint):
 
 
 @pytest.mark.full
+def test_the_preload_waits_for_the_owner_of_a_store(dask, url, s3_endpoint):
+    env = {"AWS_ENDPOINT_URL": s3_endpoint, "AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET}
+    env["DASK_SUPERLEARNER__STATE_DIR"] = url
+    how = {"env": env, "flags": ["--preload", "superlearner.cluster.preload"], "workers": ["alpha"]}
+    old = dask(**how)
+    with sl.connect(old.address) as cluster:
+        numbers = cluster.actor(list, name="numbers", durable=True)
+        new = dask(**how)
+        wait_until(lambda: "waiting for another scheduler" in new.log.read_text("utf-8"))
+        numbers.append(1).result(scaled(60))
+    old.kill()
+    with sl.connect(new.address) as cluster:
+        assert cluster.actor("numbers").copy().result(scaled(60)) == [1]
+
+
+@pytest.mark.full
 def test_the_preload_refuses_a_store_that_ignores_conditions(dask, url, s3_endpoint):
     with Proxy(s3_endpoint) as proxy:
         proxy.fault = lambda *_: "ignore conditions"
