@@ -65,7 +65,13 @@ def test_a_learner_resumes_with_the_keyboard_and_sees_their_progress(home, page)
         panel.get_by_role("button", name=f"A process that dies, 25 min, {done} of {required} done").wait_for()
         assert page.request.get(f"{url}/api/kernels?token={lab.TOKEN}").json() == []
 
-        panel.get_by_role("button", name=re.compile("Continue.*Kill the sandbox")).press("Enter")
+        page.get_by_role("tab", name="File Browser").click()
+        page.keyboard.press("Control+Shift+C")
+        page.locator(".lm-CommandPalette-input:focus").fill("course panel")
+        page.locator(".lm-CommandPalette-item.lm-mod-active", has_text="Show the Course Panel").wait_for()
+        page.keyboard.press("Enter")
+        panel.locator("button:focus", has_text=re.compile("Continue.*Kill the sandbox")).wait_for()
+        page.keyboard.press("Enter")
         page.locator(".sl-resume-accept:focus").wait_for()
         for theme in ("Dark", "Light"):
             page.evaluate(

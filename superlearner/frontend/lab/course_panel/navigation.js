@@ -1,12 +1,10 @@
 // Opens a notebook of the course, and scrolls to one of its steps.
+import { sourceOf } from "../cell_parts.js";
 
 /** @import {Notebook, Step} from "./types.js" */
 
 /** Milliseconds between corrections of the scroll position: cells change their height when they are first laid out. */
 const CORRECTIONS = [0, 150, 400];
-
-/** @param {any} cell @returns {string} */
-const sourceOf = (cell) => cell.model.sharedModel.getSource();
 
 /**
  * Write the notebook of a quiz, unless the learner has it already.

@@ -16,6 +16,9 @@ const STATES = { done: "done", next: "next to do", open: "not done", reading: "r
 /** @type {(name: string, ...children: (Node | string)[]) => HTMLElement} */
 const span = (name, ...children) => html("span", { class: `sl-course-${name}` }, ...children);
 
+/** Not a `header`, which axe takes for a second banner of the page. @param {Node[]} children */
+const topOfPanel = (...children) => html("div", { class: "sl-course-top" }, ...children);
+
 /** @type {(done: number, all: number) => string} */
 const share = (done, all) => `--share: ${all ? done / all : 0}`;
 
@@ -40,7 +43,7 @@ export class CourseView {
   /** Show a message in place of the course. @param {string} text */
   say(text, { retry = false } = {}) {
     if (!isOutdated(this.node, text)) return;
-    const header = html("header", {}, html("h2", {}, "Course"), html("p", { role: "status" }, text));
+    const header = topOfPanel(html("h2", {}, "Course"), html("p", { role: "status" }, text));
     if (retry) header.append(button("Try again", this.actions.retry, { class: "sl-course-continue" }));
     this.node.replaceChildren(header);
   }
@@ -82,7 +85,7 @@ export class CourseView {
    */
   #header(lessons, goal) {
     const heading = html("div", { class: "sl-course-heading" }, html("h2", {}, "Course"));
-    const header = html("header", {}, heading);
+    const header = topOfPanel(heading);
     if (lessons.length) {
       heading.append(
         span("aside", `${completed(lessons)} ${lessons.length > 1 ? "lessons" : "lesson"} done`),
@@ -109,7 +112,7 @@ export class CourseView {
    * @param {boolean} isUnfolded
    */
   #part({ title, notebooks }, open, isUnfolded) {
-    const [label, name] = title.split(": ");
+    const [label, name] = title.split(/: (.*)/);
     const words = name ? [html("small", {}, label), " ", name[0].toUpperCase() + name.slice(1)] : [label];
     const lessons = counted(notebooks);
     const summary = html(
