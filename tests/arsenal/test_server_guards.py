@@ -127,10 +127,11 @@ def test_a_misplaced_parameter_is_told_where_it_belongs(path):
 
 def test_action_is_not_repeated_after_a_lost_connection(path):
     cluster = mock.AsyncMock()
-    cluster.restart_sandbox.side_effect = ClusterClosed("It has stopped.")
+    restart = mock.AsyncMock(side_effect=ClusterClosed("It has stopped."))
+    cluster.sandbox = lambda _id: mock.Mock(restart=restart)
     with serving(path, cluster) as running:
         fetch(f"{running.url}{SHOP}/restarts", token=TOKEN.secret, method="POST")
-    cluster.restart_sandbox.assert_called_once()
+    restart.assert_called_once()
 
 
 def test_streams_and_pages_are_limited(path):

@@ -195,6 +195,7 @@ async def test_a_sandbox_can_still_write_after_another_has_started_on_its_node(t
         alpha.writer = CheckpointWriter(alpha, start(LateBucket(), 1), retry=60)
         alpha.own(Checkpoint())
         alpha._departure = SimpleNamespace(started=False)
+        alpha._precautions = SimpleNamespace(watch=lambda _: None)
         alpha.begin(till, StartInstance(till.spec, *alpha.peer, 1, stored=("sandboxes/till/folder", None)))
         await until(lambda: alpha.reports)
         assert (await alpha.replicate(version(1, 1), [])).in_directory

@@ -34,6 +34,7 @@ class Plugin(ScriptedPlane):
         self._ready = asyncio.Event()
         self._leaving = set()
         self._job_stops = mock.Mock()
+        self._crowding = mock.Mock()
 
 
 @pytest.fixture
