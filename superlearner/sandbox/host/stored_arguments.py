@@ -20,6 +20,8 @@ from superlearner.sandbox.pickling.parcel import Payload
 from superlearner.sandbox.pickling.payload import dumps, has_local_code, loads
 
 K = TypeVar("K")
+#: Occurs in every pickle that contains an actor proxy, whose signatures a reload clears.
+_PICKLED_PROXY = b"superlearner.cluster.client.actor"
 
 
 class ProxyMethod(NamedTuple):
@@ -91,7 +93,7 @@ def converted(pickles: Mapping[K, bytes], conversion: Conversion) -> dict[K, byt
     """Return the arguments that a reload may change, with its classes. Those that do not load are left out."""
     values = {}
     for key, data in pickles.items():
-        if has_local_code(data):
+        if _PICKLED_PROXY in data or has_local_code(data):
             with suppress(NotSerializable):
                 values[key] = loads(data, "a stored call")
     return {key: serialize(*value) for key, value in conversion.convert(values).items()}

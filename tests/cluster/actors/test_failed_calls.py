@@ -431,6 +431,28 @@ def test_a_compatible_upgrade_of_both_actors_loses_nothing(simulated):
     assert ledger.total == 40
 
 
+def test_a_proxy_in_a_failed_call_does_not_veto_its_retry_after_an_upgrade(simulated, shop):
+    options = {"durable": True, "if_exists": "reload"}
+
+    def refunder(is_fixed):
+        class Refunder:
+            def charge(self, ledger):
+                if not is_fixed:
+                    raise ConnectionError
+                sl.call_later(0, ledger.book, 10, memo="refund")
+
+        return simulated.actor(Refunder, name="refunder", **options)
+
+    ledger = simulated.actor(release(1)[0], name="ledger", **options)
+    shop.bill(refunder(is_fixed=False), [ledger])
+    (call,) = failed(simulated)
+    simulated.actor(release(2)[0], name="ledger", **options)
+    refunder(is_fixed=True)
+    call.retry()
+    assert failed(simulated) == []
+    assert ledger.total == 10
+
+
 def test_a_refusal_names_the_limit_that_applies(simulated, shop, gateway, monkeypatch):
     monkeypatch.setattr(stored_arguments, "MAX_BYTES", 1000)
     with pytest.raises(errors.MessageTooLarge) as refused:
