@@ -87,6 +87,15 @@ def test_a_clip_outlives_the_log_and_opens_where_the_picture_changed(request, mo
     assert "word: closed [was open]" in after
 
 
+def test_the_pictures_of_a_clip_say_that_a_member_is_down(run):
+    run.wait(1)
+    press(run, "Kill alpha", pause=6)
+    press(run, "Restart alpha", pause=6)
+    *_, kill, restart = run.film.clips
+    assert "killed" in watched(run.film, kill)[2][1]
+    assert ["killed" in text for text in watched(run.film, restart)[2]] == [True, False]
+
+
 @pytest.mark.parametrize("word", ["illegal", "crash"])
 def test_the_clip_of_a_failed_run_opens_at_the_violation(run, word):
     press(run, "closed at alpha", f"{word} at alpha")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from superlearner.core.checking.pictures import Position, Row
 from superlearner.core.checking.protocol_trace import ProtocolTrace
@@ -54,10 +54,12 @@ class ClipKeeper:
 
         live.spawn(keep())
 
-    def add(self, rows: Sequence[Row], remark: str, look: Collection[Position]) -> None:
+    def add(
+        self, rows: Sequence[Row], remark: str, look: Collection[Position], outdated: Mapping[str, str]
+    ) -> None:
         """Add the latest picture to the clips that have not ended."""
         live = self._live
-        shot = Shot(live.time, rows, live.reported_steps, len(self._film.actions) - 1, remark, look)
+        shot = Shot(live.time, rows, live.reported_steps, len(self._film.actions) - 1, remark, look, outdated)
         self._recent.append(shot)
         while self._recent[0].at < shot.at - _LENGTH - _LEAD:
             self._recent.popleft()

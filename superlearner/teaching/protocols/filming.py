@@ -142,7 +142,8 @@ class Camera:
         requests = [_request_text(name, latest.get(name)) for name in self._network.clients]
         marked = () if remark else look
         self._film.record(self._live.time, rows, statuses, requests=requests, remark=remark, look=marked)
-        self._clips.add(rows, remark, marked)
+        outdated = {name: words for name, (words, is_old) in statuses.items() if is_old}
+        self._clips.add(rows, remark, marked, outdated)
 
     def _rows(self) -> tuple[Sequence[Row], str]:
         """Return the network's picture, or else the plain states and the reason."""

@@ -32,6 +32,8 @@ class Shot:
     remark: str = ""
     #: The cells that break a requirement.
     look: Collection[Position] = ()
+    #: A few words on each member whose report is old, such as ``killed, 3 s old``.
+    outdated: Mapping[str, str] = field(default_factory=dict)
 
 
 class _RowChange(NamedTuple):
@@ -120,6 +122,10 @@ class Clip:
 
 def _picture(title: str, shot: Shot, trace: ProtocolTrace, traces: Traces) -> tuple[str, dict[str, Any]]:
     rows = [replace(row, pins={}) for row in shot.rows]  # there is no room for them, or for their legend
+    rows = [
+        replace(row, note=shot.outdated[row.label], tone=0) if row.label in shot.outdated else row
+        for row in rows
+    ]
     grid = lay_out(rows, look=shot.look, alarm=bool(shot.look), room=_ROOM, traces=traces.cells)
     return f"{title}, {shot.at:.1f} s", grid_view(grid, trace.members)
 
