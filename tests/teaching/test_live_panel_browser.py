@@ -19,6 +19,8 @@ raft_preview(sl.Cluster(3))
 
 
 def test_buttons_expose_a_raft_that_commits_without_a_majority(tmp_path):
+    from playwright.sync_api import expect
+
     lab.write_notebook(tmp_path / "raft.ipynb", OPENING, 'q.finale("backtrack", None)', HASTY_RAFT)
     with lab.jupyterlab(tmp_path) as url, lab.browser_page(1366, 650) as page:
         page.set_default_timeout(90_000)
@@ -39,6 +41,12 @@ def test_buttons_expose_a_raft_that_commits_without_a_majority(tmp_path):
         page.get_by_text("This verdict is about the scripted run").locator("visible=true").wait_for()
         live.panel.locator(".picture.alarm .marked").first.wait_for()
         page.wait_for_function("document.querySelector('.sl-live')?.offsetHeight < 530")
+
+        live.press("Watch again")
+        live.panel.locator(".clip-pictures").wait_for()
+        page.wait_for_timeout(500)  # the debugger scrolls itself into view
+        expect(live.button("Back to the picture")).to_be_in_viewport(ratio=1)
+        live.press("Back to the picture")
 
         is_saved = "JSON.stringify(jupyterapp.shell.currentWidget.model.toJSON()).includes('You pressed')"
         page.wait_for_function(is_saved)

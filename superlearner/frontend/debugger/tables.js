@@ -6,6 +6,16 @@ import { html } from "../shared/elements.js";
 /** In characters. */
 const LONG_VALUE = 60;
 
+/** Whether tokens close exactly the brackets that they open. @param {string[]} tokens */
+function isBalanced(tokens) {
+  let depth = 0;
+  for (const token of tokens) {
+    if ("([{".includes(token)) depth++;
+    if (")]}".includes(token) && --depth < 0) return false;
+  }
+  return depth === 0;
+}
+
 /**
  * Mark the part of a value that has changed.
  * @param {string} before
@@ -23,6 +33,17 @@ export function difference(before, after) {
   let [head, tail] = [0, 0];
   while (head < shorter && old[head] === now[head]) head++;
   while (head + tail < shorter && old.at(-1 - tail) === now.at(-1 - tail)) tail++;
+  // A change that crosses brackets is widened to the whole items, such as the entries of a log.
+  const isWhole = (/** @type {number} */ first, /** @type {number} */ last) =>
+    [old, now].every((tokens) => isBalanced(tokens.slice(first, tokens.length - last)));
+  if (!isWhole(head, tail)) {
+    const first = old.slice(0, head).findLastIndex((token) => "([{".includes(token));
+    const closing = old.slice(old.length - tail).findIndex((token) => ")]}".includes(token));
+    if (first >= 0 && closing >= 0 && isWhole(first, tail - closing - 1)) {
+      head = first;
+      tail -= closing + 1;
+    }
+  }
   return [
     now.slice(0, head).join(""),
     html("del", {}, old.slice(head, old.length - tail).join("")),

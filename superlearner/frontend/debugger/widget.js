@@ -24,7 +24,7 @@ export default function debuggerWidget() {
         shown.index = Math.min(newest.index, shown.run.last);
       } else
         keepInView(
-          () => newest.root,
+          () => newest.root.closest(".sl-live") ?? newest.root, // a clip's controls are in the panel above it
           () => false,
         );
       newest = shown;
