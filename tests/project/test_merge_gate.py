@@ -51,6 +51,7 @@ VARIATIONS = {
         "test_long_outage_suspends_and_resumes_sandboxes",
         "test_worker_started_during_an_outage_joins_afterwards",
     ],
+    "test_storage_has_one_owner_at_a_time": ["test_the_preload_waits_for_the_owner_of_a_store"],
     "test_probe_refuses_a_store_that_ignores_conditions": [
         "test_the_preload_refuses_a_store_that_ignores_conditions"
     ],

@@ -132,7 +132,7 @@ def test_the_page_of_the_tour_shows_its_recording():
 
 
 def test_links_to_notebooks_lead_to_pages():
-    assert "](04_who_else_must_fall.html)" in page_of(BY_NUMBER["03"])
+    assert "](15_elect_a_leader.html)" in page_of(BY_NUMBER["01"])
 
 
 def test_the_syllabus_has_topics_duration_and_prerequisites(tmp_path):

@@ -62,7 +62,7 @@ def test_a_click_arrives_as_a_press_and_anything_else_is_ignored(opened):
 def test_a_widget_carries_all_it_needs_and_works_offline(cls):
     code, style = str(cls._esm), str(cls._css)
     assert " as default}" in code
-    assert not re.search(r"\bimport\b.*\bfrom\b", code)
+    assert not re.search(r"""\bimport\b([^;"'`]*\bfrom)?\s*["']""", code)
     addresses = set(re.findall(r"https?://[^\s\"']+", code + style)) - {"http://www.w3.org/2000/svg"}
     assert not addresses
     assert "@import" not in style
