@@ -38,7 +38,9 @@ class Precautions:
         instances = list(self._node.instances.values())
         for instance in instances:  # first, so that no message falls between a checkpoint and the watch
             self.watch(instance)
-        saves = {instance.spec.id: asyncio.create_task(self._save(instance)) for instance in instances}
+        saves = {
+            instance.spec.id: asyncio.create_task(self._save(instance, seconds)) for instance in instances
+        }
         for save in saves.values():
             self._saves.add(save)
             save.add_done_callback(self._saves.discard)
@@ -60,12 +62,12 @@ class Precautions:
         for instance in self._node.instances.values():
             instance.before_next_message = None
 
-    async def _save(self, instance: SandboxActor) -> bool:
+    async def _save(self, instance: SandboxActor, seconds: float) -> bool:
         is_durable = instance.spec.checkpoint.durability == "reply"
         while self._timer is not None and instance.status == "running":
             try:
-                if await instance.checkpoint_backlog() or is_durable:
-                    return True
+                if await instance.checkpoint_backlog(seconds) or is_durable:
+                    return is_durable or not instance.has_own_work
             except CheckpointFailed:
                 break
             if not is_durable and instance.before_next_message is None:

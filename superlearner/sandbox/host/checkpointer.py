@@ -223,6 +223,15 @@ class Checkpointer:
         self._listed_at = self._kernel.handled
         self._has_running_work = passive(self._background) != self._background
 
+    def has_own_work(self, seconds: float) -> bool:
+        """Return whether a state may change within `seconds` by work that a restore would not repeat.
+
+        That excludes an actor's ``call_later`` timers, which are part of its checkpoint.
+        """
+        kernel = self._kernel
+        timers = (timer for process in kernel.processes.values() for timer in kernel.timers_for(process, 1))
+        return self._finds_running_work() or any(left < seconds for _, left in timers)
+
     def _finds_running_work(self) -> bool:
         actor = actor_of(self._kernel)
         return actor is not None and bool(actor.running_work())

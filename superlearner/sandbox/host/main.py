@@ -22,6 +22,7 @@
  ``["stored"]``: the checkpoint for durable responses was stored, or has failed | none |
  ``["copied"]``: the last large checkpoint was stored, or has failed | none |
  ``["save_answers"]``: take a checkpoint without the stored calls that were answered | none |
+ ``["own_work", seconds]`` | ``["own_work", whether its state may change within that time without a message]`` |
  ``["rewrite"]``: the node has lost a segment | none |
  ``["ping", mark]`` | ``["pong", mark, handled, mailbox, processes, delay, queue, blocking, finished]`` once it runs |
  ``["inspect", number, payload]`` | ``["inspected", number, status, payload]``; see also `inspection_files` |
@@ -418,6 +419,8 @@ class Host:
                 self._spawn(self._stop(reason, timeout))
             case ["save_answers"] if isinstance(actor := actor_of(self._kernel), ActorServer):
                 actor.outbox.save_answers()
+            case ["own_work", seconds] if self._started:
+                self.write(["own_work", self._checkpointer.has_own_work(seconds)])
             case ["rewrite"] if self._started:
                 self._checkpointer.rewrite()
             case ["segment", id, content]:

@@ -115,6 +115,8 @@ class HostConnection:
         self._ready: asyncio.Future[StartedHost | StartFailed] = loop.create_future()
         self._saves: dict[int, asyncio.Future[tuple[HostCheckpoint, CheckpointVersion]]] = {}
         self._next_save = 0
+        #: The host's last response to ``own_work``.
+        self.has_own_work = False
         #: `HostCheckpoint.unhandled`, by the number of a requested checkpoint.
         self._unhandled: dict[int, int] = {}
         #: The segments that the host may refer to; and its manifest with their contents, or None if one is lost.
@@ -493,6 +495,8 @@ class HostConnection:
                 self._requests.hold_barrier(self.stream)
             case ["unsaved", seconds] if self._delay_timer is None and not (self._gate and self._gate.sealed):
                 self._delay_timer = self._loop.call_later(seconds, self._report_delay)
+            case ["own_work", has_own_work]:
+                self.has_own_work = has_own_work
             case ["unhandled", number, count] if number in self._saves:
                 self._unhandled[number] = count
             case ["unfinished", count, calls, siblings_ran] if self._gate is not None and not self._has_final:

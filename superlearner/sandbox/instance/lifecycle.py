@@ -215,9 +215,19 @@ class Instance:
         """Take a checkpoint now and store it on the node and its peers, see `InstanceState.checkpoint`."""
         return await self._run(self._state.checkpoint())
 
-    async def checkpoint_backlog(self) -> bool:
-        """Take a checkpoint after a short wait for the requests in flight; return whether it has all their effects."""
+    @property
+    def has_own_work(self) -> bool:
+        """Whether `checkpoint_backlog` has found threads, tasks or timers that may change the state soon."""
+        return self._host is not None and self._host.has_own_work
+
+    async def checkpoint_backlog(self, horizon: float) -> bool:
+        """Take a checkpoint after a short wait for the requests in flight; return whether it has all their effects.
+
+        This also updates `has_own_work`, for the next `horizon` seconds.
+        """
         is_idle = await self._requests.idle(_BACKLOG_WAIT)
+        if self._host is not None:  # first, so that its response precedes the checkpoint
+            self._host.write(["own_work", horizon])
         outcome = await self._run(self._state.save())
         return is_idle and not outcome.unhandled
 

@@ -1,5 +1,6 @@
 """Closing and scaling Dask's own cluster objects. Those whose scheduler runs elsewhere kill their workers."""
 
+import asyncio
 import itertools
 import json
 import logging
@@ -15,6 +16,7 @@ from distributed import Client, LocalCluster, SSHCluster
 from distributed.deploy.subprocess import SubprocessCluster
 
 import superlearner as sl
+from superlearner.otp import self_, send_after
 from tests.support.cluster.cluster_kit import wait_for_nodes
 from tests.support.cluster.dask_processes import Dask
 from tests.support.cluster.power_cut import wait_until
@@ -183,6 +185,43 @@ def test_a_later_change_survives_if_durable_and_is_reported_otherwise(dask):
         replace_workers(dask, cluster)
         assert read(books) == [[0], [0, 1]]
         wait_until(lambda: firing(cluster) == [("lost_state", "plain")])
+
+
+@pytest.mark.slow
+@pytest.mark.full
+def test_a_sandbox_that_changes_without_a_call_is_reported(dask):
+    class Clock:
+        ticks = 0
+
+        async def start_task(self):
+            self.task = asyncio.create_task(self.keep_ticking())
+
+        async def keep_ticking(self):
+            while True:
+                await asyncio.sleep(0.05)
+                self.ticks += 1
+
+        def tick(self):
+            self.ticks += 1
+            sl.call_later(5, self.tick)
+
+    class Ticker(sl.GenServer):
+        def init(self):
+            return self.handle_info("tick", 0)
+
+        def handle_info(self, message, ticks):
+            send_after(self_(), "tick", 5)
+            return ticks + 1
+
+    with sl.connect(dask.address) as cluster:
+        cluster.actor(Clock, name="task", checkpoint=RARELY).start_task().result()
+        cluster.actor(Clock, name="saved-timer", checkpoint=RARELY).tick().result()
+        cluster.create_sandbox("server", Ticker, checkpoint=RARELY)
+        retire(dask, 0, 1)
+        kill_workers(dask)
+        replace_workers(dask, cluster)
+        wait_until(lambda: all(sandbox.status == "running" for sandbox in cluster.sandboxes()))
+        assert {event.sandbox for event in cluster.events(kind="state_lost")} == {"task", "server"}
 
 
 @pytest.mark.slow
