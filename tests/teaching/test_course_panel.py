@@ -108,17 +108,26 @@ def test_an_idle_panel_sends_no_request(home, page):
 
 
 @pytest.mark.full
+@pytest.mark.timeout(300)
 def test_an_idle_server_is_culled_although_the_panel_asks_it(home, page, monkeypatch):
     (home / "jupyter_server_config.json").write_text('{"ServerApp": {"shutdown_no_activity_timeout": 30}}')
     monkeypatch.setenv("JUPYTER_CONFIG_PATH", str(home))
     with lab.jupyterlab(home) as url:
         open_panel(page, url)
+        with (
+            page.expect_request("**/superlearner-work/progress*") as progress,
+            page.expect_request("**/superlearner-work/course*") as course,
+        ):
+            page.evaluate("window.dispatchEvent(new Event('focus'))")
+        routes = [request.value.url.partition("?")[0] for request in (course, progress)]
+        page.goto("about:blank")  # JupyterLab's own polling counts as activity
         deadline = time.monotonic() + 150  # Jupyter looks once a minute
-        with pytest.raises((urllib.error.URLError, ConnectionError)):  # noqa: PT012
+        with pytest.raises((urllib.error.URLError, ConnectionError)) as gone:  # noqa: PT012
             while time.monotonic() < deadline:
-                page.evaluate("window.dispatchEvent(new Event('focus'))")
-                page.wait_for_timeout(2000)
-                urllib.request.urlopen(f"{url}/api/status?token={lab.TOKEN}").close()
+                for route in routes:
+                    urllib.request.urlopen(f"{route}?token={lab.TOKEN}").close()
+                time.sleep(2)
+        assert not isinstance(gone.value, urllib.error.HTTPError)
 
 
 @pytest.mark.full
