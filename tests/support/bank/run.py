@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import itertools
 import random
+import re
 from collections import Counter
 from typing import NamedTuple
 
@@ -19,8 +20,8 @@ PLANNED = ("migrate", "migrate", "restart", "drain", "remove_node", "reload", "c
 CRASHES = ("kill_sandbox", "kill_sandbox", "kill_process", "kill_node", "kill_node", "pause_node", "cut")
 MESSAGE_FAULTS = ("lose_messages", "duplicate_messages")
 _ON_NODES = ("drain", "remove_node", "kill_node", "pause_node", "cut")
-#: How the reports of the troubled deposits begin.
-_EXPECTED = ("a stored call of deposit_or_raise()", "a stored call of deposit_or_hang()")
+#: How the reports of the troubled deposits begin, and the count that follows a burst of them.
+_EXPECTED = re.compile(r"a stored call of deposit_or_(raise|hang)\(\)|\d+ stored calls? raised within ")
 #: Seconds that a fault lasts, which is longer than a lease.
 _FAULT_TIME = 7
 
@@ -146,8 +147,7 @@ class Bank:
         self.reports += [
             (event.kind, event.sandbox, event.reason)
             for event in events
-            if event.kind in ("state_lost", "messages_dropped")
-            and not str(event.reason).startswith(_EXPECTED)
+            if event.kind in ("state_lost", "messages_dropped") and not _EXPECTED.match(str(event.reason))
         ]
 
     async def audit(self):
