@@ -14,7 +14,7 @@ from superlearner.errors import CallTimeout
 from superlearner.teaching.definition.check import Exercise, Verdict
 from superlearner.teaching.protocols.goals import Goal, as_goals
 from superlearner.teaching.protocols.live_run import LiveRun, Plan
-from superlearner.teaching.protocols.live_verdict import judge
+from superlearner.teaching.protocols.live_verdict import await_first_reply, judge
 from superlearner.teaching.ui.feedback import Shown, show, show_verdict
 from superlearner.testing.network.deployment import Deployment
 from superlearner.testing.network.deployment.watched import WatchedDeployment
@@ -72,6 +72,7 @@ def play_script(finale: Finale, run: LiveRun, about: str) -> Verdict:
     members = cycle(run.network.classes)
     run.pause = _PAUSE
     try:
+        await_first_reply(run)  # or else, on a slow machine, a member would be killed with nothing to lose
         for fault in (_killed, _cut_off):
             run.wait(phase)
             with fault(_victim(finale, run) or next(members), run):

@@ -28,7 +28,7 @@ from superlearner.testing.network.simulation.violations import require
 NOTHING_BROKE = "nothing broke in this run"
 NOT_JUDGED = "not judged"
 UNKNOWN = "unknown"
-#: Seconds that each stage of the recovery may take, and how many times as long on a slow machine.
+#: Seconds that the first reply and each stage of the recovery may take, and how many times as long on a slow machine.
 _SETTLING = 15.0
 _SLOW_FACTOR = 3
 #: The machine is slow if most processes have once taken this many seconds to answer a poll.
@@ -74,6 +74,19 @@ def not_started(about: str, error: Exception) -> Verdict:
     return _not_judged(about, f"The run could not start. {_problem(error)}")
 
 
+def await_first_reply(run: LiveRun) -> None:
+    """Let the members run until they have answered a request, or have had their time."""
+    is_late = _deadline(run)
+    while not (_has_served(run, since=0) or is_late()):
+        run.wait()
+
+
+def _has_served(run: LiveRun, since: float) -> bool:
+    """Return whether a request sent since that time has had a reply, or else the run has no replies to wait for."""
+    answers = (one.completed is not None and one.invoked >= since for one in run.live.history)
+    return any(answers) or not (run.network.clients and run.senders)
+
+
 def _recover(run: LiveRun) -> str:
     """Undo the faults, send fresh requests, and return what the finale's judge says once the members have settled."""
     live = run.live
@@ -89,10 +102,6 @@ def _recover(run: LiveRun) -> str:
     run.on_loop(live.slowest_polls.clear)
     run.load = run.load and MachineLoad()
 
-    def is_serving() -> bool:
-        answers = (one.completed is not None and one.invoked >= healed for one in live.history)
-        return any(answers) or not (run.network.clients and run.senders)
-
     _await_replies(run)
     is_late = _deadline(run)
     for attempt in count():
@@ -101,7 +110,9 @@ def _recover(run: LiveRun) -> str:
             run.wait()
             _await_replies(run)
         try:
-            assert is_serving(), f"No request was answered after the faults had ended. {_counts(run)}"
+            assert _has_served(run, healed), (
+                f"No request was answered after the faults had ended. {_counts(run)}"
+            )
             held = _what_held(run)
             break
         except (AssertionError, SuperlearnerError):
@@ -129,7 +140,7 @@ def _await_replies(run: LiveRun) -> None:
 
 
 def _deadline(run: LiveRun) -> Callable[[], bool]:
-    """Return a function that says whether a stage of the recovery, which begins now, has had its time."""
+    """Return a function that says whether a stage of the run, which begins now, has had its time."""
     began = run.live.time
     seconds = max(_SETTLING, run.network.deadline)
     return lambda: run.live.time - began > seconds * (_SLOW_FACTOR if _is_slow(run) else 1)

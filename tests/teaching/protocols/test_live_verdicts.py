@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 
 import pytest
 
@@ -163,3 +164,27 @@ def test_the_script_shows_every_member_of_the_node_that_it_cuts_off(start):
     cuts = [one for one in run.live.outages if one.fault == "cut off"]
     assert [one.member for one in cuts] == neighbours
     assert all(one.end <= run.live.time for one in cuts)
+
+
+def test_the_script_kills_a_member_only_once_it_has_something_to_lose(start):
+    class Late(Client):
+        async def write(self, value):
+            await asyncio.sleep(1.2)  # until the script's first two phases are over
+            await super().write(value)
+
+    finale = Finale(network, lambda _: "Fine.", seconds=2.5)
+    run = start(replace(network(clients={"ann": Late}, model=Register()), deadline=5), finale)
+    verdict = play_script(finale, run, "run")
+    assert verdict.outcome == "wrong"
+    assert "violates linearizability" in verdict.message
+
+
+def test_the_script_does_not_wait_forever_for_a_first_reply(start):
+    class Mute(Memory):
+        async def handle_call(self, request, sender, state):
+            await asyncio.Event().wait()
+
+    finale = Finale(network, lambda _: "Fine.", seconds=2.5)
+    run = start(network(Mute), finale)
+    assert play_script(finale, run, "run").message.startswith("No request was answered")
+    assert [one.fault for one in run.live.outages] == ["killed", "cut off"]
