@@ -99,7 +99,7 @@ class HeldCalls:
         It is inside `waiting` until then.
         """
         # First: if the call is withdrawn, as after an interrupt, the coroutine may never start.
-        future.add_done_callback(self.unsent.discard)
+        future.add_done_callback(self._forget)
         self.unsent.add(future)
 
         async def in_turn() -> T:
@@ -112,3 +112,7 @@ class HeldCalls:
             return await send(request)
 
         return in_turn()
+
+    def _forget(self, future: object) -> None:
+        # Not `unsent.discard` itself: a host takes a callback from outside this package for code that awaits the reply.
+        self.unsent.discard(future)

@@ -8,6 +8,7 @@ import pytest
 import superlearner as sl
 from superlearner import otp
 from superlearner.testing import VirtualCluster
+from tests.support.cluster.signal_kit import wait_for_file
 
 
 @pytest.fixture
@@ -280,6 +281,34 @@ def test_calls_that_wait_for_a_dask_future_are_sent_or_counted():
         writer.send_never(book).result()
         cluster.sandbox("writer").restart()
         assert (book.entries, dropped(cluster)) == ([None, "next"], 2)
+
+
+class SlowBook(Book):
+    def add(self, entry, begun, release):
+        begun.touch()
+        while not release.exists():
+            time.sleep(0.05)
+        super().add(entry)
+
+
+class Sender:
+    def send(self, other, *paths):
+        from distributed import get_client
+
+        other.add(get_client().submit(abs, -1), *paths)
+
+
+@pytest.mark.slow
+def test_a_call_that_has_waited_for_a_dask_future_is_not_mistaken_for_an_awaited_one(tmp_path):
+    begun, release = tmp_path / "begun", tmp_path / "release"
+    with sl.Cluster(nodes=2) as cluster:
+        book = cluster.actor(SlowBook, name="book")
+        cluster.actor(Sender, name="sender").send(book, begun, release).result()
+        wait_for_file(begun)
+        cluster.sandbox("sender").restart()
+        release.touch()
+        cluster.sleep(1.5)  # for the events to arrive
+        assert (book.entries, dropped(cluster)) == ([1], 0)
 
 
 class Guest(Book):
