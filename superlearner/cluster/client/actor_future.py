@@ -14,7 +14,6 @@ import threading
 from collections.abc import Awaitable, Callable, Coroutine, Generator
 from concurrent.futures import CancelledError, InvalidStateError
 from functools import partial
-from operator import methodcaller
 from typing import Any, NoReturn, Protocol, TypeVar
 
 from superlearner._util.cpython_compat.event_loops import running_loop
@@ -164,7 +163,7 @@ class ActorFuture(InterruptibleFuture[T]):
 
     def _repr_pretty_(self, printer: Any, _cycle: bool) -> None:
         # IPython keeps a cell's value for good, so garbage collection would never log its exception.
-        self.add_done_callback(methodcaller("_log_unread"))
+        self.add_done_callback(ActorFuture._log_unread)
         printer.text(repr(self))
 
     def __reduce__(self) -> NoReturn:

@@ -286,24 +286,30 @@ def test_calls_that_wait_for_a_dask_future_are_sent_or_counted():
 class SlowBook(Book):
     def add(self, entry, begun, release):
         begun.touch()
-        while not release.exists():
-            time.sleep(0.05)
+        wait_for_file(release)
         super().add(entry)
 
 
 class Sender:
-    def send(self, other, *paths):
+    def send_a_dask_future(self, other, *paths):
         from distributed import get_client
 
         other.add(get_client().submit(abs, -1), *paths)
 
+    def send_and_display(self, other, *paths):
+        from IPython.lib.pretty import pretty
+
+        pretty(other.add(1, *paths))
+
 
 @pytest.mark.slow
-def test_a_call_that_has_waited_for_a_dask_future_is_not_mistaken_for_an_awaited_one(tmp_path):
+@pytest.mark.parametrize("method", ["send_a_dask_future", "send_and_display"])
+def test_our_own_callbacks_do_not_make_a_call_look_awaited(tmp_path, method):
     begun, release = tmp_path / "begun", tmp_path / "release"
     with sl.Cluster(nodes=2) as cluster:
         book = cluster.actor(SlowBook, name="book")
-        cluster.actor(Sender, name="sender").send(book, begun, release).result()
+        sender = cluster.actor(Sender, name="sender")
+        getattr(sender, method)(book, begun, release).result()
         wait_for_file(begun)
         cluster.sandbox("sender").restart()
         release.touch()
