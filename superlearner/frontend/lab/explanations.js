@@ -12,6 +12,8 @@ const LABELS = {
 /** Pixels around an explanation that is scrolled to, and of text that is repeated when it needs a second page. */
 const MARGIN = 8;
 const OVERLAP = 60;
+/** Pixels by which the last line may end below the window, and still be read. */
+const TOLERANCE = 2;
 
 /** @param {any} cell */
 export const isExperiment = (cell) => isCode(cell) && sourceOf(cell).includes("with q.experiment(");
@@ -77,7 +79,9 @@ export function stopAtExplanation(cell) {
     if (hidden > 0) scroller.scrollTop += hidden + MARGIN; // no further, to leave the live replay in view
     return true;
   }
-  if (!fold.open || hidden <= 1) return false;
+  // A key press that reveals only the fold's padding would seem to do nothing.
+  const endOfText = (fold.lastElementChild ?? fold).getBoundingClientRect().bottom;
+  if (!fold.open || endOfText <= viewport.bottom + TOLERANCE) return false;
   const before = scroller.scrollTop;
   const toTop = top - MARGIN - viewport.top;
   scroller.scrollTop += toTop > 1 ? toTop : Math.min(hidden + MARGIN, viewport.height - OVERLAP);
