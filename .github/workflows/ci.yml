@@ -28,8 +28,9 @@ jobs:
         # The stages of each job.
         run: >-
           ${{ fromJSON((github.event_name == 'schedule' || inputs.full)
-          && '["standard", "corpus-1of3", "corpus-2of3", "corpus-3of3", "course-1of2", "course-2of2",
-          "runtime", "core-coverage spawn", "interfaces", "compatibility", "wine lowest-default",
+          && '["standard", "corpus-1of3", "corpus-2of3", "corpus-3of3",
+          "course-1of4", "course-2of4", "course-3of4", "course-4of4", "runtime-1of2", "runtime-2of2",
+          "core-coverage spawn", "interfaces", "compatibility", "wine lowest-default",
           "python-3.11 python-3.12 python-3.13", "python-3.14 python-3.15", "deployments", "coverage"]'
           || '["standard"]') }}
     runs-on: ubuntu-24.04
