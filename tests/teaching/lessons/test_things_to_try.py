@@ -30,6 +30,11 @@ def roles(run):
     return leader, *(name for name in run.network.classes if name != leader)
 
 
+def without_history(run):
+    """Return the rows without the notes that say what a cell held before."""
+    return {name: re.sub(r" \[[^]]*\bwas [^]]*\]", "", row) for name, row in rows(run).items()}
+
+
 def test_election():
     with by_hand("15", "restart") as run:
         old, *_ = roles(run)
@@ -58,7 +63,7 @@ def test_board():
         press(run, "Cut off gamma", "Post at alpha", "Post at beta", "Kill alpha", "Heal gamma")
         assert "post 4 (beta) [has arrived, but is held back]" in rows(run)["gamma"]
         press(run, "Restart alpha")
-        assert rows(run)["gamma"].endswith("post 3 (alpha); place 4: post 4 (beta)")
+        assert without_history(run)["gamma"].endswith("post 3 (alpha); place 4: post 4 (beta)")
 
 
 def test_guest_list():
@@ -70,7 +75,7 @@ def test_guest_list():
         assert all(re.search(adds, row) for row in rows(run).values())
         assert run.film.scenes[-1].requests[0].endswith("→ lists nobody")
         press(run, "Kill gamma", "Remove Ada at alpha", "Restart gamma")
-        assert all("value(): nobody" in row and "stands" not in row for row in rows(run).values())
+        assert all("value(): nobody" in row and "stands" not in row for row in without_history(run).values())
 
 
 def test_log():
@@ -81,7 +86,7 @@ def test_log():
         press(run, f"Order at {old}", f"Order at {new}")
         assert "seat 1" in rows(run)[old]
         press(run, f"Heal {old}")
-        assert all("seat 2" in row and "seat 1" not in row for row in rows(run).values())
+        assert all("seat 2" in row and "seat 1" not in row for row in without_history(run).values())
 
         leader, first, second = roles(run)
         press(run, f"Kill {first}", f"Kill {second}", f"Order at {leader}")
