@@ -163,7 +163,7 @@ class ActorFuture(InterruptibleFuture[T]):
 
     def _repr_pretty_(self, printer: Any, _cycle: bool) -> None:
         # IPython keeps a cell's value for good, so garbage collection would never log its exception.
-        self.add_done_callback(ActorFuture._log_unread)
+        self.add_done_callback(lambda _: self._log_unread())
         printer.text(repr(self))
 
     def __reduce__(self) -> NoReturn:
