@@ -9,6 +9,7 @@ import asyncio
 import atexit
 import contextlib
 import ctypes
+import faulthandler
 import mmap
 import os
 import resource
@@ -63,19 +64,7 @@ def loop_for_ever():
 
 
 def overflow_the_stack():
-    sys.setrecursionlimit(10**9)
-    threading.stack_size(MIB)
-
-    def deeper(depth):
-        return repr_of_nested(depth)
-
-    def repr_of_nested(depth):
-        nested: list = []
-        for _ in range(10**6):
-            nested = [nested]
-        return repr(nested)
-
-    return deeper(0)
+    faulthandler._stack_overflow()  # since Python 3.12, built-ins such as repr stop with a RecursionError
 
 
 def map_shared_memory():

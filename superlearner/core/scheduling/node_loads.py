@@ -129,8 +129,8 @@ class Shares(NamedTuple):
     @property
     def total(self) -> float:
         """The score of ``least_loaded``."""
-        weights = WEIGHTS.values()
-        return sum(weight * share for weight, share in zip(weights, self, strict=True))
+        # Not `sum`, whose last bit changed in Python 3.12. That can change a rank, and so the run of a seed.
+        return WEIGHTS["memory"] * self.memory + WEIGHTS["cpu"] * self.cpu + WEIGHTS["network"] * self.network
 
 
 class Rank(NamedTuple):
