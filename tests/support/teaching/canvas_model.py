@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from itertools import count
 
 STUDENT_COLUMNS = ["Student", "ID", "SIS Login ID", "Section"]
 
@@ -16,12 +15,13 @@ class Canvas:
         self.points: dict[int, str] = {}
         #: By assignment and student, as they are exported.
         self.grades: dict[tuple[int, str], str] = {}
-        self._ids = count(901)
+        self._last_id = 900  # not itertools.count, which Python 3.14 cannot copy
         for title in titles:
             self.create(title)
 
     def create(self, title: str) -> int:
-        id = next(self._ids)
+        self._last_id += 1
+        id = self._last_id
         self.titles[id] = title
         self.points[id] = "2.50"
         return id
