@@ -25,6 +25,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary, WeakSet, WeakValueDictionary
 
+from superlearner._util.interrupts import locked
 from superlearner._util.moved_modules import pickled_as_released
 from superlearner.otp._classes.bytecode import FUSES_INSTRUCTIONS
 from superlearner.otp._classes.copies import ClassIndex, Copies, Origin, current_program, current_task
@@ -330,16 +331,20 @@ def resolve(id: ClassId, new_class: Callable[[], type], released_id: ClassId | N
     if (cls := find(id)) is None:
         empty = new_class()
         program = None if own.sandbox else current_program()
-        with _creating:
-            if (cls := find(id, like=empty)) is None:
-                cls = empty
-                _adopt(cls, _present_id(id), program)
-                _set_ids(cls, id, released_id or id)
+        cls = locked(_creating, lambda: _find_or_adopt(id, empty, program, released_id or id))
     if not id.number and thread.purpose == "restore":
         own.current.setdefault(id.name, cls)  # see `forget_current`
     if not id.number and thread.conflicts is not None:
         _compare_with_current(own, _present_id(id), cls, thread.conflicts)
     return cls
+
+
+def _find_or_adopt(id: ClassId, empty: type, program: str | None, released_id: ClassId) -> type:
+    if (cls := find(id, like=empty)) is not None:
+        return cls
+    _adopt(empty, _present_id(id), program)
+    _set_ids(empty, id, released_id)
+    return empty
 
 
 def known_ids() -> list[ClassId]:

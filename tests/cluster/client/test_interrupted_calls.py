@@ -20,6 +20,7 @@ from superlearner._util.interrupts import is_interrupt, wait_until_done
 from superlearner.cluster.client.observer import current_observer
 from superlearner.errors import NoProcess
 from superlearner.otp import GenServer, Reply, Runtime, child, supervisor
+from superlearner.otp._classes import identity
 from superlearner.otp._runtime.loop_thread import INTERRUPT_TIME
 from superlearner.sandbox.pickling.payload import dumps, loads
 from tests.support.cluster.power_cut import wait_until
@@ -197,6 +198,16 @@ def test_code_of_a_module_with_a_lock_can_be_sent_after_an_interrupt(raised):
             break
         assert loads(dumps(is_locked, "the request"), "the request") is is_locked
     assert step > 5
+
+
+def test_new_classes_can_be_received_after_an_interrupt(raised):
+    numbers = itertools.count()
+
+    def receive():
+        name = f"Received{next(numbers)}"
+        identity.resolve(identity.ClassId("elsewhere", name, definition="0"), lambda: type(name, (), {}))
+
+    interrupt_at_every_step(receive, raised)
 
 
 def assert_nothing_is_left(cluster, actor):
