@@ -16,6 +16,9 @@ from superlearner.otp.lowlevel import AsyncRun, Process, async_run
 from superlearner.sandbox.host.actor_messages import Invoke, Read
 from superlearner.sandbox.host.lifecycle_hooks import START_HOOK
 
+#: The packages that add callbacks to calls for their own bookkeeping. A function of `otp` is the application's choice.
+_OWN_CALLBACKS = ("superlearner._util.", "superlearner.cluster.", "superlearner.sandbox.")
+
 
 class OpenCall(NamedTuple):
     """A call of a method, or the read of an attribute."""
@@ -93,7 +96,7 @@ def wakeups_of(future: Future[Any]) -> list[asyncio.Future[None]]:
 
 def _is_ours(callback: Any) -> bool:
     function = callback.func if isinstance(callback, partial) else callback
-    return str(getattr(function, "__module__", "")).startswith("superlearner.")
+    return str(getattr(function, "__module__", "")).startswith(_OWN_CALLBACKS)
 
 
 def _is_in_handler(process: Process) -> bool:

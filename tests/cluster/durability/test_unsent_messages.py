@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+from functools import partial
 
 import pytest
 
@@ -301,10 +302,16 @@ class Sender:
 
         pretty(other.add(1, *paths))
 
+    def send_and_forward_the_reply(self, other, *paths):
+        other.add(1, *paths).add_done_callback(partial(otp.cast, "listener"))
+
 
 @pytest.mark.slow
-@pytest.mark.parametrize("method", ["send_a_dask_future", "send_and_display"])
-def test_our_own_callbacks_do_not_make_a_call_look_awaited(tmp_path, method):
+@pytest.mark.parametrize(
+    ("method", "lost"),
+    [("send_a_dask_future", 0), ("send_and_display", 0), ("send_and_forward_the_reply", 1)],
+)
+def test_only_callbacks_of_the_application_make_a_call_awaited(tmp_path, method, lost):
     begun, release = tmp_path / "begun", tmp_path / "release"
     with sl.Cluster(nodes=2) as cluster:
         book = cluster.actor(SlowBook, name="book")
@@ -314,7 +321,7 @@ def test_our_own_callbacks_do_not_make_a_call_look_awaited(tmp_path, method):
         cluster.sandbox("sender").restart()
         release.touch()
         cluster.sleep(1.5)  # for the events to arrive
-        assert (book.entries, dropped(cluster)) == ([1], 0)
+        assert (book.entries, dropped(cluster)) == ([1], lost)
 
 
 class Guest(Book):
