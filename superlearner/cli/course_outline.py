@@ -46,7 +46,7 @@ def cached_outline(folder: Path) -> dict[str, Any]:
     lessons = _lessons_in(folder)
     if not lessons:
         return {"parts": []}
-    cache = default_path().with_name("course-outline.json")
+    cache = default_path().with_name(".course-outline.json")  # hidden, as it may be among the learner's files
     digest = _digest(folder, lessons)
     with suppress(OSError, ValueError, LookupError, TypeError):
         return dict(json.loads(cache.read_bytes())[digest])

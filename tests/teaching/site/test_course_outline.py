@@ -101,3 +101,14 @@ def test_lessons_are_read_again_only_when_they_change(own, tmp_path):
     (own.folder / "check.py").write_text("import os\nos._exit(1)")
     with pytest.raises(course_outline.NoOutline, match="could not be read"):
         course_outline.cached_outline(tmp_path / "notebooks")
+
+
+@pytest.mark.slow
+def test_the_cache_is_hidden_beside_a_progress_file_among_the_notebooks(own, tmp_path, monkeypatch):
+    """Or else it would be listed with the learner's files, and downloaded as their work."""
+    folder = tmp_path / "notebooks"
+    monkeypatch.setenv("SUPERLEARNER_PROGRESS", str(folder / ".progress.json"))
+    before = set(folder.iterdir())
+    course_outline.cached_outline(folder)
+    (cache,) = set(folder.iterdir()) - before
+    assert cache.name.startswith(".")
