@@ -510,7 +510,9 @@ def test_site_warns_of_unsaved_progress_without_a_service_worker(served, own):
         open_lesson(page, served, own)
         page.get_by_text("Your progress cannot be saved").wait_for()
         start_all(page)
-        page.wait_for_function(SAYS, arg="2 of 2 done. This browser cannot save your progress")
+        ending = page.locator(".sl-ending").inner_text()  # without what is folded
+        assert "2 of 2 done" in ending
+        assert "This browser cannot save your progress" in ending
 
 
 @in_a_browser
