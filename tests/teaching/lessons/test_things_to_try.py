@@ -32,7 +32,7 @@ def roles(run):
 
 def without_history(run):
     """Return the rows without the notes that say what a cell held before."""
-    return {name: re.sub(r" \[[^]]*\bwas [^]]*\]", "", row) for name, row in rows(run).items()}
+    return {name: re.sub(r" \[was [^]]*\]|, was [^]]*(?=\])", "", row) for name, row in rows(run).items()}
 
 
 def test_election():
