@@ -51,7 +51,7 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
 settings.register_profile(
     "quick", max_examples=50, deadline=None, suppress_health_check=[HealthCheck.too_slow]
 )
-# `.ci/run runtime` tests `core` with more examples: `--hypothesis-profile=thorough`.
+# `.ci/run core-coverage` tests `core` with more examples: `--hypothesis-profile=thorough`.
 settings.register_profile("thorough", settings.get_profile("quick"), max_examples=200)
 settings.register_profile("long", settings.get_profile("quick"), max_examples=20_000)
 # Outside CI, each run draws new examples, so fewer at a time are enough.
