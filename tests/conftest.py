@@ -72,14 +72,6 @@ def _remove_directories() -> None:
         shutil.rmtree(SESSION_DIR, ignore_errors=True)
 
 
-@pytest.hookimpl(optionalhook=True)  # pytest runs without pytest-xdist, too
-def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
-    """Run folders on two workers. Run single files, and tests that need the whole machine, in this process."""
-    has_folder = any((config.invocation_params.dir / argument).is_dir() for argument in config.args)
-    can_share = "not network" in config.option.markexpr and (os.cpu_count() or 1) > 1
-    return 2 if has_folder and can_share else 0
-
-
 @pytest.hookimpl(wrapper=True)  # before `--lf` or a node id selects, which would renumber the cases
 def pytest_pycollect_makeitem() -> Generator[None, Any, Any]:
     """Mark all but the first `count` cases of a test that has ``slow_after(count)`` or ``full_after(count)``."""

@@ -71,12 +71,6 @@ def runs_notebooks(config: pytest.Config) -> bool:
     return config.getoption("nbval", default=False) or config.getoption("nbval_lax", default=False)
 
 
-@pytest.hookimpl(optionalhook=True, tryfirst=True)
-def pytest_xdist_auto_num_workers(config: pytest.Config) -> int | None:
-    """Run notebooks one after another: they share a cluster."""
-    return 0 if runs_notebooks(config) else None
-
-
 def pytest_itemcollected(item: pytest.Item) -> None:
     """Have nbval compare the transcript of a cell: its widgets, HTML and SVG differ on every run."""
     if compare := getattr(item, "compare_outputs", None):
