@@ -114,7 +114,9 @@ def test_interrupted_demo_leaks_nothing(words: str, after: str, number: signal.S
         demo.send_signal(number)
         demo.send_signal(number)  # a second interrupt does not abort the clean-up
         _, errors = demo.communicate(timeout=30)
-    assert demo.returncode == 130
+    # A shell reports both as 130. CPython ends by SIGINT if the interrupt has passed through `exec` of a string,
+    # as it can while an import defines a dataclass, even though the command has caught it.
+    assert demo.returncode in (130, -signal.SIGINT)
     assert "Traceback" not in errors
     assert family
     assert not [process for process in family if lives(process.pid)]
