@@ -62,7 +62,8 @@ def test_completion_lists_names_without_reading_them(complete, monkeypatch, tmp_
 
 def test_a_tooltip_asks_the_actor_nothing_but_a_cell_does(monkeypatch, tmp_path):
     monkeypatch.setitem(sys.modules, "__main__", sys.modules["__main__"])  # the shell replaces it
-    shell = InteractiveShell(ipython_dir=str(tmp_path), config=Config(HistoryManager={"enabled": False}))
+    config = Config(HistoryManager={"enabled": False})
+    shell = InteractiveShell(ipython_dir=str(tmp_path), colors="nocolor", config=config)
     with VirtualCluster() as cluster:
         tickets = shell.user_ns["tickets"] = cluster.actor(Tickets)
         with cluster.chaos.pause_node(cluster.whereis(tickets).node):
