@@ -10,14 +10,22 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.cluster.cluster_kit import TLS_PRELOAD
+
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
-CLUSTER = """
+CLUSTER = f"""
 import sys
 from pathlib import Path
 from distributed import LocalCluster
 
-with LocalCluster(n_workers=2, security=True, host="127.0.0.1", dashboard_address="127.0.0.1:0") as dask:
+with LocalCluster(
+    n_workers=2,
+    security=True,
+    host="127.0.0.1",
+    dashboard_address="127.0.0.1:0",
+    scheduler_kwargs=dict(preload={TLS_PRELOAD!r}),
+) as dask:
     Path("cert.pem").write_text(dask.security.tls_client_cert)
     Path("key.pem").write_text(dask.security.tls_client_key)
     print(dask.scheduler_address, flush=True)

@@ -11,7 +11,7 @@ import pytest
 from distributed import Client, LocalCluster, Security, SSHCluster
 
 import superlearner as sl
-from tests.support.cluster.cluster_kit import dask_by_hand, wait_for_nodes
+from tests.support.cluster.cluster_kit import TLS_PRELOAD, dask_by_hand, wait_for_nodes
 from tests.support.cluster.ssh_kit import SSHD, ssh_server
 
 
@@ -44,7 +44,13 @@ def as_a_script(function, *args):
 
 def count_with_temporary_keys():
     with (
-        LocalCluster(n_workers=2, protocol="tls://", security=True, dashboard_address="127.0.0.1:0") as dask,
+        LocalCluster(
+            n_workers=2,
+            protocol="tls://",
+            security=True,
+            dashboard_address="127.0.0.1:0",
+            scheduler_kwargs={"preload": TLS_PRELOAD},
+        ) as dask,
         sl.connect(dask) as cluster,
     ):
         counts(cluster)
@@ -76,7 +82,10 @@ def test_commands_with_keys_in_files(tmp_path):
         require_encryption=True,
     )
     with dask_by_hand(
-        tmp_path, ["a", None], scheduler=[*options, "--protocol", "tls"], worker=options
+        tmp_path,
+        ["a", None],
+        scheduler=[*options, "--protocol", "tls", "--preload", TLS_PRELOAD],
+        worker=options,
     ) as address:
         assert address.startswith("tls://")
         with pytest.raises(sl.InvalidSpec, match="pass its keys"):

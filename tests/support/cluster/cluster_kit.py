@@ -21,6 +21,10 @@ import superlearner as sl
 from superlearner.cluster.storage.connection_file import ConnectionInfo
 from tests.support.pace import scaled
 
+#: For the scheduler of a plain Dask cluster with TLS. Without it, some builds of Python lose a worker as it
+#: registers, before superlearner is there to prevent that; `superlearner.cluster.wire.tls` says why.
+TLS_PRELOAD = "from superlearner.cluster.wire.tls import keep_errors_apart_in as dask_setup"
+
 
 @contextmanager
 def awaiting(
