@@ -179,6 +179,16 @@ def test_a_class_that_cannot_be_checked_still_runs():
         assert rt.call("Hall", id) == "done"
 
 
+def test_a_class_can_be_sent_beside_an_unhashable_namesake():
+    _earlier = Unhashable("Hall", (Runner,), {"__module__": __name__})
+
+    class Hall(Runner):
+        pass
+
+    with VirtualCluster() as cluster:
+        assert cluster.create_sandbox("shop", Hall).call("Hall", id) == "done"
+
+
 def test_unknown_names_are_reported_once_per_line(caplog):
     def notify(_):
         for number in range(50):

@@ -253,7 +253,8 @@ def unrecorded_namesakes(like: type, also: type | None = None) -> list[type]:
     siblings: list[type] = type.__subclasses__(like.__bases__[0])
     name = like.__name__
     namesakes = [cls for cls in siblings if cls.__name__ == name and module_of(cls) == module_of(like)]
-    return [cls for cls in namesakes if cls not in records and (cls is also or cls not in discarded)]
+    recordable = [cls for cls in namesakes if type(cls).__hash__ is not None]
+    return [cls for cls in recordable if cls not in records and (cls is also or cls not in discarded)]
 
 
 def defined(module: str, qualname: str) -> type | None:
