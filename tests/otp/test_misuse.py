@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+from abc import ABCMeta
 
 import pytest
 
@@ -182,6 +183,21 @@ def test_a_class_that_cannot_be_checked_still_runs():
 def test_a_class_can_be_sent_beside_an_unhashable_namesake():
     _earlier = Unhashable("Hall", (Runner,), {"__module__": __name__})
 
+    class Hall(Runner):
+        pass
+
+    with VirtualCluster() as cluster:
+        assert cluster.create_sandbox("shop", Hall).call("Hall", id) == "done"
+
+
+def test_a_class_can_be_sent_beside_an_unhashable_abstract_base():
+    class UnhashableAbstract(ABCMeta):
+        __hash__ = None
+
+    class Venue(metaclass=UnhashableAbstract):
+        pass
+
+    @Venue.register
     class Hall(Runner):
         pass
 

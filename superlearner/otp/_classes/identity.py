@@ -20,7 +20,7 @@ import gc
 import itertools
 import threading
 from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary, WeakSet, WeakValueDictionary
@@ -253,7 +253,7 @@ def unrecorded_namesakes(like: type, also: type | None = None) -> list[type]:
     siblings: list[type] = type.__subclasses__(like.__bases__[0])
     name = like.__name__
     namesakes = [cls for cls in siblings if cls.__name__ == name and module_of(cls) == module_of(like)]
-    recordable = [cls for cls in namesakes if type(cls).__hash__ is not None]
+    recordable = [cls for cls in namesakes if isinstance(cls, Hashable)]  # a metaclass may forbid hashing
     return [cls for cls in recordable if cls not in records and (cls is also or cls not in discarded)]
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import abc
 import importlib
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Hashable, Iterable
 from contextlib import suppress
 from typing import Any
 from weakref import WeakKeyDictionary, WeakSet
@@ -73,7 +73,7 @@ def _registrations() -> WeakKeyDictionary[type, WeakSet[type]]:
         found: WeakKeyDictionary[type, WeakSet[type]] = WeakKeyDictionary()
         # Visiting all classes would make a host copy the memory that it shares with its fork server.
         for base in _exchanged_classes() if registry.sandbox else _all_classes():
-            if isinstance(base, abc.ABCMeta):
+            if isinstance(base, abc.ABCMeta) and isinstance(base, Hashable):
                 for subclass in _registered(base):
                     found.setdefault(subclass, WeakSet()).add(base)
         registry.registrations = token, found
