@@ -11,6 +11,8 @@ import pytest
 from distributed import Client, LocalCluster, Security, SSHCluster
 
 import superlearner as sl
+from superlearner.cluster.dask_compat import servers
+from superlearner.cluster.wire import tls
 from tests.support.cluster.cluster_kit import TLS_PRELOAD, dask_by_hand, wait_for_nodes
 from tests.support.cluster.ssh_kit import SSHD, ssh_server
 
@@ -60,6 +62,26 @@ def count_with_temporary_keys():
 @pytest.mark.full
 def test_a_local_dask_cluster_with_temporary_keys():
     as_a_script(count_with_temporary_keys)
+
+
+def socket_modules(server):
+    """Return the modules of the socket classes with which a Dask server makes and accepts TLS connections."""
+    contexts = servers.connection_args(server)["ssl_context"], servers.listener_args(server)[0]["ssl_options"]
+    return {context.sslsocket_class.__module__ for context in contexts}
+
+
+def protect_a_plain_scheduler():
+    # Without workers, because one could be lost as it registers: see TLS_PRELOAD.
+    with LocalCluster(n_workers=0, security=True, host="127.0.0.1", dashboard_address="127.0.0.1:0") as dask:
+        assert socket_modules(dask.scheduler) == {"ssl"}
+        with sl.connect(dask):
+            assert socket_modules(dask.scheduler) == {tls.__name__}
+
+
+@pytest.mark.slow
+@pytest.mark.full
+def test_connecting_keeps_tls_errors_apart_in_a_plain_scheduler():
+    as_a_script(protect_a_plain_scheduler)
 
 
 @pytest.mark.slow
