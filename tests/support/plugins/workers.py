@@ -12,7 +12,7 @@ import pytest
 from tests.support.plugins.nbval_plugin import runs_notebooks
 
 
-@pytest.hookimpl(optionalhook=True, tryfirst=True)  # pytest runs without pytest-xdist, too
+@pytest.hookimpl(tryfirst=True)
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
     """Run folders on two workers. Run single files, and tests that need the whole machine, in this process."""
     if runs_notebooks(config):  # they share a cluster
