@@ -73,11 +73,11 @@ HEADING = (
 
 
 def shown(value: float, unit: str) -> str:
-    """Format a result with two significant digits, in a suitable unit."""
+    """Format a result with at least two significant digits, in a suitable unit."""
     for small, large in (("us", "ms"), ("ms", "s")):
         if unit == small and value >= 1000:
             value, unit = value / 1000, large
-    number = f"{value:,.0f}" if value >= 10 or value == 0 else f"{value:.1f}"
+    number = f"{value:,.0f}" if value >= 9.95 or value == 0 else f"{value:#.2g}"
     return (
         f"{number} {unit.removesuffix(' PSS')}".replace(" 1/s", "/s")
         .replace(" us", " µs")
