@@ -214,6 +214,16 @@ def test_pending_stored_calls_arrive_and_delivered_ones_do_not_repeat(opened: Op
     assert (payee.deposits, absent.deposits) == ([1, 5], [2, "drei ☕"])
 
 
+def test_failed_calls_can_be_retried_and_a_discarded_one_stays_gone(opened: Opened):
+    vault = opened.cluster.actor(opened.sandbox("vault").id)
+    vault.open().result(timeout=30)
+    failed = opened.cluster.failed_calls()
+    assert [call.retry() for call in failed] == [True, True]
+    wait_until(lambda: len(vault.deposits) == 2)
+    assert vault.deposits == [2, "vier ☕"]
+    assert not opened.cluster.failed_calls()
+
+
 def test_overdue_timer_fires_and_distant_timer_stays(opened: Opened):
     hall = opened.cluster.actor(opened.sandbox("hall").id)
     wait_until(lambda: hall.timers().result(timeout=30)[0])

@@ -256,6 +256,20 @@ class Purse:
         self.deposits.append(amount)
 
 
+class Vault(Purse):
+    """An actor whose stored calls fail until it is opened."""
+
+    is_open = False
+
+    def open(self):
+        self.is_open = True
+
+    def deposit(self, amount):
+        if not self.is_open:
+            raise PermissionError("the vault is closed")
+        super().deposit(amount)
+
+
 def ledger(start=0):
     return [child(Ledger, start, id="ledger", name="ledger")]
 
@@ -358,6 +372,15 @@ def write_purses(cluster: sl.Cluster) -> None:
     payer.pay(payee, 4, delay=100 * 365 * 86400).result()
 
 
+def write_vault(cluster: sl.Cluster) -> None:
+    saver = cluster.actor(Purse, name="saver", durable=True)
+    vault = cluster.actor(Vault, name="vault", durable=True)
+    for amount in (1, 2, "vier ☕"):
+        saver.pay(vault, amount).result()
+    cluster.wait_for_deliveries(timeout=60)
+    assert cluster.failed_calls()[0].discard()
+
+
 def write_hall(cluster: sl.Cluster) -> None:
     hall = cluster.actor(Hall, name="hall", durable=True)
     for n in range(100):
@@ -392,6 +415,7 @@ if __name__ == "__main__":
         write_upgrades(running)
         write_crawler(running)
         write_desk(running)
+        write_vault(running)  # before the purses, whose calls stay pending
         write_purses(running)
         write_hall(running)
     for export in sys.argv[2:]:
