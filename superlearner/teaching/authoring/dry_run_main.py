@@ -17,9 +17,18 @@ from types import ModuleType
 from typing import Any
 
 from superlearner._util.garbage import parse
+from superlearner.errors import InvalidSpec
 from superlearner.teaching.authoring.lint import place_in_checks
 from superlearner.teaching.authoring.selftest import Case, cases
-from superlearner.teaching.definition.check import Exercise, Observation, Prediction, Puzzle, Verdict, read
+from superlearner.teaching.definition.check import (
+    Exercise,
+    Observation,
+    Prediction,
+    Puzzle,
+    Raised,
+    Verdict,
+    read,
+)
 from superlearner.teaching.definition.exercise_script import plain
 from superlearner.teaching.definition.lesson import InvalidLesson, Lesson
 from superlearner.teaching.grading.failure_explanation import explained
@@ -44,10 +53,15 @@ class DryRun:
 
     def problems(self) -> Iterator[str]:
         """Run the notebook from top to bottom, then each case of its exercises."""
-        if failure := asyncio.run(self._run_cells()):
+        failure = asyncio.run(self._run_cells())
+        questions = self._lesson.questions().values()
+        if failure:
+            for question in questions:  # an experiment that was cut short may be the cause
+                if isinstance(question, Prediction) and self._experiment_error(question.id):
+                    yield from self._prediction_problems(question)
             yield failure  # later cells and exercises would fail for the same reason
             return
-        for question in self._lesson.questions().values():
+        for question in questions:
             if isinstance(question, Prediction):
                 yield from self._prediction_problems(question)
             elif isinstance(question, Puzzle):
@@ -88,7 +102,26 @@ class DryRun:
                     return self._explain(error, place)
         return None
 
+    def _experiment_error(self, id: str) -> tuple[int, Raised] | None:
+        seen = NOTEBOOK.memory(self._lesson).seen.get(id)
+        return seen.ended_by if seen else None
+
     def _prediction_problems(self, prediction: Prediction) -> Iterator[str]:
+        """Yield what is wrong with a prediction's result, after the error that has ended its experiment.
+
+        Such an error may be the intended result, except for an invalid argument, which no fault causes.
+        """
+        problems = list(self._result_problems(prediction))
+        if ended_by := self._experiment_error(prediction.id):
+            line, error = ended_by
+            cell = next(cell for cell in reversed(self._cells) if cell.line <= line)
+            is_misuse = error.type == InvalidSpec.__name__ and "raises-exception" not in cell.tags
+            if problems or is_misuse:
+                place = f"{self._lesson.name}/lesson.md:{line}"
+                yield f"{place}: the experiment {prediction.id} ended with {error.type}: {error.message}"
+        yield from problems
+
+    def _result_problems(self, prediction: Prediction) -> Iterator[str]:
         id = prediction.id
         memory = NOTEBOOK.memory(self._lesson)
         place = place_in_checks(self._lesson, id)

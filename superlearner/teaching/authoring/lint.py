@@ -15,6 +15,7 @@ from superlearner.teaching.definition.check import ChartQuestion, Exercise, Ques
 from superlearner.teaching.definition.figures import figures_of
 from superlearner.teaching.definition.lesson import InvalidLesson, Lesson, solved, starter
 from superlearner.teaching.definition.lesson_files import files_in, notebooks_of
+from superlearner.teaching.definition.lesson_metadata import topics_and_minutes
 from superlearner.teaching.definition.lesson_text import Cell, prose, unclosed
 from superlearner.teaching.definition.page_markup import unpaired
 from superlearner.teaching.definition.walkthroughs import walkthroughs_of
@@ -23,7 +24,7 @@ _IMAGE = re.compile(r"!\[[^]]*\]\((?!\w+:)([^)\s]+)")
 
 
 def problems(lesson: Lesson) -> list[str]:
-    """Return the problems in a lesson's encoding, markers, tags, checks, hints and examples."""
+    """Return the problems in a lesson's encoding, front matter, markers, tags, checks, hints and examples."""
     if not lesson.has_solutions:
         return [f"{lesson.folder} is a copy without solutions: use the lesson from which it was made."]
     found: list[str] = []
@@ -31,6 +32,7 @@ def problems(lesson: Lesson) -> list[str]:
         found += _text_problems(lesson)
         found += _encoding_problems(lesson)
         cells = lesson.cells()
+        topics_and_minutes(lesson)
     except InvalidLesson as error:
         return [str(error)]
     for cell in cells:

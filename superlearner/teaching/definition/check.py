@@ -143,6 +143,8 @@ class Observation:
     findings: tuple[Finding, ...] = ()
     #: The faults that were already active when the run was to begin, in words. Such a run is not judged.
     forgotten_faults: tuple[str, ...] = ()
+    #: The error that ended an experiment's block, after the number of the line that raised it.
+    ended_by: tuple[int, Raised] | None = None
 
     def of(self, kind: str, name: str | None = None) -> list[Event]:
         """Return the events of one kind, and of one process where `name` is given, oldest first."""

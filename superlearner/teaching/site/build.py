@@ -25,6 +25,7 @@ from superlearner.teaching.authoring.withheld_predictions import remaining_answe
 from superlearner.teaching.definition.course import REAL_ONLY, course_folder, needs_real_cluster
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.definition.lesson_files import clashes, notebook_files
+from superlearner.teaching.definition.lesson_metadata import topics_and_minutes
 from superlearner.teaching.definition.notebook import notebook as to_notebook
 from superlearner.teaching.site.broken_references import broken_references
 from superlearner.teaching.site.outline import outline
@@ -39,7 +40,6 @@ from superlearner.teaching.site.packages import (
 from superlearner.teaching.site.preload import start_early
 from superlearner.teaching.site.reading.edition import write_edition
 from superlearner.teaching.site.reading.recording import record_all
-from superlearner.teaching.site.syllabus import topics_and_minutes
 from superlearner.teaching.site.tour_recording import ANIMATION, STILL
 from superlearner.teaching.site.welcome import welcome_page
 

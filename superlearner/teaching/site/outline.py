@@ -9,13 +9,14 @@ from typing import Any
 from superlearner.teaching.definition.check import Exercise, Prediction, Puzzle, Question
 from superlearner.teaching.definition.course import PART_TITLES, REAL_ONLY, course_folder
 from superlearner.teaching.definition.lesson import InvalidLesson, Lesson
+from superlearner.teaching.definition.lesson_metadata import topics_and_minutes
 from superlearner.teaching.definition.lesson_text import prose
 from superlearner.teaching.definition.notebook import notebook
 from superlearner.teaching.definition.quiz_questions import ROUNDS, quiz_questions
 from superlearner.teaching.learner.progress import done_outcomes, is_required
 from superlearner.teaching.loader.asking import asked, skippable
 from superlearner.teaching.loader.source import Statement, statements
-from superlearner.teaching.site.syllabus import TOUR, by_part, duration, number, topics_and_minutes
+from superlearner.teaching.site.syllabus import TOUR, by_part, duration, number
 
 #: The one notebook of the course that is not built from a lesson.
 DASHBOARD = "dashboard"

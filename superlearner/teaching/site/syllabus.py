@@ -5,8 +5,8 @@ from __future__ import annotations
 from html import escape
 
 from superlearner.teaching.definition.course import BUILDS_ON, PART_TITLES, number_of
-from superlearner.teaching.definition.lesson import InvalidLesson, Lesson
-from superlearner.teaching.definition.lesson_text import UnreadableOptions, front_matter
+from superlearner.teaching.definition.lesson import Lesson
+from superlearner.teaching.definition.lesson_metadata import topics_and_minutes
 from superlearner.teaching.site.links import page_url
 
 #: The tour, which the site lists with part one.
@@ -29,29 +29,6 @@ def number(lesson: Lesson) -> int | None:
 def numbered_title(lesson: Lesson) -> str:
     """Return a title such as ``21. Replicate a log``."""
     return lesson.title if number(lesson) is None else f"{number(lesson)}. {lesson.title}"
-
-
-def topics_and_minutes(lesson: Lesson) -> tuple[list[str], int | None]:
-    """Return what the front matter says under ``lesson``; both are optional.
-
-    Raises
-    ------
-    InvalidLesson
-        If it has another shape.
-    """
-    try:
-        about = front_matter(lesson.text()).get("lesson") or {}
-    except (UnreadableOptions, AttributeError):  # the latter: YAML that is not a mapping
-        about = None
-    if isinstance(about, dict):
-        topics = about.get("topics", [])
-        minutes = about.get("minutes")
-        if isinstance(topics, list) and (minutes is None or (type(minutes) is int and minutes > 0)):
-            return [str(topic) for topic in topics], minutes
-    raise InvalidLesson(
-        f"{lesson.place('lesson.md', 'lesson:')}: the front matter cannot be read. It must be YAML, as in "
-        "`lesson: {topics: [queues, backpressure], minutes: 30}`."
-    )
 
 
 def prerequisites(lesson: Lesson, course: list[Lesson]) -> list[Lesson]:

@@ -16,7 +16,7 @@ from superlearner._util.durations import Duration, in_seconds
 from superlearner.cluster.client import sandbox_output
 from superlearner.cluster.client.observer import Observer, observed_by
 from superlearner.errors import SuperlearnerError
-from superlearner.teaching.definition.check import Evidence, Observation, Prediction, read
+from superlearner.teaching.definition.check import Evidence, Observation, Prediction, Raised, read
 from superlearner.teaching.grading.attack_moves import refuse_in_attack
 from superlearner.teaching.grading.error_hints import RAISED_HINTS
 from superlearner.teaching.grading.kernel_history import interruptible
@@ -130,6 +130,8 @@ class Experiment(Observer):
         if expected:
             # An incomplete record could suggest a different outcome.
             seen = self._seen() if complete else Observation()
+            if error is not None and trace is not None:
+                seen = replace(seen, ended_by=(trace.tb_lineno, Raised.of(error)))
             output = "\n".join(filter(None, [self._record.output, *map(printed_by_members, self._runs)]))
             self._show(self._compare(replace(seen, output=output, began=self._record.began)))
             if marks := MARKS.get(self._record.run.id):

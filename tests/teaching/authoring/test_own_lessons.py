@@ -127,6 +127,16 @@ def test_check_names_the_line_of_a_mistake(lesson, file, old, new):
     assert problems(Lesson(lesson))[0].startswith(place)
 
 
+@pytest.mark.parametrize("about", ["minutes: 30 min", "topics: queues"])
+def test_metadata_that_the_panel_cannot_read_is_neither_passed_nor_packed(lesson, about):
+    place = change(lesson / "lesson.md", "kernelspec:", f"lesson:\n  {about}\nkernelspec:")
+    lessons("build")
+    checked = lessons("check")
+    assert checked.exit_code == 1
+    assert checked.stdout.startswith(f"{place}the front matter cannot be read")
+    assert lessons("pack", "50").exit_code == 1
+
+
 def test_check_names_the_line_in_an_imported_module(lesson):
     (lesson / "answers.py").write_text("\n\ndef broken(:\n")
     assert problems(Lesson(lesson))[0].startswith(f"{NAME}/answers.py:3: SyntaxError")
@@ -159,6 +169,29 @@ def test_running_names_the_line_of_a_mistake(lesson, file, old, new, said):
     place = change(lesson / file, old, new)
     [problem] = dry_run.simulated_complaints([Lesson(lesson)])
     assert problem.startswith(f"{place}{said}")
+
+
+@pytest.mark.slow
+@pytest.mark.full_after(1)
+@pytest.mark.parametrize(
+    ("old", "new", "error"),
+    [
+        ("q.start(Hall)", "q.start([Hall])", "InvalidSpec"),
+        ('box.kill("Hall")', 'box.kill("Hal")', "NoProcess"),
+        ('"buy"))\n```', '"buy")); q.start([Hall])\n```', "InvalidSpec"),  # after the predicted result
+    ],
+)
+def test_running_names_the_error_that_ends_an_experiment(lesson, old, new, error):
+    place = change(lesson / "lesson.md", old, new)
+    problem, *_ = dry_run.simulated_complaints([Lesson(lesson)])
+    assert problem.startswith(f"{place}the experiment killed ended with {error}: ")
+
+
+@pytest.mark.slow
+@pytest.mark.full
+def test_an_experiment_with_the_predicted_result_may_end_with_an_error(lesson):
+    change(lesson / "lesson.md", '"buy"))\n```', '"buy"))\n    box.kill("Gone")\n```')
+    assert dry_run.simulated_complaints([Lesson(lesson)]) == []
 
 
 @pytest.mark.slow

@@ -11,12 +11,13 @@ from superlearner.teaching.authoring.new_lesson import create_lesson
 from superlearner.teaching.authoring.spoilers import reveals, solution_lines
 from superlearner.teaching.definition.lesson import InvalidLesson, Lesson, find_lessons
 from superlearner.teaching.definition.lesson_files import notebook_files
+from superlearner.teaching.definition.lesson_metadata import topics_and_minutes
 from superlearner.teaching.site.build import write_static
 from superlearner.teaching.site.reading.edition import write_edition
 from superlearner.teaching.site.reading.page import Page
 from superlearner.teaching.site.reading.parts import Code, parts_of
 from superlearner.teaching.site.reading.recording import Recorded, record_all
-from superlearner.teaching.site.syllabus import facts_html, topics_and_minutes
+from superlearner.teaching.site.syllabus import facts_html
 from superlearner.teaching.site.welcome import welcome_page
 from superlearner.views.web.saved import embedded
 from tests.support.pace import scaled

@@ -14,7 +14,7 @@ import pytest
 from superlearner.teaching.definition.course import PART_FOUR, RAFT_ROUTE
 from superlearner.teaching.definition.exercise_script import worked_solution
 from superlearner.teaching.definition.lesson import find_lesson
-from superlearner.teaching.site.syllabus import topics_and_minutes
+from superlearner.teaching.definition.lesson_metadata import topics_and_minutes
 
 ROOT = Path(__file__).parents[3]
 DOCS = ROOT / "docs"
