@@ -32,6 +32,7 @@ MODULES = [
     "sandbox/test_state_files.py",
     "sandbox/test_state_losses.py",
     "teaching/marking/test_challenge_marks.py",
+    "teaching/questions/test_my_code.py",
     "teaching/submissions/test_class_grading.py",
     "teaching/loader/test_graded_notebooks.py",
     "teaching/export/test_handed_in_files.py",

@@ -161,15 +161,20 @@ class Notebook:
         if name is None:
             return ""
         cells: list[str] = []
+        exercises: dict[str, str] = {}
         for lesson in self.lessons.values():
             with suppress(OSError):  # its author has moved or deleted it since
                 cells += [cell.source for cell in lesson.cells() if cell.kind == "code"]
+                exercises |= {cell.source: cell.exercise for cell in lesson.cells() if cell.exercise}
         for source in cells:
             # A solution builds on the lesson's imports and definitions, not on the variables of its experiments.
             is_variable = name.islower() and re.search(rf"^{name}\s*=(?! q\.use)", source, re.MULTILINE)
             if name in bound_by(source) and (solution is None or not is_variable):
                 first = source.lstrip().partition("\n")[0]
-                return f"{name} is defined in another cell. Run the one that begins with “{first}”, then this one."
+                advice = f"{name} is defined in another cell. Run the one that begins with “{first}”, then this one."
+                if source in exercises:
+                    advice += f' If that cell is gone, q.my_code("{exercises[source]}") shows its code.'
+                return advice
         is_string = any(f'"{name}"' in source for source in cells)
         if solution is not None:
             return about_name(name, definitions(solution), is_lesson_string=is_string)

@@ -23,7 +23,7 @@ from superlearner.teaching.grading.starter_classes import is_starter_class
 from superlearner.teaching.grading.thorough import THOROUGH_FACTOR, effort
 from superlearner.teaching.housekeeping.forgotten_faults import forgotten_faults
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
-from superlearner.teaching.questions import challenges, results
+from superlearner.teaching.questions import challenges, my_code, results
 from superlearner.teaching.questions.context import LessonContext, NoQuestion
 from superlearner.teaching.ui import feedback
 from superlearner.teaching.ui.feedback import Shown, show_note
@@ -58,13 +58,14 @@ def check(
         if seen.forgotten_faults:
             return results.offer_to_heal(cluster or context.cluster, exercise, seen.forgotten_faults)
         verdict = _judge(context, exercise, given, seen)
+        not_kept = _keep(context, exercise, given, verdict)  # first: the learner may interrupt the comparison
         if verdict.outcome == "passed":
             verdict = replace(verdict, costs=_costs(context, exercise, seen, cluster))
     if verdict.outcome != "passed" and (outdated := outdated_base(context, given)):
         problem, advice = outdated
         text = f"{problem}, so its failure was not recorded. {advice}, and then this one."
         return show(context, Verdict(exercise.id, "not tried", text), exercise, [], real=context.real)
-    saved = results.record(context, exercise.id, verdict)
+    saved = f"{results.record(context, exercise.id, verdict)} {not_kept}".strip()
     if is_unchanged:
         show = _noting_unchanged_code(show, seen)
     if isinstance(exercise, Challenge):
@@ -181,6 +182,8 @@ def use(context: LessonContext, about: str, given: Any = None) -> Any:
             f"Your {question.defines} has not passed its check yet. The next cells use the worked solution in its "
             "place, so you can read on and come back."
         )
+        if offer := my_code.offer(context, question):
+            print(offer)  # noqa: T201
     for name in {one.__name__ for one in context.memory.loaded.values()}:
         print(f"The worked {question.defines} uses the given {name}, not yours.")  # noqa: T201
     worked = worked_solution(context.lesson, question)
@@ -282,7 +285,10 @@ def passes(context: LessonContext, exercise: Exercise, given: Any) -> bool:
         if seen.forgotten_faults:
             feedback.show(results.offer_to_heal(context.cluster, exercise, seen.forgotten_faults))
             return False
-        return _judge(context, exercise, given, seen).outcome == "passed"
+        verdict = _judge(context, exercise, given, seen)
+    if not_kept := _keep(context, exercise, given, verdict):
+        print(not_kept)  # noqa: T201 - a plain line under the learner's cell
+    return verdict.outcome == "passed"
 
 
 def _run(
@@ -345,6 +351,13 @@ def _judge(context: LessonContext, exercise: Exercise, given: Any, seen: Observa
     if verdict.outcome == "passed":
         context.memory.passed[exercise.id] = given
     return verdict
+
+
+def _keep(context: LessonContext, exercise: Exercise, given: Any, verdict: Verdict) -> str:
+    """Keep the judged code; return a note if that fails. If its cell has raised, `given` is old and was not run."""
+    if exercise.defines in NOTEBOOK.failed:
+        return ""
+    return my_code.keep(context, exercise, given, verdict.outcome)
 
 
 def _newest(solution: Any, exercise: Exercise) -> Any:

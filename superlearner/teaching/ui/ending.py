@@ -10,6 +10,7 @@ from superlearner._util.container import on_binder
 from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import ChartQuestion, Puzzle, Question, title_of
 from superlearner.teaching.definition.lesson import InvalidLesson, Lesson, find_lessons
+from superlearner.teaching.learner.checked_code import CheckedCode
 from superlearner.teaching.learner.progress import DELETED_BY_BINDER, Entry, Progress, completion, is_done
 from superlearner.teaching.ui.feedback import Shown, folded_html, inline_html, outcome_word, show_note
 from superlearner.views.text.numbers import count
@@ -31,7 +32,10 @@ def show_ending(
     done, required = completion(questions, entries)
     score = f"{done} of {required} done"
     warning = _warning(progress)
-    kept = f"Your progress is saved in {progress.path}. You can delete that file at any time."
+    kept = (
+        f"Your progress is saved in {progress.path}, and the code that you have checked in the folder "
+        f"{CheckedCode(progress).folder.name} beside it. You can delete both at any time."
+    )
     following = next_lesson(lesson)
     if done < required:
         closing = f"You have {count(required - done, 'step')} left."

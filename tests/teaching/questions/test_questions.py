@@ -91,7 +91,7 @@ def test_a_passed_check_shows_the_evidence_as_text_and_as_html(q):
           What was recorded (real):
             +0.000 s  ✕  shop/counter died (<b>boom</b>).""")
     bundle = shown._repr_mimebundle_()
-    assert set(bundle) == {"text/plain", "text/html"}
+    assert set(bundle) >= {"text/plain", "text/html"}
     assert "&lt;b&gt;boom&lt;/b&gt;" in bundle["text/html"]
     assert "<b>boom" not in bundle["text/html"]
 
@@ -123,7 +123,8 @@ def test_hints_and_the_replay_can_be_clicked(q):
     for expected in ("Twice, not thrice.", "Think of addition."):
         hint.click()
         assert [expected in output["data"]["text/plain"] for output in returned.outputs] == [True]
-    assert q.check("double", six=6).widget is None
+    _, buttons, _ = q.check("double", six=6).widget.children
+    assert [button.description for button in buttons.children] == ["Compare with a worked solution"]
 
 
 def test_mistake_hint_repeats_after_another_mistake(q):
