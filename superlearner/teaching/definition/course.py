@@ -78,6 +78,15 @@ def number_of(lesson: str) -> int | None:
     return int(prefix) if prefix.isdecimal() else None
 
 
+def is_called(lesson: str, name: str) -> bool:
+    """Return whether `name` is a lesson's name, its short name or its number.
+
+    >>> [is_called("03_back_to_life", name) for name in ("03_back_to_life", "3", "30")]
+    [True, True, False]
+    """
+    return name in (lesson, short_name(lesson)) or (name.isdecimal() and number_of(lesson) == int(name))
+
+
 def reading_order(lesson: str) -> tuple[str, int]:
     """Return a key that sorts lessons by name, and those of part four in the order in which they are taken."""
     return ("design_", list(PART_FOUR).index(lesson)) if lesson in PART_FOUR else (lesson, 0)

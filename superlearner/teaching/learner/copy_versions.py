@@ -8,6 +8,8 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import Any
 
+#: In a folder of copies: the fingerprints of the versions that each file was delivered in, oldest first.
+MANIFEST = ".superlearner-copies.json"
 #: The fingerprints of the notebooks of the releases that kept no manifest next to their copies.
 RELEASED: dict[str, tuple[str, ...]] = {
     "00_start_here.ipynb": ("71960ffd286f6d0c",),
@@ -27,6 +29,17 @@ RELEASED: dict[str, tuple[str, ...]] = {
     "museum.ipynb": ("7d53edc72571977f",),
     "playground.ipynb": ("65345ec4cc99cf56", "f934a00fb3fcc5e8"),
 }
+
+
+def read_manifest(folder: Path) -> dict[str, list[str]]:
+    """Return the recorded versions. Without them, fewer copies count as untouched, so damage loses no work."""
+    try:
+        return {
+            name: list(map(str, known))
+            for name, known in json.loads((folder / MANIFEST).read_bytes()).items()
+        }
+    except (OSError, ValueError, AttributeError, TypeError):
+        return {}
 
 
 def fingerprint(name: str, content: bytes) -> str:

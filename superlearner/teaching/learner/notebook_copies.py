@@ -17,10 +17,15 @@ from superlearner.teaching.definition.course import added_folder, course_folder
 from superlearner.teaching.definition.lesson import Lesson, find_lessons
 from superlearner.teaching.definition.lesson_files import notebook_files
 from superlearner.teaching.definition.notebook import render
-from superlearner.teaching.learner.copy_versions import RELEASED, fingerprint, has_outputs, is_untouched
+from superlearner.teaching.learner.copy_versions import (
+    MANIFEST,
+    RELEASED,
+    fingerprint,
+    has_outputs,
+    is_untouched,
+    read_manifest,
+)
 
-#: In a folder of copies: the fingerprints of the versions that each file was delivered in, oldest first.
-MANIFEST = ".superlearner-copies.json"
 #: How many files a message names.
 _MAX_LISTED = 3
 
@@ -207,17 +212,6 @@ class _Update:
         if created := create(path, content):
             self._created.append(path)
         return created
-
-
-def read_manifest(folder: Path) -> dict[str, list[str]]:
-    """Return the recorded versions. Without them, fewer copies count as untouched, so damage loses no work."""
-    try:
-        return {
-            name: list(map(str, known))
-            for name, known in json.loads((folder / MANIFEST).read_bytes()).items()
-        }
-    except (OSError, ValueError, AttributeError, TypeError):
-        return {}
 
 
 def fresh_copy(lesson: Lesson, folder: Path) -> Path:

@@ -8,8 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from superlearner.teaching.definition.course import course_folder
-from superlearner.teaching.learner.copy_versions import fingerprint, is_untouched
-from superlearner.teaching.learner.notebook_copies import read_manifest
+from superlearner.teaching.learner.copy_versions import fingerprint, is_untouched, read_manifest
 
 
 def classify(folder: Path) -> tuple[dict[str, int], list[str]]:
