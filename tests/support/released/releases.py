@@ -6,8 +6,12 @@ import json
 from pathlib import Path
 from typing import Any
 
+from packaging.version import Version
+
 RELEASED = Path(__file__).parents[2] / "released"
-RELEASES = sorted((path.parent for path in RELEASED.glob("*/recorded.json")), key=lambda folder: folder.name)
+RELEASES = sorted(
+    (path.parent for path in RELEASED.glob("*/recorded.json")), key=lambda folder: Version(folder.name)
+)
 
 
 def read(path: Path) -> Any:
