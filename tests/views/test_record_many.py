@@ -12,6 +12,7 @@ from dataclasses import replace
 import pytest
 
 import superlearner as sl
+from superlearner.core.message_reports import MessageReport
 from superlearner.core.redaction import for_reader
 from superlearner.core.snapshot.rows import MEASURED
 from superlearner.core.snapshot.saved_values import WATCH_SECONDS
@@ -113,6 +114,25 @@ def test_existing_numbered_actors_each_have_a_lane_and_all_their_calls(either):
     assert [arrivals(view, lane) for lane in view["lanes"][1:]] == [["put('x', 2)"]] * 6
     assert view["note"] == ""
     assert "bystander" not in repr(run.messages)
+
+
+def test_a_report_that_overtakes_the_call_to_its_sender_still_adds_its_receiver(cluster):
+    def sent(source, target):
+        return MessageReport(
+            "sent", 0.0, source, source_name=f"{source}/actor", target=f"{target}/actor", verb="cast"
+        )
+
+    async def report_early(run):
+        run._add_message(sent("first", "second"))
+        run._add_message(sent("stranger", "first"))
+
+    first = replica(cluster, "first")
+    replica(cluster, "second")
+    replica(cluster, "stranger")
+    with cluster.record() as run:
+        cluster.run(report_early(run))
+        first.put("x", 1).result()
+    assert run._used == {"first", "second"}
 
 
 @pytest.mark.slow

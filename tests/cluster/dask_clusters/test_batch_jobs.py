@@ -2,11 +2,13 @@
 
 import asyncio
 import math
+import os
 import subprocess
 import sys
 import time
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager, suppress
+from pathlib import Path
 from types import SimpleNamespace
 from unittest import mock
 
@@ -27,6 +29,7 @@ from superlearner.errors import NoPlacement
 from tests.support.cluster.cluster_kit import wait_for_nodes
 from tests.support.cluster.power_cut import wait_until
 from tests.support.pace import scaled
+from tests.support.released.stored import kill_tree
 
 pytestmark = pytest.mark.slow
 
@@ -209,6 +212,45 @@ def test_a_frozen_job_is_cancelled_at_the_deadline_with_a_warning(run_program, c
         psutil.Process(process.pid).suspend()
     assert process.poll() is not None
     assert "sandbox 'counter' was not saved when it was closed" in caplog.text
+
+
+LEAVES_A_FROZEN_JOB = """
+import sys
+from pathlib import Path
+
+import psutil
+from distributed import Scheduler, SpecCluster
+from distributed.utils import get_ip
+
+import superlearner as sl
+from superlearner.cluster.control import job_stops
+from tests.cluster.dask_clusters.test_batch_jobs import LOOPBACK, ProcessJob, add, counter_on
+
+get_ip.__defaults__ = ("127.0.0.1", 80)
+job_stops.SAVE_TIMEOUT = 3600
+job_stops.SAVE_TIMEOUT_AT_EXIT = 0.5
+folder = Path(sys.argv[1])
+job = {"cls": ProcessJob, "options": {"folder": folder}}
+jobs = SpecCluster({0: job}, {"cls": Scheduler, "options": LOOPBACK}, job)
+add(counter_on(sl.connect(jobs, state_dir=folder / "state")))
+pid = jobs.workers[0].process.pid
+(folder / "pid").write_text(str(pid))
+psutil.Process(pid).suspend()
+"""
+
+
+def test_a_program_that_exits_cancels_a_frozen_job_before_dask_gives_up(tmp_path):
+    command = [sys.executable, "-c", LEAVES_A_FROZEN_JOB, tmp_path]
+    # The lease outlasts the test, so only the deadline can end the wait for the job.
+    environment = os.environ | {
+        "PYTHONPATH": str(Path(__file__).parents[3]),
+        "DASK_SUPERLEARNER__LEASE": "600",
+    }
+    subprocess.run(command, env=environment, timeout=scaled(120), check=True)
+    pid = int((tmp_path / "pid").read_text())
+    if is_left := psutil.pid_exists(pid):
+        kill_tree(pid)
+    assert not is_left
 
 
 @pytest.mark.full
