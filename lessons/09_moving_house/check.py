@@ -107,6 +107,7 @@ FILE = Prediction(
     happened=called_off,
     why="An open file cannot be serialised, so the migration was rolled back before anything was lost.",
     process="Hall",
+    broken=True,
 )
 
 

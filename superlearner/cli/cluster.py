@@ -15,7 +15,7 @@ import click
 
 from superlearner.cli.output import echo, json_option, print_json
 from superlearner.cli.remote import ask, remote, remote_options
-from superlearner.cli.restore_report import RestoreReport, state_ages, unreadable
+from superlearner.cli.restore_report import RestoreReport, broken_on_purpose, state_ages, unreadable
 from superlearner.errors import SuperlearnerError
 
 if TYPE_CHECKING:
@@ -244,11 +244,16 @@ def _kept(connection: ConnectionInfo, sandboxes: list[str], missing: _Missing) -
     lines = [f"{name}: cannot be restored: {why}." for name, why in lost.items()]
     if not sandboxes:
         return lines
+    broken = broken_on_purpose(connection.state)
     return [
         *lines,
         f"{_named(sandboxes)}: kept; the next start restores them.",
         *(f"  {line}" for line in state_ages(missing.older, "stop")),
-        *(f"  {id}: not fully saved: {lacks}" for id, lacks in missing.incomplete.items()),
+        *(
+            f"  {id}: not fully saved: {lacks}"
+            for id, lacks in missing.incomplete.items()
+            if id not in broken
+        ),
         *(f"  {warning}" for warning in missing.losses.values()),
     ]
 

@@ -35,6 +35,7 @@ class RestoreReport:
         self.not_restored: dict[str, str] = {}
         #: Why a sandbox runs without its newest state.
         self.state_lost: dict[str, str] = {}
+        self._broken: set[str] = set()
         #: Seconds between each restored checkpoint and the crash; None: it started without one.
         self.before_crash: dict[str, float | None] = {}
         self.damaged_journals: list[str] = []
@@ -45,6 +46,7 @@ class RestoreReport:
         from superlearner.cluster.storage.journal import read_newest_run
 
         self.not_restored = unreadable(state_path())
+        self._broken = broken_on_purpose(state_path())
         self.damaged_journals = sorted(_damaged_journals() - self._earlier_journals)
         for info in _settled(take_snapshot):
             if info.status in _STARTING:
@@ -93,7 +95,8 @@ class RestoreReport:
         for line in state_ages(self.before_crash):
             echo(f"  {line}")
         for id, why in self.state_lost.items():
-            echo(f"Lost state: {id} ({why}).", err=True)
+            if id not in self._broken:
+                echo(f"Lost state: {id} ({why}).", err=True)
         for name, why in self.not_restored.items():
             echo(f"Not restored: {name} ({why}). Its other files are kept.", err=True)
         if self.starting:
@@ -132,6 +135,19 @@ def unreadable(path: str | Path | None) -> dict[str, str]:
         directory.load_groups()
     groups = {f"group {id}": why for id, why in directory.unreadable_groups}
     return dict(directory.unreadable) | groups
+
+
+def broken_on_purpose(path: str | Path | None) -> set[str]:
+    """Return the ids of the stored sandboxes that are meant to lose their state."""
+    from superlearner.cluster.storage.state_dir import StateDirectory
+    from superlearner.core.health.state_loss import BROKEN
+
+    if path is not None:
+        with suppress(FileNotFoundError):  # no cluster has run yet
+            return {
+                kept.spec.id for kept in StateDirectory(path).load_sandboxes() if BROKEN in kept.spec.labels
+            }
+    return set()
 
 
 def _damaged_journals() -> set[str]:

@@ -7,6 +7,9 @@ from typing import NamedTuple
 from superlearner.core.history import Event
 from superlearner.errors import unsaved_advice
 
+#: A sandbox with this label is meant to lose its state, as in a lesson. Starting and stopping do not warn about it.
+BROKEN = "superlearner-broken"
+
 
 class Risk(NamedTuple):
     """A reason why a crash would lose more state than the checkpoint policy allows."""

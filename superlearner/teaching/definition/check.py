@@ -331,6 +331,9 @@ class Prediction:
     #: What the experiment relies on that is not simulated, such as ``"a memory limit"``. If set, the prediction is
     #: judged only on a real cluster.
     needs_real: str = ""
+    #: Whether the experiment's sandboxes deliberately have a state that cannot be saved. The terminal then does not
+    #: warn about them when the lab stops and starts.
+    broken: bool = False
 
 
 @immutable

@@ -25,14 +25,14 @@ def sibling_names() -> set[str]:
     }
 
 
-def left_by_others(sandboxes: Iterable[str], names: set[str], own: tuple[str, str]) -> dict[str, str]:
-    """Return the sandboxes that `q` has started in other notebooks of these names, each with its lesson's number.
+def left_by_others(sandboxes: Iterable[str], names: set[str], own: str) -> dict[str, str]:
+    """Return the sandboxes that `q` has started for other lessons in these notebooks, with their lessons' numbers.
 
-    `own` is the lesson number and the name of the calling notebook.
+    `own` is the number of the calling notebook's lesson. A copy of that notebook belongs to no other lesson.
 
-    >>> left_by_others(["shop", "lesson-05-3f2a91-hall", "lesson-06-3f2a91", "lesson-05-b50e0e"],
-    ...                {"3f2a91"}, ("06", "3f2a91"))
+    >>> left_by_others(["shop", "lesson-05-3f2a91-hall", "lesson-06-7c01d4", "lesson-05-b50e0e"],
+    ...                {"3f2a91", "7c01d4"}, "06")
     {'lesson-05-3f2a91-hall': '05'}
     """
     found = ((id, _LESSON_SANDBOX.fullmatch(id)) for id in sandboxes)
-    return {id: match[1] for id, match in found if match and match[2] in names and match.groups() != own}
+    return {id: match[1] for id, match in found if match and match[2] in names and match[1] != own}

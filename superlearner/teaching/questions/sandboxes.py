@@ -9,9 +9,10 @@ from functools import partial
 from typing import Any
 
 from superlearner.core.checking.operations import Operation
+from superlearner.core.health.state_loss import BROKEN
 from superlearner.core.history import Event
 from superlearner.errors import NoSandbox, SuperlearnerError
-from superlearner.teaching.grading.kernel_history import own_labels, own_name
+from superlearner.teaching.grading.kernel_history import own_labels
 from superlearner.teaching.grading.recorder import MAIN, traced
 from superlearner.teaching.housekeeping.fault_alerts import acknowledge_own
 from superlearner.teaching.housekeeping.leftovers import left_by_others, sibling_names
@@ -32,9 +33,12 @@ def start(context: LessonContext, app: Any, name: str = "", **options: Any) -> A
     _destroy(cluster, [id])
     if (layers := layers_of(context.lesson.name, context.memory.last or "")) is not None:
         LESSON_LAYERS[context.sandbox] = layers
+    labelled = traced(own_labels(options, context.sandbox))
     if context.experiment is not None:
         context.experiment.begin_again(id, option_notes(id, app, options))
-    return cluster.create_sandbox(id, app, **traced(own_labels(options, context.sandbox)))
+        if context.experiment._is_broken:  # noqa: SLF001
+            labelled["labels"] = {**labelled["labels"], BROKEN: "yes"}
+    return cluster.create_sandbox(id, app, **labelled)
 
 
 def clean_up(context: LessonContext, cluster: Any = None) -> None:
@@ -57,7 +61,7 @@ def _left_by_others(context: LessonContext) -> dict[str, str]:
     """Return the sandboxes of this learner's other lessons, each with its lesson's number."""
     if context.cluster is None:
         return {}
-    own = context.stem.removeprefix("lesson-"), own_name()
+    own = context.stem.removeprefix("lesson-")
     try:
         return left_by_others([info.id for info in context.cluster.sandboxes()], sibling_names(), own)
     except SuperlearnerError:  # the cells that need the cluster report the error

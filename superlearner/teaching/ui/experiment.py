@@ -154,6 +154,11 @@ class Experiment(Observer):
         """Make room for the chart: the stage would show only the calls that fetch its data."""
         self._stage.remove()
 
+    @property
+    def _is_broken(self) -> bool:
+        """Whether a sandbox that starts now is deliberately broken."""
+        return self._is_running and self._prediction.broken
+
     def begin_again(self, sandbox: str, notes: Mapping[str, str] | None = None) -> None:
         """Note that this sandbox is about to be started, and what the stage says about its options."""
         if self._is_running:
