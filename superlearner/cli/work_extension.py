@@ -1,8 +1,8 @@
 """The Jupyter server extension behind the Course panel, "Download my work" and "Import work".
 
 The page packs and merges the files, with the static site's code, and transfers them through Jupyter's contents API.
-This adds what that API lacks: which files are the learner's work, the outline of the course, and the progress file,
-which is outside its root.
+This adds what that API lacks: which files are the learner's work, the outline of the course, and the progress file
+and the judged code, which are outside its root.
 
 `superlearner.teaching` is imported with the first request, so that it does not delay the server's start. That happens
 on the event loop: two threads that import it concurrently may see its modules half initialised.
@@ -101,6 +101,35 @@ class ProgressHandler(WorkHandler):
         await self.finish({})
 
 
+class CodeHandler(WorkHandler):
+    """Reads the code that checks have judged, and adds imported versions to it."""
+
+    @authenticated
+    @authorized
+    async def get(self) -> None:
+        """Send the content of each lesson's file."""
+        from superlearner.teaching.learner.checked_code import CheckedCode
+        from superlearner.teaching.learner.progress import Progress
+
+        await self.finish(await asyncio.to_thread(CheckedCode(Progress()).contents))
+
+    @authenticated
+    @authorized
+    async def post(self) -> None:
+        """Add the versions in ``content`` to those of ``lesson``."""
+        from superlearner.teaching.learner.checked_code import LESSON_NAME, CheckedCode
+        from superlearner.teaching.learner.progress import Progress
+
+        match self.get_json_body():
+            case {"lesson": str(lesson), "content": str(content)} if LESSON_NAME.fullmatch(lesson):
+                await asyncio.to_thread(
+                    CheckedCode(Progress()).merge, lesson, content.encode(errors="replace")
+                )
+            case _:
+                raise HTTPError(400, "a file in progress_code does not belong to a lesson, and was not saved")
+        await self.finish({})
+
+
 def _jupyter_server_extension_points() -> list[dict[str, str]]:
     return [{"module": __name__}]
 
@@ -127,5 +156,6 @@ def _load_jupyter_server_extension(server: Any) -> None:
         (f"{base}/files", FilesHandler, {"root": root, "folder": folder}),
         (f"{base}/course", CourseHandler, {"folder": folder, "lock": asyncio.Lock()}),
         (f"{base}/progress", ProgressHandler),
+        (f"{base}/code", CodeHandler),
     ]
     server.web_app.add_handlers(".*$", routes)

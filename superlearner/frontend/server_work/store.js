@@ -1,6 +1,7 @@
 // A learner's files on a Jupyter server. `superlearner.cli.work_extension` is the other side.
 import { isSiteNote, isUntouched } from "../site/versions.js";
 import { exceedsLimits, LIMITS } from "../site/work/archive.js";
+import { codePath, isCode, lessonOfCode } from "../site/work/checked_code.js";
 import { asNotebook, encoded, parsed, store } from "../site/work/files.js";
 import { isSame } from "../site/work/merge.js";
 import { PROGRESS } from "../site/work/progress.js";
@@ -12,8 +13,6 @@ import { PROGRESS } from "../site/work/progress.js";
 /** Jupyter neither lists nor writes these. */
 const HIDDEN = /(^|\/)(\.|__pycache__\/)/;
 const MAX_NAMED = 5;
-/** The room in an archive that is reserved for the progress file. */
-const PROGRESS_BYTES = 1_000_000;
 
 /** @param {string[]} paths */
 const named = (paths) => paths.slice(0, MAX_NAMED).join(", ") + (paths.length > MAX_NAMED ? " and more" : "");
@@ -22,11 +21,12 @@ const named = (paths) => paths.slice(0, MAX_NAMED).join(", ") + (paths.length > 
  * Choose the files that fit into an archive: notebooks first, then the smallest of the others.
  * @param {string[]} paths
  * @param {Record<string, number>} sizes
+ * @param {Files} included What the archive has already.
  */
-function withinLimits(paths, sizes) {
+function withinLimits(paths, sizes, included) {
   const rank = (/** @type {string} */ path) => (path.endsWith(".ipynb") ? 0 : 1);
   const ordered = paths.toSorted((a, b) => rank(a) - rank(b) || sizes[a] - sizes[b]);
-  const taken = [PROGRESS_BYTES];
+  const taken = [...included.values()].map((content) => content.length);
   const fitting = [];
   for (const path of ordered) {
     taken.push(sizes[path]);
@@ -41,6 +41,8 @@ export class ServerStore {
   name = "This server";
   /** @type {any} The progress as it was last read. */
   progress;
+  /** @type {Record<string, string>} The judged code as it was last read, by lesson. */
+  code = {};
 
   /**
    * @param {any} contents JupyterLab's contents manager.
@@ -54,13 +56,22 @@ export class ServerStore {
   }
 
   async readProgress() {
-    this.progress = await this.request("progress");
+    const progress = await this.request("progress");
+    // On Binder this follows every save. The code can be large, and rarely changes without the progress.
+    if (JSON.stringify(progress) !== JSON.stringify(this.progress)) await this.readCode();
+    this.progress = progress;
+  }
+
+  async readCode() {
+    this.code = await this.request("code");
   }
 
   /** @returns {Files} */
   remembered() {
     const { lessons, predictions } = this.progress ?? {};
-    return new Map(lessons || predictions ? [[PROGRESS, encoded(JSON.stringify(this.progress))]] : []);
+    const files = new Map(Object.entries(this.code).map(([name, text]) => [codePath(name), encoded(text)]));
+    if (lessons || predictions) files.set(PROGRESS, encoded(JSON.stringify(this.progress)));
+    return files;
   }
 
   /** @param {string} path */
@@ -79,11 +90,15 @@ export class ServerStore {
    * @param {(path: string) => boolean} isNeeded
    */
   async read(open, isNeeded) {
-    const [{ work, untouched, outside }] = await Promise.all([this.request("files"), this.readProgress()]);
-    const { progress } = this;
+    const [{ work, untouched, outside }, progress] = await Promise.all([
+      this.request("files"),
+      this.request("progress"),
+      this.readCode(),
+    ]);
+    this.progress = progress;
     const files = this.remembered();
-    const paths = Object.keys(work).filter((path) => path !== PROGRESS && isNeeded(path));
-    const { fitting, excess } = withinLimits(paths, work);
+    const paths = Object.keys(work).filter((path) => path !== PROGRESS && !files.has(path) && isNeeded(path));
+    const { fitting, excess } = withinLimits(paths, work, files);
     await Promise.allSettled(fitting.map(async (path) => files.set(path, await this.bytes(path))));
     const unread = fitting.filter((path) => !files.has(path));
 
@@ -111,16 +126,22 @@ export class ServerStore {
     }
 
     /** @type {(path: string, content: Uint8Array) => Promise<void>} */
-    const write = (path, content) =>
-      path === PROGRESS
-        ? this.request("progress", {
-            method: "PUT",
-            body: JSON.stringify({ old: progress, new: parsed(content) }),
-          })
-        : // A file that was not read, such as one in a linked folder, may be work too.
-          store(this.contents, this.prefix + path, content, {
-            overwrite: files.has(path) || untouched.includes(path),
-          });
+    const write = (path, content) => {
+      if (path === PROGRESS) {
+        const body = JSON.stringify({ old: progress, new: parsed(content) });
+        return this.request("progress", { method: "PUT", body });
+      }
+      if (isCode(path, content)) {
+        const body = JSON.stringify({
+          lesson: lessonOfCode(path),
+          content: new TextDecoder().decode(content),
+        });
+        return this.request("code", { method: "POST", body });
+      }
+      // A file that was not read, such as one in a linked folder, may be work too.
+      const overwrite = files.has(path) || untouched.includes(path);
+      return store(this.contents, this.prefix + path, content, { overwrite });
+    };
     return { files, edits, untouched, warnings, write };
   }
 

@@ -24,7 +24,7 @@ from superlearner.teaching.definition.check import Outcome
 from superlearner.teaching.learner.progress import Progress
 
 #: The names of lessons that are safe as file names.
-LESSON_NAME = re.compile(r"\w[\w.-]{0,99}")
+LESSON_NAME = re.compile(r"[^/\\:\x00-\x1f]{1,200}")
 #: The Unix time of the year 3000, in milliseconds. Not every system can show a later date.
 _LATEST = 32_503_680_000_000
 

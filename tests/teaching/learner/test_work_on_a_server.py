@@ -9,6 +9,7 @@ import zipfile
 import pytest
 
 from superlearner.teaching import Lesson, Progress
+from superlearner.teaching.learner.checked_code import CheckedCode, parse
 from superlearner.teaching.site.build import published_notebook
 from tests.support.pace import scaled
 from tests.support.teaching.course_lab import running_lab
@@ -19,6 +20,7 @@ pytestmark = lab.marks()
 
 FIRST = "01_a_process_that_dies"
 NOTEBOOK = f"{FIRST}.ipynb"
+CODE = f"progress_code/{FIRST}.txt"
 QUESTION = 'import superlearner as sl\nsl.lesson("01").predict("process")'
 CHART = """\
 from superlearner.views import sweep
@@ -53,6 +55,14 @@ def test_work_from_binder_is_restored_on_a_laptop(binder, page, tmp_path, monkey
     (binder / "notebooks" / odd).write_bytes(bytes(range(256)))
     lab.write_notebook(binder / "notebooks/00_start_here.ipynb", QUESTION, CHART)
     Progress().checked(FIRST, "counter", "passed")
+    attempts = [
+        ("passed", "old pass"),
+        ("passed", "last pass"),
+        ("wrong", "old failure"),
+        ("wrong", "latest é"),
+    ]
+    for outcome, source in attempts:
+        CheckedCode(Progress()).keep(FIRST, "counter", outcome, source)
     with lab.jupyterlab(binder) as url:
         lab.open_notebook(page, url, "notebooks/00_start_here.ipynb")
         page.get_by_text("Binder deletes this machine").wait_for()
@@ -74,12 +84,14 @@ def test_work_from_binder_is_restored_on_a_laptop(binder, page, tmp_path, monkey
         said = read_dialog(page)
         assert all(name in said for name in ("stray.txt", "dropped.txt", "huge.bin"))
         assert ANSWER in files["00_start_here.ipynb"].decode()
-        assert files.keys() == {*MANIFEST, "progress.json", "00_start_here.ipynb", odd}
+        assert files.keys() == {*MANIFEST, "progress.json", "00_start_here.ipynb", odd, CODE}
+        assert [one.source for one in parse(files[CODE])] == ["last pass", "latest é"]
 
         page.route("**/superlearner-work/*", lambda route: route.fulfill(status=424))  # as a hub does
         rescued = download_work(page)
         assert "the download is incomplete" in read_dialog(page)
         assert rescued["progress.json"] == files["progress.json"]
+        assert rescued[CODE] == files[CODE]
         assert ANSWER in rescued["00_start_here.ipynb"].decode()
 
     page.unroute_all()
@@ -87,6 +99,7 @@ def test_work_from_binder_is_restored_on_a_laptop(binder, page, tmp_path, monkey
     monkeypatch.setenv("SUPERLEARNER_SIMULATED", "1")
     progress = Progress(tmp_path / "progress.json")
     progress.checked(FIRST, "process", "wrong")
+    CheckedCode(progress).keep(FIRST, "counter", "crashed", "on the laptop")
     with running_lab(tmp_path) as (url, folder):
         page.goto(url)
         lab.wait_for_kernel(page, scaled(60_000))
@@ -100,6 +113,12 @@ def test_work_from_binder_is_restored_on_a_laptop(binder, page, tmp_path, monkey
         assert progress.entry(FIRST, "counter").outcome == "passed"
         assert progress.entry(FIRST, "process").outcome == "wrong"
         assert "already has all" in import_work(page, zipped(files))
+        versions = CheckedCode(progress).versions(FIRST, "counter")
+        assert [one.source for one in versions] == ["last pass", "latest é", "on the laptop"]
+        assert not (folder / CODE).exists()
+        assert "does not belong to a lesson" in import_work(
+            page, zipped(MANIFEST | {"progress_code/c:a.txt": files[CODE]})
+        )
         assert "both were kept" in import_work(page, zipped(files | {odd: "changed"}))
         assert (folder / odd).read_bytes() == bytes(range(256))
 
@@ -113,7 +132,7 @@ def test_work_from_the_site_is_imported_without_replacing_anything(binder, page,
     (tmp_path / "shared/notes.txt").write_text("mine")
     (folder / "linked").symlink_to(tmp_path / "shared")
     with lab.jupyterlab(binder) as url:
-        for route in ("files", "progress"):
+        for route in ("files", "progress", "code"):
             assert page.request.get(f"{url}/superlearner-work/{route}").status == 403
         lab.open_notebook(page, url, f"notebooks/{NOTEBOOK}")
         said = import_work(page, zipped(MANIFEST | {NOTEBOOK: json.dumps(notebook), ".hidden": ""}))

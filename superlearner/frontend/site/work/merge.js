@@ -1,6 +1,7 @@
 // Decides how two sets of a learner's files become one, so that neither loses any work.
 import { isUntouched } from "../versions.js";
 import { Refused } from "./archive.js";
+import { isCode, mergeCode } from "./checked_code.js";
 import { asNotebook, encoded, parsed } from "./files.js";
 import { isProgress, mergeProgress, PROGRESS } from "./progress.js";
 
@@ -117,6 +118,10 @@ export function planImport(imported, own, inUse, untouched) {
     }
     if (path === PROGRESS && isProgress(parsed(mine))) {
       writes.set(path, encoded(JSON.stringify(mergeProgress(parsed(content), parsed(mine)))));
+      continue;
+    }
+    if (isCode(path, content)) {
+      writes.set(path, mergeCode(content, mine));
       continue;
     }
     if (mine && isSame(path, mine, content)) continue;

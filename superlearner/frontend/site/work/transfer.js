@@ -1,5 +1,6 @@
 // Downloads and imports a learner's work.
 import { exceedsLimits, LIMITS, pack, Refused, unpack } from "./archive.js";
+import { isCode, withoutOldAttempts } from "./checked_code.js";
 import { encoded } from "./files.js";
 import { mayClash, planImport, withEdits } from "./merge.js";
 import { PROGRESS } from "./progress.js";
@@ -30,7 +31,7 @@ import { joinTabs } from "./tabs.js";
 async function saveArchive(files) {
   const link = document.createElement("a");
   link.download = `superlearner-work-${new Date().toISOString().slice(0, 10)}.zip`;
-  link.href = URL.createObjectURL(await pack(files));
+  link.href = URL.createObjectURL(await pack(withoutOldAttempts(files)));
   link.click();
   setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
 }
@@ -151,7 +152,9 @@ export class Work {
         const shown = this.documents().find((open) => open.path === path);
         await shown?.context.revert();
       }
-      const added = written - Number(writes.has(PROGRESS));
+      const added = [...writes].filter(
+        ([path, content]) => path !== PROGRESS && !isCode(path, content),
+      ).length;
       const sentences = [
         added ? `Imported ${count(added)}.` : `${this.store.name} already has all of these files.`,
         writes.has(PROGRESS) && "The imported progress was added to yours.",
