@@ -18,26 +18,37 @@ from superlearner.cluster.client.sandbox_output import own_program
 from superlearner.errors import SuperlearnerError, did_you_mean
 from superlearner.setting import malformed_file
 
-#: Each command's module in this package, and its line in the overview.
-COMMANDS = {
-    "demo": ("demo.recovery", "Demonstrate recovery from three crashes. With --chaos: from other faults."),
-    "doctor": ("doctor", "Check this machine, or a Dask cluster, for missing requirements."),
-    "help": ("help", "List the commands, or explain one."),
-    "history": ("history", "Print the event log of the cluster."),
-    "lab": ("lab", "Start JupyterLab with a cluster, the lessons and the dashboard."),
-    "lessons": ("lessons", "List, build or check the lessons."),
-    "logs": ("logs", "Print the output of a sandbox or actor; --follow keeps printing."),
-    "ls": ("cluster", "List the sandboxes."),
-    "nemesis": ("nemesis", "Inject real faults into a local cluster under load, then check safety."),
-    "op": ("op", "Run an operation; --list shows them all."),
-    "openapi": ("op", "Print the OpenAPI document of all operations."),
-    "serve": ("serve", "Serve the operations over HTTP, with token authentication."),
-    "simulate": ("simulate", "Test the control plane against seeded faults, in virtual time."),
-    "start": ("cluster", "Start the local cluster in the background."),
-    "status": ("cluster", "Show the cluster, its nodes, faults and alerts."),
-    "stop": ("cluster", "Stop the local cluster and delete its sandboxes, unless --keep is given."),
-    "token": ("token", "Manage the access tokens for `serve`."),
+#: The overview: under each heading, each command's module in this package, and its summary.
+SECTIONS = {
+    "To take the course": {
+        "lab": ("lab", "Start JupyterLab with a cluster, the lessons and the dashboard."),
+        "demo": ("demo.recovery", "Watch a small program survive three crashes, in this terminal."),
+        "doctor": ("doctor", "Check this machine, or a Dask cluster, for missing requirements."),
+        "help": ("help", "List the commands, or explain one."),
+    },
+    "To teach it": {
+        "lessons": ("lessons", "List, write, check, share and grade lessons."),
+    },
+    "To run your own actors": {
+        "start": ("cluster", "Start the local cluster in the background."),
+        "status": ("cluster", "Show the cluster, its nodes, faults and alerts."),
+        "ls": ("cluster", "List the sandboxes."),
+        "logs": ("logs", "Print the output of a sandbox or actor; --follow keeps printing."),
+        "history": ("history", "Print the event log of the cluster."),
+        "op": ("op", "Run an operation; --list shows them all."),
+        "stop": ("cluster", "Stop the local cluster and delete its sandboxes, unless --keep is given."),
+    },
+    "To offer them over HTTP": {
+        "serve": ("serve", "Serve the operations over HTTP, with token authentication."),
+        "token": ("token", "Manage the access tokens for `serve`."),
+        "openapi": ("op", "Print the OpenAPI document of all operations."),
+    },
+    "To test superlearner itself": {
+        "simulate": ("simulate", "Test the control plane against seeded faults, in virtual time."),
+        "nemesis": ("nemesis", "Inject real faults into a local cluster under load, then check safety."),
+    },
 }
+COMMANDS = {name: command for section in SECTIONS.values() for name, command in section.items()}
 
 #: The key in `click.Context.meta` for whether ``--json`` was given.
 _AS_JSON = "superlearner.as_json"
@@ -75,12 +86,16 @@ class Commands(click.Group):
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the overview from the table alone, without importing anything."""
-        with formatter.section("Commands"):
-            formatter.write_dl([(name, COMMANDS[name][1]) for name in self.list_commands(ctx)])
+        width = max(map(len, COMMANDS))
+        for heading, commands in SECTIONS.items():
+            with formatter.section(heading):
+                formatter.write_dl([(name.ljust(width), summary) for name, (_, summary) in commands.items()])
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Detect ``--json`` early: the command may fail before its own options are parsed."""
         ctx.meta[_AS_JSON] = "--json" in args
+        if args == ["version"]:  # as in pip, git and docker
+            args = ["--version"]
         try:
             return super().parse_args(ctx, args)
         except OSError as error:  # while printing the help
@@ -175,4 +190,7 @@ def sentence(error: Exception) -> str:
 @click.group(cls=Commands, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(package_name="superlearner")
 def main() -> None:
-    """Learn how systems stay up: supervised, checkpointed, migratable sandboxes on a Dask cluster."""
+    """Learn how systems stay up: supervised, checkpointed, migratable sandboxes on a Dask cluster.
+
+    If you are new here, begin with `superlearner lab`.
+    """

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import click
 
 from superlearner._util.paths import local_path
+from superlearner.cli.command_group import CommandGroup
 from superlearner.cli.grading import autograder, grade
 from superlearner.cli.output import echo, json_option, print_json, warn_unless_csv, write_file
 from superlearner.cli.signals import stops_cleanly
@@ -49,7 +50,7 @@ def _lesson(argument: str) -> Lesson:
     return Lesson(Path(argument).resolve()) if is_folder else find_lesson(argument)
 
 
-@click.group()
+@click.group(cls=CommandGroup)
 def lessons() -> None:
     """List, write, check, share and grade lessons."""
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-import re
+import textwrap
 from pathlib import Path
 from typing import Any
 
@@ -26,12 +26,34 @@ from superlearner.arsenal.remote_operations import OFFERS_TIMEOUT, OperationTabl
 from superlearner.cli.output import echo, print_json
 from superlearner.cli.remote import ask, remote, remote_options
 from superlearner.errors import SuperlearnerError
-from superlearner.views.text import numbers as fmt
 
 #: The key in `click.Context.meta` for the operations that were looked up.
 _KNOWN = "superlearner.operations"
 #: The columns of a terminal.
 WIDTH = 80
+#: The placeholder of an option that is true or false.
+_FLAG = metavar({"type": "boolean"}, {})
+_FLAG_VALUES = ("true", "false", "null")
+
+
+class OperationCommand(click.Command):
+    """An operation as a command. An option that is true or false may be given without a value, which means true."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Supply the missing values. With an optional value, click would take an id that follows for the value."""
+        options = [one for one in self.params if isinstance(one, click.Option) and not one.is_flag]
+        takes_value = {name: one for one in options for name in one.opts}
+        words = list(args)
+        place = 0
+        while place < len(words) and words[place] != "--":
+            option = takes_value.get(words[place])
+            place += 1
+            if option is None:
+                continue
+            if option.metavar == _FLAG and not set(words[place : place + 1]) & set(_FLAG_VALUES):
+                words.insert(place, "true")
+            place += 1  # a value is never an option, whatever it looks like
+        return super().parse_args(ctx, words)
 
 
 class OperationCommands(click.Group):
@@ -123,8 +145,13 @@ def listed() -> list[str]:
         lines += ["", group.replace("_", " ").capitalize()] if lines else [group.capitalize()]
         for one in operations:
             mark = "!" if one.dangerous else " "
-            what = re.split("[;:] ", one.summary)[0].removesuffix(".")
-            lines.append(fmt.shorten(f"  {one.name:<22} {one.access:<7} {mark} {what}", WIDTH))
+            columns = f"  {one.name:<22} {one.access:<7} {mark} "
+            lines += textwrap.wrap(
+                one.summary.removesuffix("."),
+                WIDTH,
+                initial_indent=columns,
+                subsequent_indent=" " * len(columns),
+            ) or [columns.rstrip()]
     return [*lines, "", '"!" requires --confirm. Use `superlearner op NAME --help` for details.']
 
 
@@ -197,7 +224,7 @@ def command_of(operation: Operation) -> click.Command:
     fields = operation.params.model_fields
     notes += [f"{name.upper()}: {fields[name].description or ''}" for name in operation.in_path]
     shown = as_command(operation, example(operation), width=WIDTH - 4).replace("\n", "\n  ")
-    command = click.Command(
+    command = OperationCommand(
         operation.name,
         callback=run,
         params=parameters,

@@ -9,6 +9,7 @@ import click
 
 from superlearner.arsenal.access import LEVELS, Token
 from superlearner.arsenal.http.tokens import TokenFile, new_token, read, token_path, write
+from superlearner.cli.command_group import CommandGroup
 from superlearner.cli.output import echo, json_option, print_json
 from superlearner.errors import SuperlearnerError, did_you_mean
 from superlearner.views.text import numbers as fmt
@@ -27,7 +28,7 @@ class NoToken(SuperlearnerError):
     advice = "Use `superlearner token list` to list the tokens."
 
 
-@click.group()
+@click.group(cls=CommandGroup)
 def token() -> None:
     """List, show, add or remove tokens of `superlearner serve`; changes apply to a running server immediately."""
 

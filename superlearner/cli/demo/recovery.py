@@ -27,6 +27,15 @@ if TYPE_CHECKING:
     from superlearner import Cluster, Sandbox
 
 SANDBOX = "shop"
+INTRODUCTION = """\
+This demo runs a counter on a temporary cluster, and crashes it three times.
+A node stands for one machine. The counter runs on it in a sandbox, which is
+an OS process, and a checkpoint is a saved copy of the sandbox's state.
+
+  1. The counter is killed. Its supervisor starts a new one, at 0.
+  2. The whole sandbox is killed. It restarts from its checkpoint, at 5.
+  3. The node is killed. Another node takes over, still at 5.
+"""
 
 
 def first_reply(sandbox: Sandbox, wanted: Callable[[dict[str, Any]], bool]) -> dict[str, Any]:
@@ -205,7 +214,10 @@ def describe(report: dict[str, Any]) -> str:
 )
 @json_option
 def demo(nodes: int, *, chaos: bool, as_json: bool) -> None:
-    """Start three nodes and a sandbox, then kill a process, the OS process and the node: the state is recovered.
+    """Watch a small program survive three crashes.
+
+    The demo runs a counter on a temporary cluster. It kills the counter, then the OS process around it, and then its
+    node, and shows how each recovers.
 
     Everything it starts is stopped on exit. The exit code is 0 only if every step was verified.
     """
@@ -213,6 +225,8 @@ def demo(nodes: int, *, chaos: bool, as_json: bool) -> None:
 
     log = DemoLog(echo=(lambda line: echo(line, err=True)) if as_json else echo)
     failure: SuperlearnerError | None = None
+    if not chaos and not as_json:
+        echo(INTRODUCTION)
     with stops_cleanly():
         try:
             if chaos:
@@ -235,5 +249,12 @@ def show(log: DemoLog) -> None:
     """Print the story and the timings."""
     echo(f"\n{log.story or event_table(log.events)}")
     echo("\nMeasured by the client, from the kill to the first correct reply:")
-    for name in ("process_restart", "os_process_restart", "node_failover"):
-        echo(f"  {name.replace('_', ' '):<20}{fmt.seconds(log.timings.get(name))}")
+    killed = {
+        "process_restart": "the counter",
+        "os_process_restart": "its sandbox",
+        "node_failover": "its node",
+    }
+    for name, victim in killed.items():
+        echo(f"  {f'after killing {victim}':<27}{fmt.seconds(log.timings.get(name))}")
+    if log.ok:
+        echo("\nTo learn how this works, start the course with `superlearner lab`.")
