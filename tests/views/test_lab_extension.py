@@ -24,6 +24,7 @@ from superlearner.teaching.content.shop import Hall
 from superlearner.testing import VirtualCluster
 
 q = teaching.lesson("01", VirtualCluster(), progress=teaching.Progress(pathlib.Path("progress.json")))
+q.predict("process", "fresh")
 q.predict("process")"""
 EXPERIMENT = """\
 with q.experiment("process"):
@@ -51,7 +52,7 @@ def test_a_widget_of_an_earlier_session_shows_what_was_saved_with_it(tmp_path):
         page.locator(".sl-panel").get_by_role("button", name="Run all").click()
         page.locator('.sl-plot[data-ready][aria-label*="1: 1, 2: 4, 3: 9"]').wait_for()
         page.get_by_role("radio", name="a killed process stays down").click()
-        page.get_by_text("You predict:").wait_for()
+        page.get_by_text("You predict: None").wait_for()
         page.get_by_role("button", name="Click", exact=True).wait_for()
         page.evaluate("jupyterapp.commands.execute('docmanager:save')")
         page.evaluate("jupyterapp.shell.currentWidget.sessionContext.shutdown()")

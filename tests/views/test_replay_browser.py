@@ -18,6 +18,7 @@ from superlearner.teaching.content.shop import Hall
 
 cluster = sl.connect()
 q = lesson("10_slow_is_not_dead", cluster, progress=Progress(pathlib.Path("progress.json")))
+q.predict("long", q.lesson.usual_choice("long"))
 print("\\n" * 15, "Ready.")"""
 EXPERIMENT = """\
 with q.experiment("long"):

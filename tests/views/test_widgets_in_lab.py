@@ -17,11 +17,12 @@ from superlearner.testing import VirtualCluster
 
 cluster = VirtualCluster()
 q = sl.lesson("01", cluster)
+q.predict("process", "fresh")
 hall = cluster.create_sandbox("hall", Hall)
 cluster.sleep(5)"""
 #: Each cell, and what shows that its widget is ready.
 CELLS = {
-    'q.predict("process")': ".sl-choices input",
+    'q.predict("node")': ".sl-choices input",
     'with q.experiment("process"):\n    q.start(Hall).kill("Hall")': ".sl-replay[data-mode=pause]",
     'q.check("counter", Hall)': "button:text('Hint')",
     "board = views.dashboard(cluster)\nboard": ".sl-stage .sl-plot[data-ready]",
@@ -44,7 +45,7 @@ def test_every_widget_opens_and_is_accessible(tmp_path, monkeypatch):
             page.locator(".jp-CodeCell").nth(number).locator(ready).first.wait_for()
 
         page.locator(".sl-choices input").first.press("Enter")
-        page.locator(".sl-choices [role=status]").wait_for()
+        page.locator(".sl-choices [role=status]").first.wait_for()
         page.get_by_role("button", name="Time out: phone").press("Enter")
         page.locator(".sl-debugger", has_text="Step 1 of 1").wait_for()
         page.locator(".sl-board [data-thing='@alpha']").press("Enter")

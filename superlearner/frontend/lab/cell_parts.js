@@ -9,5 +9,14 @@ export const tagsOf = (cell) => cell.model.getMetadata("tags") ?? [];
 /** @param {any} cell */
 export const isCode = (cell) => cell?.model.type === "code";
 
+/**
+ * Whether a notebook belongs to the course: it is a lesson, the tour or a quiz.
+ * @param {any[]} cells
+ */
+export const isOfCourse = (cells) =>
+  cells.some(
+    (cell) => isCode(cell) && /^q = sl\.lesson\(|^from superlearner\.teaching\./m.test(sourceOf(cell)),
+  );
+
 /** A selector's start that outranks the selectors of JupyterLab's own Shift+Enter. */
 export const IN_COMMAND_MODE = ".jp-Notebook.jp-mod-commandMode:not(.jp-mod-readWrite) .jp-Cell";

@@ -1,4 +1,4 @@
-// The folded text after an experiment opens once that has run, and Shift+Enter stops there.
+// The folded text after an experiment opens once that has run.
 // Only the page changes, never the notebook, so other editors keep the fold.
 import { isCode, sourceOf } from "./cell_parts.js";
 import { runRecord } from "./run_record.js";
@@ -9,11 +9,6 @@ const LABELS = {
   running: "The experiment is running. Its explanation opens here.",
   ready: "Why it happened",
 };
-/** Pixels around an explanation that is scrolled to, and of text that is repeated when it needs a second page. */
-const MARGIN = 8;
-const OVERLAP = 60;
-/** Pixels by which the last line may end below the window, and still be read. */
-const TOLERANCE = 2;
 
 /** @param {any} cell */
 export const isExperiment = (cell) => isCode(cell) && sourceOf(cell).includes("with q.experiment(");
@@ -64,26 +59,5 @@ export function updateExplanation(cell, experiment, sessionContext) {
   if (state === "ready") fold.open = true;
 }
 
-/**
- * Scroll to the part of a cell's explanation that is below the window. Return whether to stay on that cell.
- * @param {any} cell
- */
-export function stopAtExplanation(cell) {
-  const fold = foldOf(cell);
-  const scroller = fold?.closest(".jp-WindowedPanel-outer");
-  if (!fold || !scroller) return false;
-  const viewport = scroller.getBoundingClientRect();
-  const { top, bottom } = fold.getBoundingClientRect();
-  const hidden = bottom - viewport.bottom;
-  if (fold.dataset.slFold === "running") {
-    if (hidden > 0) scroller.scrollTop += hidden + MARGIN; // no further, to leave the live replay in view
-    return true;
-  }
-  // A key press that reveals only the fold's padding would seem to do nothing.
-  const endOfText = (fold.lastElementChild ?? fold).getBoundingClientRect().bottom;
-  if (!fold.open || endOfText <= viewport.bottom + TOLERANCE) return false;
-  const before = scroller.scrollTop;
-  const toTop = top - MARGIN - viewport.top;
-  scroller.scrollTop += toTop > 1 ? toTop : Math.min(hidden + MARGIN, viewport.height - OVERLAP);
-  return scroller.scrollTop > before;
-}
+/** Whether a cell is the explanation of an experiment that is still running. @param {any} cell */
+export const isAwaitingResult = (cell) => foldOf(cell)?.dataset.slFold === "running";

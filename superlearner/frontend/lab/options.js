@@ -1,5 +1,6 @@
 // Makes the options of a question one radio group. ipywidgets draws radio buttons that are not connected: each is a
 // tab stop, and neither the arrow keys nor a screen reader know of the others.
+import { closest } from "../shared/elements.js";
 
 /** @type {Record<string, number>} */
 const ARROWS = { ArrowDown: 1, ArrowRight: 1, ArrowUp: -1, ArrowLeft: -1 };
@@ -22,6 +23,13 @@ function onKey(event) {
   if (!(step && group.closest(".sl-judged"))) next?.click();
 }
 
+/** A choice that no kernel receives must not look chosen. @param {Event} event */
+function refuseWithoutKernel(event) {
+  if (!closest(event, ".jupyter-widgets-disconnected")) return;
+  event.preventDefault();
+  event.stopPropagation();
+}
+
 /** @param {Element} question */
 function connect(question) {
   question.querySelector(".sl-said")?.setAttribute("aria-live", "polite");
@@ -33,6 +41,7 @@ function connect(question) {
   group.setAttribute("role", "radiogroup");
   group.setAttribute("aria-label", asked);
   group.addEventListener("keydown", onKey);
+  group.addEventListener("click", refuseWithoutKernel, { capture: true });
 }
 
 /**

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from contextlib import suppress
 from functools import partial
 from typing import Any
@@ -10,7 +11,7 @@ from superlearner.teaching.definition.check import ChartQuestion, Recall
 from superlearner.teaching.grading.comparable import short
 from superlearner.teaching.questions import sandboxes
 from superlearner.teaching.questions.context import LessonContext, NoQuestion
-from superlearner.teaching.ui.choices import arranged, card, radio_group, stacked
+from superlearner.teaching.ui.choices import arranged, card, feedback_on, radio_group, stacked
 from superlearner.teaching.ui.feedback import Shown, show_note, show_question
 
 
@@ -56,16 +57,24 @@ def _show(
     refused = invalid_choice(choice)
     answer = partial(_answer, context, question)
     choices = arranged(question.question, question.choices)
-    options = radio_group(question.question, choices, None, answer, label=label, said=refused, judged=True)
+    known = context.memory.predicted.get(question.id)
+    chosen = known.key if known and not refused else None
+    said = refused if chosen is None else feedback_on(question, chosen)
+    options = radio_group(
+        question.question, choices, chosen, answer, label=label, said=said, right=question.right
+    )
     return show_question(verb, question, f"{refused} {label}:".strip(), card([options]))
 
 
 def _answer(context: LessonContext, question: Recall | ChartQuestion, choice: str) -> str:
+    # Kept like a prediction: for this notebook only, so that a fresh copy asks again.
+    chosen = context.memory.choose(question.id, choice, time.time())
+    context.save_prediction(question.id, key=chosen.key, at=chosen.at)
     if choice == question.right:
         context.save(context.progress.checked, question.id, "passed")
-        return f"Right. {question.why}"
-    context.save(context.progress.checked, question.id, "wrong", mistake=choice)
-    return f"Not quite. The answer is: {question.choices[question.right]} {question.why}"
+    else:
+        context.save(context.progress.checked, question.id, "wrong", mistake=choice)
+    return feedback_on(question, choice)
 
 
 def invalid_choice(choice: Any) -> str:

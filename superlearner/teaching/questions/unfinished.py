@@ -13,6 +13,7 @@ from typing import Any
 from superlearner.teaching.definition.check import Exercise
 from superlearner.teaching.definition.lesson import NoWorkedSolution
 from superlearner.teaching.questions.context import LessonContext
+from superlearner.teaching.questions.holding import PredictionNeeded
 from superlearner.teaching.ui.feedback import Shown, show, show_note
 from superlearner.views.display import ipython_shell
 from superlearner.views.sweep_guards import sweep_guards
@@ -77,7 +78,7 @@ class UnfinishedCells:
         self, kind: type[Exception], error: Exception, trace: TracebackType, tb_offset: int | None = None
     ) -> None:
         awaited = self._awaited()
-        if not awaited:
+        if not awaited or isinstance(error, PredictionNeeded):
             self._shell.showtraceback((kind, error, trace), tb_offset=tb_offset)
             return
         self._shell.displayhook.exec_result.error_in_exec = (

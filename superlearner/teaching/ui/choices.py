@@ -10,6 +10,8 @@ from collections.abc import Callable, Mapping, Sequence
 from html import escape
 from typing import Any
 
+from superlearner.teaching.definition.check import ChartQuestion, Recall
+
 #: How sure a learner can be of a prediction.
 SURE = {"guess": "I am guessing", "fairly": "fairly sure", "certain": "certain"}
 
@@ -24,9 +26,23 @@ def arranged(question: str, choices: Mapping[str, str]) -> dict[str, str]:
     return {key: choices[key] for key in sorted(choices, key=place.__getitem__)}
 
 
+def feedback_on(question: Recall | ChartQuestion, choice: str) -> str:
+    """Return what a learner reads after answering."""
+    if choice == question.right:
+        return f"Right. {question.why}"
+    return f"Not quite. The answer is: {question.choices[question.right]} {question.why}"
+
+
 def status_html(text: str) -> str:
     """Return text as an element whose changes screen readers announce."""
     return f'<div role="status">{escape(text)}</div>'
+
+
+def _judged_html(text: str, *, is_right: bool) -> str:
+    """Return `status_html` after a tick or a cross, which also show without a style sheet."""
+    kind = "sl-right" if is_right else "sl-not-right"
+    mark = f'<b aria-hidden="true">{"✓" if is_right else "✗"}</b>'
+    return f'<div role="status" class="{kind}">{mark} <span>{escape(text)}</span></div>'
 
 
 def style_button(button: Any, style: str) -> None:
@@ -44,12 +60,13 @@ def radio_group(
     *,
     label: str = "",
     said: str = "",
-    judged: bool = False,
+    right: str | None = None,
 ) -> Any | None:
     """Return a question with a radio button for each choice, `chosen` selected; None without ipywidgets.
 
     `choose` is called with the key of a selected choice, and returns the text that replaces `said` below them.
-    `label` stands above the question. If a choice is `judged` immediately, the arrow keys do not select it.
+    `label` stands above the question. With the key of the `right` choice, that text is marked as right or wrong, and
+    the arrow keys do not select a choice.
     """
     try:
         import ipywidgets as widgets
@@ -59,19 +76,25 @@ def radio_group(
     asked = widgets.HTML(f"{above}<b>{escape(question)}</b>").add_class("sl-asked")
     options = [(text, key) for key, text in choices.items()]
     radios = widgets.RadioButtons(options=options, value=chosen, layout={"width": "auto"})
-    status = widgets.HTML(said and status_html(said)).add_class("sl-said")
+
+    def about_choice(text: str) -> str:
+        if right is None or radios.value is None:
+            return status_html(text)
+        return _judged_html(text, is_right=radios.value == right)
+
+    status = widgets.HTML(said and about_choice(said)).add_class("sl-said")
 
     def selected(change: Any) -> None:
-        status.value = status_html(choose(change.new))
+        status.value = about_choice(choose(change.new))
 
     radios.observe(selected, "value")
     group = widgets.VBox([asked, radios, status]).add_class("sl-choices")
-    return group.add_class("sl-judged") if judged else group
+    return group if right is None else group.add_class("sl-judged")
 
 
-def confidence(chosen: str | None, choose: Callable[[str], str]) -> Any | None:
+def confidence(chosen: str | None, choose: Callable[[str], str], *, said: str = "") -> Any | None:
     """Return the footer of a question's card, which asks how sure the learner is."""
-    group = radio_group("How sure are you?", SURE, chosen, choose)
+    group = radio_group("How sure are you?", SURE, chosen, choose, said=said)
     return group and group.add_class("sl-confidence")
 
 
@@ -173,14 +196,14 @@ def _fold(title: str, content: Any) -> tuple[Any, Any]:
     return button.add_class("sl-toggle"), body
 
 
-def paged(questions: list[Any | None]) -> Any | None:
-    """Return a card that shows one question at a time, starting with the first; None where there are none."""
+def paged(questions: list[Any | None], start: int = 0) -> Any | None:
+    """Return a card that shows one question at a time, initially the one at `start`; None where there are none."""
     pages = [question for question in questions if question is not None]
     if not pages:
         return None
     import ipywidgets as widgets
 
-    stack = widgets.Stack(pages, selected_index=0)
+    stack = widgets.Stack(pages, selected_index=start)
     position = widgets.HTML()
     back, forward = (widgets.Button(description=f"{which} question") for which in ("Previous", "Next"))
 

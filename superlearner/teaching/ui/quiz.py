@@ -10,7 +10,15 @@ from superlearner.teaching.definition.check import Recall
 from superlearner.teaching.definition.quiz_questions import ROUNDS, quiz_questions
 from superlearner.teaching.grading.comparable import short
 from superlearner.teaching.learner.progress import Entry, Progress
-from superlearner.teaching.ui.choices import SURE, arranged, confidence, paged, radio_group, stacked
+from superlearner.teaching.ui.choices import (
+    SURE,
+    arranged,
+    confidence,
+    feedback_on,
+    paged,
+    radio_group,
+    stacked,
+)
 from superlearner.teaching.ui.feedback import Shown, show_note
 from superlearner.views.display import exportable
 
@@ -45,12 +53,13 @@ class Quiz:
         right = choice == question.right
         entry = Entry("passed" if right else "wrong", tries=1, sure=sure, mistake=None if right else choice)
         self._progress.note(self._round, about, entry)
-        if not self._after:
-            answered = len(self._progress.entries(self._round).keys() & self._questions)
-            return f"Saved. You have answered {answered} of {len(self._questions)} questions."
-        if right:
-            return f"Right. {question.why}"
-        return f"Not quite. The answer is: {question.choices[question.right]} {question.why}"
+        return self._feedback(question, choice)
+
+    def _feedback(self, question: Recall, choice: str) -> str:
+        if self._after:
+            return feedback_on(question, choice)
+        answered = len(self._progress.entries(self._round).keys() & self._questions)
+        return f"Saved. You have answered {answered} of {len(self._questions)} questions."
 
     def gains(self) -> Iterator[tuple[str, str, str]]:
         """Yield each question of the whole course with its outcomes before and after."""
@@ -87,12 +96,19 @@ class Quiz:
         return "\n".join(lines)
 
     def _repr_mimebundle_(self, **_: Any) -> dict[str, Any]:
-        widget = paged([self._widget(question) for question in self._questions.values()])
+        entries = self._progress.entries(self._round)
+        pages = [self._widget(question) for question in self._questions.values()]
+        last_answered = max((page for page, id in enumerate(self._questions) if id in entries), default=0)
+        widget = paged(pages, last_answered)
         shown = {"text/plain": repr(self)}
         return shown if widget is None else exportable(widget._repr_mimebundle_() | shown)
 
     def _widget(self, question: Recall) -> Any:
-        given: dict[str, str | None] = {"choice": None, "sure": None}
+        saved = self._progress.entry(self._round, question.id)
+        chosen = question.right if saved.outcome == "passed" else saved.mistake
+        if chosen not in self._choices(question):  # the question may have changed since
+            chosen = None
+        given = {"choice": chosen, "sure": saved.sure if saved.sure in SURE else None}
 
         def note(**new: str) -> str:
             given.update(new)
@@ -104,12 +120,13 @@ class Quiz:
         choices = radio_group(
             question.question,
             self._choices(question),
-            None,
+            chosen,
             lambda key: note(choice=key),
             label="Quiz",
-            judged=self._after,
+            said="" if chosen is None else self._feedback(question, chosen),
+            right=question.right if self._after else None,
         )
-        return stacked([choices, confidence(None, lambda key: note(sure=key))])
+        return stacked([choices, confidence(given["sure"], lambda key: note(sure=key))])
 
 
 def _not_one_of(word: object, known: Iterable[str]) -> str:

@@ -55,12 +55,18 @@ def select(page, index: int):
 
 
 def advance(page) -> None:
-    """Press Shift + Enter, and wait until the cell has run and the next one has the focus."""
+    """Press Shift + Enter until the next cell has the focus, and wait for this one. Make any prediction in it."""
     index = page.evaluate(ACTIVE)
     model = f"{NOTEBOOK}.widgets[{index}].model"
-    page.keyboard.press("Shift+Enter")
+    while page.evaluate(ACTIVE) == index:  # a long text takes several presses
+        page.keyboard.press("Shift+Enter")
     page.wait_for_function(f"{ACTIVE} > {index} && document.activeElement === {NOTEBOOK}.activeCell.node")
     page.wait_for_function(f"{model}.type !== 'code' || {model}.executionCount")
+    if "q.predict(" in page.evaluate(f"{model}.sharedModel.getSource()"):
+        cell = page.locator(".jp-Notebook .jp-Cell").nth(index)
+        cell.get_by_role("radio").first.click()
+        cell.get_by_text("You predict:").wait_for()
+        select(page, index + 1)
 
 
 def read_explanation(page, screenshot) -> None:
@@ -194,7 +200,9 @@ def test_a_teachers_lesson_does_the_same_on_the_site(page, tmp_path):
             return cell
 
         run("sl.lesson(")
-        run("q.experiment(")
+        run("q.experiment(").get_by_role("button", name="Run it anyway").click()
+        page.locator(OPEN_EXPLANATIONS).wait_for(state="attached")
+        page.keyboard.press("ArrowDown")
         fold = page.locator(f".jp-Cell:focus {OPEN_EXPLANATIONS}")
         fold.wait_for()
         page.mouse.move(800, 300)
