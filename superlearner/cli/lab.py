@@ -7,7 +7,7 @@ import os
 import secrets
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
@@ -22,6 +22,7 @@ from superlearner.cli import cluster, self_test
 from superlearner.cli.cluster import nodes_option, stop_and_keep, warn_other_size
 from superlearner.cli.output import echo
 from superlearner.cli.restore_report import RestoreReport
+from superlearner.cli.running_lab import RunningLab, announce, claimed, open_in_browser, withdraw
 from superlearner.cli.server import LISTENS
 from superlearner.cli.signals import stops_cleanly
 from superlearner.errors import SuperlearnerError
@@ -32,6 +33,7 @@ SHUTDOWN = 15.0
 #: Below the server's base URL, where the extension serves the operations.
 PREFIX = "superlearner"
 _SETTINGS = Path(__file__).with_name("settings")
+_LESSONS = "[0-9][0-9]_*.ipynb"
 
 
 class LabFailed(SuperlearnerError):
@@ -60,26 +62,45 @@ def lab(
 
     The copies are in ~/superlearner. Missing notebooks are copied again and untouched ones are updated. A notebook
     that you have edited or run is kept, and its new version is saved next to it. With DIR, JupyterLab opens that
-    directory, which is filled with fresh copies if it does not exist yet.
+    directory, which is filled with fresh copies if it is new or empty. If a lab is already running there, that one
+    is opened.
 
-    If a cluster is already running, it is used and left running. Otherwise one is started, and stopped on exit; its
-    sandboxes are kept on disk and restored on the next start. Ctrl-C stops everything.
+    If a cluster is already running, it is used and left running. Otherwise one is started. Ctrl-C stops everything
+    that the lab or its notebooks have started; sandboxes are kept on disk and restored on the next start.
     """
     if importlib.util.find_spec("jupyterlab") is None:
         raise LabFailed(f"JupyterLab is not installed: run `{install_command('lab')}`.")
-    with stops_cleanly():
-        simulated = choose_simulated(nodes, requested=simulated or simulated_mode())
-    root = notebooks(folder)
-    try:
-        # They start concurrently. A lesson that connects before the cluster is ready waits for it.
-        with (
-            stops_cleanly(),
-            jupyterlab(root, port=port, browser=not no_browser, simulated=simulated) as server,
-            nullcontext() if simulated else local_cluster(nodes, owned=True),
-        ):
-            serve(server, root)
-    except KeyboardInterrupt:
-        echo("JupyterLab has stopped.", err=True)
+    with claimed(served_folder(folder)) as running:
+        if running is not None:
+            reopen(running, served_folder(folder), browser=not no_browser)
+            return
+        with stops_cleanly():
+            simulated = choose_simulated(nodes, requested=simulated or simulated_mode())
+        root = notebooks(folder)
+        try:
+            # They start concurrently. A lesson that connects before the cluster is ready waits for it.
+            with (
+                stops_cleanly(),
+                nullcontext() if simulated else stopping_later_cluster(),
+                jupyterlab(root, port=port, browser=not no_browser, simulated=simulated) as server,
+                nullcontext() if simulated else local_cluster(nodes, owned=True),
+            ):
+                serve(server, root)
+        except KeyboardInterrupt:
+            echo("JupyterLab has stopped.", err=True)
+
+
+def reopen(running: RunningLab, root: Path, *, browser: bool) -> None:
+    """Lead the user to the lab that already serves `root`."""
+    url = f"{running.address}{first_page(root)}?token={running.token}"
+    clusters = "simulated clusters" if running.simulated else "a real cluster"
+    echo(
+        f"A lab is already running in {root}, with {clusters} (process {running.pid}); no other was started.\n"
+        f"JupyterLab: {url}\n"
+        "To stop it, or to change its options, press Ctrl-C in its terminal."
+    )
+    if browser:
+        open_in_browser(root, url)
 
 
 def choose_simulated(nodes: list[str] | None, *, requested: bool) -> bool:
@@ -100,17 +121,25 @@ def choose_simulated(nodes: list[str] | None, *, requested: bool) -> bool:
     return True
 
 
-def notebooks(folder: Path | None) -> Path:
-    """Return the folder to serve, with up-to-date copies of the notebooks unless it is an unrelated existing folder."""
-    from superlearner.teaching.learner.notebook_copies import (
-        CopyFailed,
-        copy_notebooks,
-        holds_copies,
-        home_folder,
-    )
+def served_folder(folder: Path | None) -> Path:
+    """Return the absolute path of the folder to serve."""
+    from superlearner.teaching.learner.notebook_copies import home_folder
 
-    root = local_path(folder or home_folder(), "DIR").resolve()
-    if folder is not None and root.is_dir() and not holds_copies(root):
+    return local_path(folder or home_folder(), "DIR").resolve()
+
+
+def notebooks(folder: Path | None) -> Path:
+    """Return the folder to serve, with up-to-date copies of the notebooks unless it has unrelated files."""
+    from superlearner.teaching.learner.notebook_copies import CopyFailed, copy_notebooks, holds_copies
+
+    root = served_folder(folder)
+    # Hidden files, such as .git or .DS_Store, do not count: the folder looks empty.
+    if folder is not None and any(root.glob("[!.]*")) and not holds_copies(root):
+        if not any(root.glob(_LESSONS)):
+            echo(
+                f"{root} already has other files, so the lessons were not copied into it. To add them, run "
+                "`superlearner lessons copy DIR` with that folder."
+            )
         return root
     try:
         copies = copy_notebooks(root)
@@ -158,6 +187,28 @@ def local_cluster(nodes: list[str] | None, *, quiet: bool = False, owned: bool =
         stop_and_keep(started)
 
 
+@contextmanager
+def stopping_later_cluster() -> Iterator[None]:
+    """After the block, stop a cluster that a notebook has started, as it does after ``superlearner stop``.
+
+    Any other cluster is left running, and the user is told.
+    """
+    from superlearner.cluster.local.hub_servers import is_started_from_this_lab
+    from superlearner.cluster.storage.connection_file import find_connection
+
+    try:
+        yield
+    finally:
+        running = find_connection()
+        if running is not None and is_started_from_this_lab(running):
+            stop_and_keep(running)
+        elif running is not None:
+            echo(
+                "The cluster is still running, because this lab did not start it. `superlearner stop --keep` stops it.",
+                err=True,
+            )
+
+
 def arguments(root: Path, *, port: int, browser: bool, simulated: bool = False) -> list[str]:
     """Return the settings of JupyterLab as flags, because an editable installation carries no settings files."""
     flags = [
@@ -190,7 +241,7 @@ def first_page(root: Path) -> str:
     if notebook := last_worked_on(root):
         return f"/lab/tree/{quote(notebook.name, errors='surrogateescape')}"
     # By the stem: a copy, "01_topic-Copy1.ipynb", comes after the lesson itself.
-    lessons = sorted(path.stem for path in root.glob("[0-9][0-9]_*.ipynb"))
+    lessons = sorted(path.stem for path in root.glob(_LESSONS))
     return f"/lab/tree/{lessons[0]}.ipynb" if lessons else "/lab"
 
 
@@ -207,10 +258,11 @@ class JupyterLab:
 def jupyterlab(root: Path, *, port: int, browser: bool, simulated: bool = False) -> Iterator[JupyterLab]:
     """Start JupyterLab without waiting for it, and stop it after the block."""
     from superlearner._util.os_compat.process_trees import module_arguments
+    from superlearner.cluster.local.hub_servers import LAB_VARIABLE
 
     token = secrets.token_urlsafe(24)
     # The token is not on the command line, which every user of the machine can read.
-    variables = {"JUPYTER_TOKEN": token, "SUPERLEARNER_WORK_DIR": str(root)}
+    variables = {"JUPYTER_TOKEN": token, "SUPERLEARNER_WORK_DIR": str(root), LAB_VARIABLE: str(os.getpid())}
     server = subprocess.Popen(
         [
             sys.executable,
@@ -246,19 +298,30 @@ def shut_down(server: subprocess.Popen[str]) -> None:
 
 def serve(server: JupyterLab, root: Path) -> None:
     """Print the URL of JupyterLab and wait for it to exit; raise `LabFailed` if it fails or never becomes ready."""
+
+    def on_listening(address: str) -> None:
+        announce(root, RunningLab(os.getpid(), address, server.token, server.simulated))
+
     try:
-        listened = follow(
-            server.process, f"{first_page(root)}?token={server.token}", simulated=server.simulated
-        )
+        page = f"{first_page(root)}?token={server.token}"
+        listened = follow(server.process, page, simulated=server.simulated, on_listening=on_listening)
         code = server.process.wait()
     finally:
+        # First, so that a new `lab` waits for this one to exit instead of opening it.
+        withdraw(root)
         # Before the cluster stops, so that kernels can destroy their temporary sandboxes.
         shut_down(server.process)
     if code != 0 or not listened:
         raise LabFailed(f"JupyterLab exited with code {code}.")
 
 
-def follow(server: subprocess.Popen[str], page: str, *, simulated: bool = False) -> bool:
+def follow(
+    server: subprocess.Popen[str],
+    page: str,
+    *,
+    simulated: bool = False,
+    on_listening: Callable[[str], None] = lambda _address: None,
+) -> bool:
     """Read the log until JupyterLab exits; print the URL of `page` once it listens, and pass on later errors.
 
     Returns whether it ever listened; if not, the end of its log is printed.
@@ -270,6 +333,7 @@ def follow(server: subprocess.Popen[str], page: str, *, simulated: bool = False)
         if line.startswith(LISTENS):
             listens = True
             address = line.removeprefix(LISTENS).strip().rstrip("/")
+            on_listening(address)
             other_pages = (
                 "After opening that URL:\n"
                 f"  standalone dashboard: {address}/{PREFIX}/dashboard\n"

@@ -582,12 +582,23 @@ def test_lab_serves_persistent_copies(run, served, tmp_path):
     assert served == [lesson.parent] * 2
 
 
-def test_lab_serves_existing_folder_or_creates_it(run, served, tmp_path):
-    (tmp_path / "mine").mkdir()
-    assert run("lab", str(tmp_path / "mine")).output == ""
-    assert list((tmp_path / "mine").iterdir()) == []
-    assert "(new: " in run("lab", str(tmp_path / "new")).output
-    assert served == [tmp_path / "mine", tmp_path / "new"]
+@pytest.mark.parametrize("existing", [None, ".", ".git"])
+def test_lab_fills_a_new_or_empty_folder(run, served, tmp_path, existing):
+    folder = tmp_path / "course"
+    if existing:
+        (folder / existing).mkdir(parents=True)
+    assert "(new: " in run("lab", str(folder)).output
+    assert (folder / "01_a_process_that_dies.ipynb").exists()
+    assert served == [folder]
+
+
+def test_lab_leaves_a_folder_with_other_files_alone_and_says_how_to_add_the_lessons(run, served, tmp_path):
+    folder = tmp_path / "mine"
+    folder.mkdir()
+    (folder / "thesis.txt").touch()
+    assert "superlearner lessons copy DIR" in run("lab", str(folder)).output
+    assert list(folder.iterdir()) == [folder / "thesis.txt"]
+    assert served == [folder]
 
 
 def test_lessons_copy_fills_a_folder_and_keeps_work(run, tmp_path):

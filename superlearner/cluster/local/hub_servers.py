@@ -1,4 +1,4 @@
-"""Watches the Jupyter servers of a JupyterHub user, so that their cluster can stop with the last one.
+"""Watches the Jupyter servers of a JupyterHub user, or a ``lab``, so that a cluster can stop with the last one.
 
 A hub may kill a server outright, and the server need not have superlearner installed. So the cluster's guardian
 watches from outside, and finds further servers as ``jupyter server list`` does.
@@ -14,16 +14,29 @@ from pathlib import Path
 
 import psutil
 
-from superlearner.cluster.storage.connection_file import is_zombie
+from superlearner.cluster.storage.connection_file import ConnectionInfo, daemon_process, is_zombie
+
+#: The pid of the ``superlearner lab`` command, in the environment of everything that its JupyterLab starts.
+LAB_VARIABLE = "SUPERLEARNER_LAB_PID"
 
 
 def server_of_kernel() -> int | None:
-    """Return the pid of the server that started this kernel; None outside a kernel, or without JupyterHub."""
-    pid = os.environ.get("JPY_PARENT_PID", "")
-    if not (pid.isdecimal() and os.environ.get("JUPYTERHUB_USER")):
+    """Return the pid of the server that started this kernel, or of its ``lab``; None without JupyterHub or a lab."""
+    under_hub = os.environ.get("JPY_PARENT_PID", "") if os.environ.get("JUPYTERHUB_USER") else ""
+    pid = os.environ.get(LAB_VARIABLE, under_hub)
+    if not pid.isdecimal():
         return None
     # A kernel's programs inherit its variables, even a job on another machine or a Python without Jupyter.
     return int(pid) if psutil.pid_exists(int(pid)) and importlib.util.find_spec("jupyter_core") else None
+
+
+def is_started_from_this_lab(cluster: ConnectionInfo) -> bool:
+    """Return whether a notebook or a terminal in this process's JupyterLab has started the cluster."""
+    guardian = daemon_process(cluster)
+    try:
+        return guardian is not None and guardian.environ().get(LAB_VARIABLE) == str(os.getpid())
+    except psutil.Error:
+        return False
 
 
 class HubServers:

@@ -1,0 +1,154 @@
+"""A folder has one `superlearner lab`, and Ctrl-C stops what was started from it."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import socket
+import subprocess
+import sys
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+
+import psutil
+import pytest
+
+from superlearner._util.paths import state_dir
+from superlearner.cli import running_lab
+from superlearner.cli.running_lab import FolderInUse, RunningLab, announce, claimed
+from superlearner.cluster.storage.connection_file import find_connection, is_zombie
+from tests.support.pace import scaled
+
+COMMAND = [sys.executable, "-m", "superlearner"]
+LAB = RunningLab(os.getpid(), "http://127.0.0.1:8888", "secret", simulated=True)
+
+pytestmark = pytest.mark.usefixtures("own_folders")
+
+
+def claim(root: Path) -> RunningLab | None:
+    with claimed(root) as running:
+        return running
+
+
+def test_a_lab_is_found_only_for_its_folder_and_while_it_runs(tmp_path):
+    with claimed(tmp_path):
+        announce(tmp_path, LAB)
+        assert claim(tmp_path) == LAB
+        assert claim(tmp_path / "other") is None
+    assert claim(tmp_path) is None
+    assert not list(state_dir().glob("*.json")), "the token of a lab that was killed is deleted"
+
+
+def test_a_second_lab_waits_for_one_that_is_starting(tmp_path):
+    with ThreadPoolExecutor() as pool, claimed(tmp_path):
+        second = pool.submit(claim, tmp_path)
+        with pytest.raises(TimeoutError):
+            second.result(0.3)
+        announce(tmp_path, LAB)
+        assert second.result(scaled(10)) == LAB
+
+
+def test_a_second_lab_takes_over_from_one_that_is_stopping(tmp_path):
+    with ThreadPoolExecutor() as pool:
+        with claimed(tmp_path):
+            second = pool.submit(claim, tmp_path)
+            with pytest.raises(TimeoutError):
+                second.result(0.3)
+        assert second.result(scaled(10)) is None
+
+
+def test_a_lab_that_never_listens_is_named(tmp_path, monkeypatch):
+    monkeypatch.setattr(running_lab, "PATIENCE", 0.1)
+    with claimed(tmp_path), pytest.raises(FolderInUse, match="nothing was started"):
+        claim(tmp_path)
+
+
+@pytest.fixture
+def folder(tmp_path, monkeypatch) -> Path:
+    pytest.importorskip("jupyterlab")
+    for name in ("CONFIG", "DATA", "RUNTIME"):
+        monkeypatch.setenv(f"JUPYTER_{name}_DIR", str(tmp_path / name.lower()))
+    return tmp_path / "course"
+
+
+@contextmanager
+def lab(folder: Path, *options: str):
+    """Yield the process of `superlearner lab`, and the URL that it has printed."""
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        port = probe.getsockname()[1]
+    command = [*COMMAND, "lab", f"--port={port}", *options, folder]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        try:
+            yield process, next(line.split()[1] for line in process.stdout if line.startswith("JupyterLab: "))
+        finally:
+            process.terminate()
+
+
+@pytest.mark.slow
+def test_a_second_lab_opens_the_first(folder, tmp_path, monkeypatch):
+    opened = tmp_path / "opened"
+    browser = tmp_path / "browser.py"
+    browser.write_text(f"import pathlib, sys\npathlib.Path({str(opened)!r}).write_text(sys.argv[1])")
+    monkeypatch.setenv("BROWSER", f'"{sys.executable}" "{browser}" %s')
+    with lab(folder, "--simulated", "--no-browser") as (first, url):
+        with lab(folder / ".." / folder.name, "--simulated") as (second, same_url):
+            assert second.wait(scaled(30)) == 0
+        assert same_url == url
+        assert first.poll() is None
+        assert url.partition("token=")[2] not in opened.read_text(), "other users can read a command line"
+        with urllib.request.urlopen(opened.read_text()) as page:
+            assert url in page.read().decode()
+    assert not [file for file in state_dir().iterdir() if file.suffix in (".json", ".html")]
+
+
+def connect_in_a_kernel(url: str, runtime: Path) -> None:
+    import zmq
+    from jupyter_client import BlockingKernelClient
+
+    address = url.partition("/lab/")[0]
+    request = urllib.request.Request(f"{address}/api/kernels?{url.partition('?')[2]}", b"{}")
+    with urllib.request.urlopen(request, timeout=scaled(60)) as response:
+        file = runtime / f"kernel-{json.load(response)['id']}.json"
+    client = BlockingKernelClient(connection_file=str(file), context=zmq.Context())
+    client.load_connection_file()
+    client.start_channels()
+    try:
+        reply = client.execute(
+            "import superlearner as sl; sl.connect(nodes=1)", reply=True, timeout=scaled(90)
+        )
+    finally:
+        client.stop_channels()
+        client.context.destroy()
+    assert reply["content"]["status"] == "ok"
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("number", [signal.SIGINT, pytest.param(signal.SIGKILL, marks=pytest.mark.full)])
+def test_a_cluster_that_a_notebook_has_started_stops_with_the_lab(folder, tmp_path, number):
+    with lab(folder, "--no-browser", "--nodes=1") as (process, url):
+        subprocess.run([*COMMAND, "stop"], check=True, capture_output=True)
+        connect_in_a_kernel(url, tmp_path / "runtime")
+        guardian = psutil.Process(find_connection().pid)
+        family = [guardian, *guardian.children(recursive=True)]
+        process.send_signal(number)
+        process.wait(scaled(60))
+    # Ctrl-C waits for the cluster. After a kill, the cluster stops by itself.
+    _, alive = psutil.wait_procs(family, timeout=0 if number == signal.SIGINT else scaled(30))
+    assert [one for one in alive if not is_zombie(one)] == []
+
+
+@pytest.mark.full
+@pytest.mark.timeout(300)
+def test_a_cluster_from_a_terminal_outlives_the_lab_and_is_mentioned(folder):
+    subprocess.run([*COMMAND, "start", "--nodes=1"], check=True, capture_output=True)
+    try:
+        with lab(folder, "--no-browser") as (process, _):
+            process.send_signal(signal.SIGINT)
+            assert "The cluster is still running" in process.communicate(timeout=scaled(60))[0]
+        assert find_connection() is not None
+    finally:
+        subprocess.run([*COMMAND, "stop"], check=True, capture_output=True)
