@@ -14,6 +14,7 @@ MODULES = [
     "cluster/actors/test_actor_contract.py",
     "cluster/actors/test_actor_timers.py",
     "cluster/actors/test_failed_calls.py",
+    "cluster/actors/test_failed_timers.py",
     "cluster/actors/test_interrupted_deliveries.py",
     "cluster/actors/test_stored_calls.py",
     "cluster/actors/test_timer_checkpoints.py",

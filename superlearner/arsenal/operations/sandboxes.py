@@ -355,7 +355,8 @@ class RestartRequest(OneSandbox):
     """A sandbox to restart."""
 
     skip_call: bool = Field(
-        False, description="Whether a stored call in which the actor hangs fails, instead of running again."
+        False,
+        description="Whether a stored call or timer in which the actor hangs fails, instead of running again.",
     )
 
 

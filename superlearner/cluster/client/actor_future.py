@@ -52,7 +52,7 @@ _EXPLAINING_SHARE = 0.25
 #: How the message of a timeout ends.
 _BEFORE_CANCEL = (
     "it was not cancelled. Call result() again, or await the future. If it is stuck, cancel() it and then restart the "
-    "actor's sandbox, with skip_call=True if it hangs in a stored call."
+    "actor's sandbox, with skip_call=True if it hangs in a stored call or timer."
 )
 _AFTER_CANCEL = "cancel() does not interrupt a running method. To end it, restart the actor's sandbox."
 _NOT_RETRIED = "The call was cancelled, so it was not retried. It may have taken effect: check the state."

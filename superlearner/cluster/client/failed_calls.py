@@ -13,7 +13,7 @@ from superlearner._util.call_mode import HasMode, Mode, awaitable_if_async
 from superlearner._util.running_cell import CellLogger
 from superlearner.cluster.client.sandbox_handle import SandboxHandle
 from superlearner.cluster.client.session import Session
-from superlearner.core.durability.failed_calls import PAGE_CALLS, FailedRecord, PageRequest
+from superlearner.core.durability.failed_calls import PAGE_CALLS, FailedRecord, PageRequest, Past
 from superlearner.errors import NoSandbox, SuperlearnerError
 from superlearner.sandbox.host.call_texts import stored_call_text
 from superlearner.sandbox.pickling import payload
@@ -22,7 +22,7 @@ logger = CellLogger(__name__)
 
 
 class FailedCall(HasMode[Mode]):
-    """A stored call that has failed, and is kept until you `retry` or `discard` it.
+    """A stored call, or a timer of a durable actor, that has failed, and is kept until you `retry` or `discard` it.
 
     Attributes
     ----------
@@ -33,11 +33,19 @@ class FailedCall(HasMode[Mode]):
     sender, receiver, method : str
         Which actor has called which method.
     error : str
-        Why it failed.
+        Why it failed, in one line.
+    traceback : str
+        The whole exception with its frames and causes, in up to 8,000 characters; empty if the call has not raised.
+    attempts : int
+        How often it has failed: once, and once more for each retry.
     at : float
         When it failed, in Unix time.
     may_have_run : bool
         Whether it was dropped without an answer. Check the receiver before you retry such a call.
+    is_timer : bool
+        Whether it is a timer, so that its holder is also its sender and receiver.
+    has_set_timer : bool
+        Whether it is a timer that set another one before it raised. Retrying it would double a periodic job.
     """
 
     def __init__(self, session: Session, holder: str, record: FailedRecord) -> None:
@@ -52,10 +60,17 @@ class FailedCall(HasMode[Mode]):
         self.error = record.error
         self.at = record.at
         self.may_have_run = record.may_have_run
+        self.traceback = record.traceback
+        past = Past(*record.past)
+        self.attempts = past.failures
+        self.is_timer = past.is_timer
+        self.has_set_timer = past.has_set_timer
 
     def __repr__(self) -> str:
-        doubt = ", may have run" if self.may_have_run else ""
-        return f"<FailedCall {self.receiver}.{self._text} from {self.sender}{doubt}: {self.error}>"
+        origin = "from a timer" if self.is_timer else f"from {self.sender}"
+        attempts = f", {self.attempts} attempts" if self.attempts > 1 else ""
+        doubt = ", may have run" if self.may_have_run else ", has set another" if self.has_set_timer else ""
+        return f"<FailedCall {self.receiver}.{self._text} {origin}{attempts}{doubt}: {self.error}>"
 
     @property
     def _text(self) -> str:

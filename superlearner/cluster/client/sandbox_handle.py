@@ -726,9 +726,9 @@ class SandboxHandle(HasMode[Mode]):
         Parameters
         ----------
         skip_call
-            Frees an actor that hangs in a stored call, which an ordinary restart would repeat. Unless that call still
-            finishes in time, its changes to the state are undone, and ``failed_calls()`` lists it once its sender has
-            sent it again. If no stored call is running, this has no effect.
+            Frees an actor that hangs in a stored call or timer, which an ordinary restart would repeat. Unless that
+            still finishes in time, its changes to the state are undone. ``failed_calls()`` lists a stored call once its
+            sender has sent it again, and a timer if the actor is durable. If neither is running, this has no effect.
 
         Examples
         --------

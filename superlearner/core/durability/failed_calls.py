@@ -1,19 +1,41 @@
-"""The stored calls that have failed, which their *holder* keeps until they are retried or discarded.
+"""The stored calls and timers that have failed, which their *holder* keeps until they are retried or discarded.
 
 This is a dead-letter queue. A receiver holds the calls that raise, do not load or are skipped, because only its own
 checkpoint can both count a call and keep it: a sender could take a lost error reply for success. A sender holds the
-calls that it drops.
+calls that it drops. A durable actor also holds its own timers.
 """
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 #: Maximum number of calls, and of bytes of their arguments, in one page of a listing.
 PAGE_CALLS = 1000
 PAGE_BYTES = 2**20
 #: Maximum bytes of arguments that are read to show a call as text.
 SHOWN_BYTES = 2**16
+#: Maximum length of one traceback, and of all those of one holder. They never displace a call.
+MAX_TRACEBACK = 8000
+MAX_TRACEBACKS = 64 * 2**20
+
+
+class Past(NamedTuple):
+    """What a call takes from one failure to the next. Checkpoints and messages have it as a plain tuple."""
+
+    failures: int = 0
+    is_timer: bool = False
+    #: Whether it is a timer that has set another one, and then raised.
+    has_set_timer: bool = False
+
+    def after_failure(self, *, has_set_timer: bool = False) -> Past:
+        """Count a failure. The timer that an earlier attempt has set is not undone by a later one.
+
+        >>> Past(is_timer=True).after_failure(has_set_timer=True).after_failure()
+        Past(failures=2, is_timer=True, has_set_timer=True)
+        >>> Past().after_failure(has_set_timer=True)
+        Past(failures=1, is_timer=False, has_set_timer=False)
+        """
+        return Past(self.failures + 1, self.is_timer, self.has_set_timer or (self.is_timer and has_set_timer))
 
 
 class FailedRecord(NamedTuple):
@@ -33,6 +55,21 @@ class FailedRecord(NamedTuple):
     at: float
     #: Whether it was dropped without an answer.
     may_have_run: bool
+    #: Empty unless it has raised, and in a listing that omits all arguments.
+    traceback: str = ""
+    #: Its `Past`, including this failure. Release 0.9.0 has not counted the earlier ones.
+    past: tuple[Any, ...] = (1,)
+
+
+def shortened_traceback(text: str, longest: int = MAX_TRACEBACK) -> str:
+    r"""Omit the middle of a long traceback: the first cause is at its beginning, and the innermost frame at its end.
+
+    >>> shortened_traceback("a" * 50 + "z" * 50, 20), shortened_traceback("short", 20)
+    ('aaaaaa\n[...]\nzzzzzz', 'short')
+    """
+    gap = "\n[...]\n"
+    half = (longest - len(gap)) // 2
+    return text if len(text) <= longest else text[:half] + gap + text[-half:]
 
 
 class PageRequest(NamedTuple):

@@ -14,7 +14,7 @@ from superlearner.core.health.alerts import Condition, Subject
 
 _ADVICE = (
     "The calls keep waiting. To end them, cancel them and restart one of these actors; that undoes its own changes, "
-    "but its call may still run. If it is in a stored call, pass skip_call=True. To avoid the cycle, "
+    "but its call may still run. If it is in a stored call or timer, pass skip_call=True. To avoid the cycle, "
     "do not wait for one of its calls: between durable actors, "
     "use sl.call_later(0, other.method, ...)."
 )

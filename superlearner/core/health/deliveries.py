@@ -12,9 +12,9 @@ from superlearner.core.history import Event
 #: What a user does to an actor that discards some or all of its state.
 Intervention = Literal["destroyed", "reset", "restored"]
 
-#: The remedy for an actor that hangs in a stored call.
+#: The remedy for an actor that hangs in a stored call or timer.
 IF_HANGING = (
-    "If it hangs in a stored call, use restart(skip_call=True), as an ordinary restart repeats that call."
+    "If it hangs in a stored call or timer, use restart(skip_call=True), as an ordinary restart repeats it."
 )
 
 
@@ -107,8 +107,16 @@ def all_delivered(earlier: Sweep, later: Sweep) -> bool:
 
     One sweep is not enough, as it reads the actors at different times: a call can make an actor that was already read
     store another, and be answered before its own sender is read. That changes `OutboxStatus.newest`.
+    Failed calls are not compared, as a periodic timer may keep adding more.
     """
-    return earlier == later and not obstacles(later)
+    return not obstacles(later) and _without_failed(earlier) == _without_failed(later)
+
+
+def _without_failed(sweep: Sweep) -> Sweep:
+    return {
+        actor: status if isinstance(status, str) else status._replace(failed=0, newest_failed="")
+        for actor, status in sweep.items()
+    }
 
 
 def overdue_conditions(statuses: Mapping[str, OutboxStatus]) -> list[Condition]:

@@ -146,7 +146,7 @@ def sandbox_score(sandbox: SandboxFacts, samples: Sequence[Sample], limits: Thre
         )
     if sandbox.responsive is False:
         why = "a handler is blocking, as its output shows"
-        remedy = "Make it async, or restart the sandbox, with skip_call=True if it hangs in a stored call."
+        remedy = "Make it async, or restart the sandbox, with skip_call=True if it hangs in a stored call or timer."
         advice = f"{who} is not responding: {why}. {remedy}"
         return Score(sandbox.id, 0, advice=(advice,))
     checks = [

@@ -508,8 +508,10 @@ class ActorServer(ClassHost):
             return Reply(refusal("the receiver could not be created"), state)
         if (outcome := self.outbox.admit(request.method, request.arguments)) is not None:
             return Reply(outcome, state)
+        timers_before = self.timers.created
         reply = await self._handle_call(request, sender, state, NOT_RUN)
-        self.outbox.finish(request.method, request.arguments, reply.value)
+        has_set_timer = self.timers.created > timers_before
+        self.outbox.finish(request.method, request.arguments, reply.value, has_set_timer=has_set_timer)
         return reply
 
     async def _handle_call(self, request: Any, sender: Sender, state: Any, begun: Any) -> Any:

@@ -63,6 +63,8 @@ class Delivery(NamedTuple):
     #: Of a delayed call: its timer, and the number up to which ``restore`` has revived the sender's timers.
     timer: TimerKey | None = None
     revived: int = 0
+    #: Of a retry: the call's `Past`.
+    past: tuple[Any, ...] = ()
 
 
 def is_stored(request: Any) -> bool:

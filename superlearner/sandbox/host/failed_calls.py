@@ -4,15 +4,50 @@ from __future__ import annotations
 
 import bisect
 import uuid
+from collections import OrderedDict
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 from superlearner.core.durability import stored_calls
-from superlearner.core.durability.failed_calls import PAGE_BYTES, FailedRecord, Page, PageRequest
+from superlearner.core.durability.failed_calls import (
+    MAX_TRACEBACKS,
+    PAGE_BYTES,
+    FailedRecord,
+    Page,
+    PageRequest,
+    Past,
+    shortened_traceback,
+)
 from superlearner.otp.lowlevel import DurableDict, peek
+from superlearner.sandbox.host.stored_arguments import call_text
+from superlearner.sandbox.pickling.payload import cut
 
 #: Each `FailedRecord` as a plain tuple, by id, oldest first.
 Table = DurableDict[str, tuple[Any, ...]]
+#: Maximum length of a failed call's error.
+_MAX_ERROR = 500
+_NO_ROOM = "The traceback was not kept, as this actor holds too many. Its log may still have it."
+
+
+class FailingCall(NamedTuple):
+    """A stored call or a timer that is about to be kept."""
+
+    sender: str
+    receiver: str
+    method: str
+    arguments: bytes
+    past: Past
+
+    def for_alert(self) -> str:
+        """Name it without its arguments."""
+        if self.past.is_timer:
+            return f"its timer for {self.method}()"
+        return f"a stored call of {self.method}() from {self.sender!r}"
+
+    def for_log(self) -> str:
+        """Name it with its arguments, at the beginning of a sentence."""
+        text = call_text(self.method, self.arguments)
+        return f"The timer for {text}" if self.past.is_timer else f"The stored call {text} from {self.sender}"
 
 
 class FailedTable:
@@ -21,7 +56,13 @@ class FailedTable:
     def __init__(self, table: Table | None = None) -> None:
         #: None until the first failure, so that other actors do not pay for one.
         self.table = table
-        self._size = sum(map(len, self.arguments().values()))
+        #: The total length of the arguments, and of the tracebacks.
+        self._size = 0
+        self._traceback_size = 0
+        #: The ids of the timers, oldest first.
+        self._timers: OrderedDict[str, None] = OrderedDict()
+        for id in table or ():
+            self._note(self._get(id))
 
     def __len__(self) -> int:
         return len(self.table or ())
@@ -35,14 +76,35 @@ class FailedTable:
         """The id of the newest call; empty if there is none."""
         return next(reversed(self.table), "") if self.table else ""
 
-    def add(self, **fields: Any) -> None:
-        """Keep a call, given the fields of its record other than ``id`` and ``position``."""
-        position = self._get(self.newest).position + 1 if self else 1
-        record = FailedRecord(id=uuid.uuid4().hex[-16:], position=position, **fields)
+    def _note(self, record: FailedRecord) -> None:
+        self._size += len(record.arguments)
+        self._traceback_size += len(record.traceback)
+        if Past(*record.past).is_timer:
+            self._timers[record.id] = None
+
+    def add(
+        self, call: FailingCall, error: str, at: float, *, traceback: str = "", may_have_run: bool = False
+    ) -> None:
+        """Keep a call; see `FailedRecord`."""
+        if traceback and self._traceback_size >= MAX_TRACEBACKS:
+            traceback = _NO_ROOM
+        record = FailedRecord(
+            id=uuid.uuid4().hex[-16:],
+            position=self._get(self.newest).position + 1 if self else 1,
+            sender=call.sender,
+            receiver=call.receiver,
+            method=call.method,
+            arguments=call.arguments,
+            error=cut(_encodable(error), _MAX_ERROR),
+            at=at,
+            may_have_run=may_have_run,
+            traceback=_encodable(shortened_traceback(traceback)),
+            past=tuple(call.past),
+        )
         if self.table is None:
             self.table = DurableDict()
         self.table[record.id] = tuple(record)
-        self._size += len(record.arguments)
+        self._note(record)
 
     def take(self, id: str) -> FailedRecord | None:
         """Remove and return a call; None if it is not here."""
@@ -50,13 +112,15 @@ class FailedTable:
             return None
         record = FailedRecord(*self.table.pop(id))
         self._size -= len(record.arguments)
+        self._traceback_size -= len(record.traceback)
+        self._timers.pop(id, None)
         return record
 
     def evict(self) -> list[FailedRecord]:
-        """Remove and return the oldest calls beyond the limits."""
+        """Remove and return the oldest calls beyond the limits; timers first, as a periodic one can fail forever."""
         evicted = []
         while self.table and stored_calls.is_full(len(self), self._size):
-            evicted.append(self._get(next(iter(self.table))))
+            evicted.append(self._get(next(iter(self._timers or self.table))))
             self.take(evicted[-1].id)
         return evicted
 
@@ -70,8 +134,10 @@ class FailedTable:
             record = self._get(id)
             if request.max_size is not None and len(record.arguments) > request.max_size:
                 record = record._replace(arguments=b"")
+            if request.max_size == 0:
+                record = record._replace(traceback="")
             records.append(record)
-            size += len(record.arguments)
+            size += len(record.arguments) + len(record.traceback)
             if size >= PAGE_BYTES:
                 break
         return Page(records, len(ids) - first - len(records))
@@ -87,3 +153,7 @@ class FailedTable:
                 record = self._get(id)
                 self.table[id] = tuple(record._replace(arguments=arguments))
                 self._size += len(arguments) - len(record.arguments)
+
+
+def _encodable(text: str) -> str:
+    return text.encode(errors="replace").decode()

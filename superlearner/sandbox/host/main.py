@@ -642,6 +642,7 @@ class Host:
             self._waits = MethodWaits(kernel, actor, self._gateway.open_calls)
             actor.timers.report = self._report_timer
             actor.timers.deaths = config.timer_deaths
+            actor.timers.skipped = config.skipped_timers
             if config.revives:
                 actor.timers.mark_revived()
             self._checkpointer.watch_timers(actor.timers)

@@ -11,6 +11,7 @@ import types
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterator
 from typing import Any
 
+from superlearner.core.durability.failed_calls import Past
 from superlearner.errors import ClassMismatch, NotSerializable
 from superlearner.otp.lowlevel import (
     Conflict,
@@ -21,7 +22,7 @@ from superlearner.otp.messages import explain
 from superlearner.sandbox.host.actor_class import is_private
 from superlearner.sandbox.host.actor_messages import Delivery, MethodResult
 from superlearner.sandbox.host.dask_client import PICKLED_FUTURE, dask_clients
-from superlearner.sandbox.host.timers import TimerCall
+from superlearner.sandbox.host.timers import TimerCall, call_for_timer
 from superlearner.sandbox.pickling.parcel import Payload
 from superlearner.sandbox.pickling.payload import dumps_error, dumps_message, loads_comparing
 
@@ -150,11 +151,13 @@ def invoke(
     `admit` gets the conflicting classes in the arguments, if there are any, and may raise `ClassMismatch`.
     """
     encode: _Encode = dumps_message
+    call: Callable[..., Any] = _call
     if type(arguments) is not bytes:
         if isinstance(arguments, TimerCall):
-            rest = arguments.run(state)
-            return ("value", b"") if rest is None else _awaited(rest, encode)
+            return _timer_result(arguments.run(state))
         if isinstance(arguments, Delivery):
+            if Past(*arguments.past).is_timer:
+                call = _call_as_timer
             arguments = arguments.arguments
             encode = _discard
 
@@ -164,18 +167,26 @@ def invoke(
     if begins is not None:
         begins()
     if not conflicts:
-        return _call(state, name, args, kwargs, encode)
+        return call(state, name, args, kwargs, encode)
     try:
         admit(conflicts)
     except ClassMismatch as error:
         return "refused", dumps_error(error)
     try:
-        outcome = _call(state, name, args, kwargs, encode)
+        outcome = call(state, name, args, kwargs, encode)
     except BaseException as error:
         outcome = failure(error, state)
     if type(outcome) is tuple:
         return *outcome, conflicts
     return _with_conflicts(outcome, state, conflicts)
+
+
+def _call_as_timer(state: Any, name: str, args: Any, kwargs: Any, _encode: _Encode) -> Any:
+    return _timer_result(call_for_timer(state, name, args, kwargs))
+
+
+def _timer_result(rest: Awaitable[Any] | None) -> Any:
+    return ("value", b"") if rest is None else _awaited(rest, _discard)
 
 
 async def _with_conflicts(outcome: Awaitable[Any], state: Any, conflicts: list[Conflict]) -> Any:

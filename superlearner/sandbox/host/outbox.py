@@ -19,7 +19,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from superlearner.core.durability import stored_calls
-from superlearner.core.durability.failed_calls import FailedRecord
+from superlearner.core.durability.failed_calls import FailedRecord, Past
 from superlearner.core.durability.stored_calls import NO_CALL, SILENCE, Attempt, Dropped, TimerKey
 from superlearner.core.health.deliveries import OutboxStatus, count_calls
 from superlearner.core.retry import MAX_DEATHS
@@ -27,24 +27,24 @@ from superlearner.errors import Overloaded, SuperlearnerError
 from superlearner.otp.lowlevel import CALL, Conversion, DurableDict, ServerProcess, peek, without_stamp
 from superlearner.otp.messages import one_line
 from superlearner.sandbox.host.actor_messages import Delivery, Invoke, MethodResult
+from superlearner.sandbox.host.bursts import BURST, Bursts
 from superlearner.sandbox.host.courier import Courier
-from superlearner.sandbox.host.failed_calls import FailedTable, Table
+from superlearner.sandbox.host.failed_calls import FailedTable, FailingCall, Table
 from superlearner.sandbox.host.held_actors import Reference, held_actors
 from superlearner.sandbox.host.stored_arguments import call_text, converted, converted_if_possible
+from superlearner.sandbox.pickling.error_chains import drop_tracebacks
 from superlearner.sandbox.pickling.parcel import LARGE, Parcel
-from superlearner.sandbox.pickling.payload import cut, dumps_error, loads
+from superlearner.sandbox.pickling.payload import dumps_error, loads
 
 #: Seconds before a failed checkpoint is tried again.
 _STORE_AGAIN = 1.0
 #: Maximum number of calls that are listed in the log when they are dropped together.
 _MAX_LOGGED = 100
 _NOT_STORED = "the sender's checkpoint cannot be stored"
-#: Maximum length of a failed call's error, and the number of receivers that the alert about overdue calls names.
-_MAX_ERROR = 500
+#: The number of receivers that the alert about overdue calls names.
 _MAX_OVERDUE = 5
-#: Of the calls that raise within `_BURST` seconds, this many get an event of their own; one more counts the rest.
+#: Of the calls that raise in one burst, this many get an event of their own.
 _MAX_REPORTED = 5
-_BURST = 10.0
 _RETRY = "Fix the cause, then retry it from cluster.failed_calls()."
 _IF_RAISED = f"Later calls continue, and earlier changes stay. {_RETRY}"
 _IF_NOT_RUN = f"Later calls continue, and it has changed no state. {_RETRY}"
@@ -52,7 +52,7 @@ _IF_DROPPED = (
     "Later calls continue. A dropped call may have run: check the receiver before you retry it from "
     "cluster.failed_calls()."
 )
-_SKIPPED = "was skipped by restart(skip_call=True)"
+SKIPPED = "was skipped by restart(skip_call=True)"
 
 
 class Entry(NamedTuple):
@@ -65,8 +65,9 @@ class Entry(NamedTuple):
     #: The Unix time at which it was stored.
     stored_at: float
     timer: TimerKey | None = None
-    #: Of a retry: the actor that first made the call.
+    #: Of a retry: the actor that first made the call, and the call's `Past`.
     source: str | None = None
+    past: tuple[Any, ...] = ()
 
 
 class WithOutbox(NamedTuple):
@@ -127,8 +128,13 @@ class Outbox:
         self._context = contextvars.Context()
         #: The id of the sender whose call is running.
         self._running: str | None = None
-        #: How many calls have raised in the current burst.
-        self._raised = 0
+        self._raised_calls = Bursts(self._loop, _MAX_REPORTED, partial(self._alert_more_raised, count_calls))
+        self._raised_timers = Bursts(
+            self._loop, _MAX_REPORTED, partial(self._alert_more_raised, _count_timers)
+        )
+        self._deleted = Bursts(self._loop, 1, self._alert_deleted)
+        #: The limit for which failed calls were last deleted.
+        self._exceeded = ""
 
         #: Takes a checkpoint, and tells its argument whether that is stored. None unless the sandbox is durable.
         self.store_then: Callable[[Callable[[bool], None]], None] | None = None
@@ -146,6 +152,11 @@ class Outbox:
     def in_use(self) -> bool:
         """Whether the actor has ever sent or received a stored call."""
         return bool(self._id)
+
+    @property
+    def is_durable(self) -> bool:
+        """Whether the actor can receive stored calls, and hold failed ones."""
+        return self.store_then is not None
 
     @property
     def _name(self) -> str:
@@ -166,9 +177,10 @@ class Outbox:
         arguments: bytes,
         timer: TimerKey | None = None,
         source: str | None = None,
+        past: tuple[Any, ...] = (),
     ) -> None:
         """Store a call; see `Entry`."""
-        entry = Entry(receiver, method, arguments, self._now(), timer, source)
+        entry = Entry(receiver, method, arguments, self._now(), timer, source, past)
         self._new.append((entry, held_actors.reference(receiver)))
         self._loop.call_soon_threadsafe(self._store, context=self._context)
 
@@ -273,9 +285,9 @@ class Outbox:
             courier.send(self._stored)
 
     def _request(self, attempt: Attempt) -> Invoke:
-        _, method, arguments, _, timer, source = self._entry(attempt.number)
+        _, method, arguments, _, timer, source, past = self._entry(attempt.number)
         payload = arguments if len(arguments) < LARGE else Parcel.of([arguments], [])
-        call = Delivery(source or self._name, self._id, attempt.number, attempt.after, payload)
+        call = Delivery(source or self._name, self._id, attempt.number, attempt.after, payload, past=past)
         if timer:
             call = call._replace(timer=timer, revived=self.revived)
         # The same for every attempt, so that a replay can match them.
@@ -340,15 +352,9 @@ class Outbox:
             f"it dropped {count_calls(len(entries))} to {receiver!r}, as {dropped.reason}", _IF_DROPPED
         )
         for entry in entries:
-            self.failed.add(
-                sender=entry.source or self._name,
-                receiver=receiver,
-                method=entry.method,
-                arguments=entry.arguments,
-                error=f"It was dropped, as {dropped.reason}",
-                at=self._now(),
-                may_have_run=True,
-            )
+            past = Past(*entry.past).after_failure()
+            call = FailingCall(entry.source or self._name, receiver, entry.method, entry.arguments, past)
+            self.failed.add(call, f"It was dropped, as {dropped.reason}", self._now(), may_have_run=True)
         self._limit_failed()
 
     def _alert(self, reason: str, advice: str) -> None:
@@ -417,7 +423,7 @@ class Outbox:
 
     def admit(self, method: str, call: Delivery) -> MethodResult | None:
         """Return the reply to a call that must not run; otherwise `finish` must follow."""
-        if self.store_then is None:
+        if not self.is_durable:
             return refusal("the receiver is not durable")
         self._begin_use()
         match stored_calls.classify(call.number, call.after, self._received.get(call.sender, NO_CALL)):
@@ -432,7 +438,7 @@ class Outbox:
             self._report_skipped(method, call)
             return "duplicate", b""
         if call.number in self._received.get(_skip_slot(call.sender), ()):
-            return self._refuse_for_good(method, call, _SKIPPED)
+            return self._refuse_for_good(method, call, SKIPPED)
         if call.sender == self._id:
             self.report_own(str(call.number), True)
             if self.own_deaths.get(str(call.number), 0) >= MAX_DEATHS:
@@ -454,9 +460,7 @@ class Outbox:
     def _refuse_for_good(self, method: str, call: Delivery, what: str) -> MethodResult:
         """Keep a call as failed instead of running it."""
         self._count(call)
-        sys.stderr.write(f"The stored call {call_text(method, call.arguments)} from {call.source} {what}.\n")
-        self._alert(f"a stored call of {method}() from {call.source!r} {what}", _IF_NOT_RUN)
-        self._keep(method, call, f"It {what}")
+        self.keep_undone(self._failing(method, call), what)
         return "error", dumps_error(SuperlearnerError(f"The call {what}."))
 
     def _report_skipped(self, method: str, call: Delivery) -> None:
@@ -471,7 +475,7 @@ class Outbox:
             )
             self._process.kernel.record("stored_calls_diverged", reason=reason)
 
-    def finish(self, method: str, call: Delivery, outcome: MethodResult) -> None:
+    def finish(self, method: str, call: Delivery, outcome: MethodResult, *, has_set_timer: bool) -> None:
         """Record a call in the step of the event loop in which its method ends, so that no checkpoint intervenes."""
         self._running = None
         if self._process.dead:
@@ -482,31 +486,7 @@ class Outbox:
             return
         self._count(call)
         if outcome[0] == "error":
-            error = _loaded_error(outcome[1])
-            sys.stderr.write(
-                f"The stored call {call_text(method, call.arguments)} from {call.source} raised:\n"
-            )
-            traceback.print_exception(error)
-            summary = one_line(error).partition("\n")[0]  # without the frames in its notes
-            self._alert_raised(f"a stored call of {method}() from {call.source!r} raised {summary}")
-            self._keep(method, call, summary)
-
-    def _alert_raised(self, reason: str) -> None:
-        """Report a call that has raised. An outage must not flood every client, or displace the cluster's history."""
-        if not self._raised:
-            self._loop.call_later(_BURST, self._end_burst, context=self._context)
-        self._raised += 1
-        if self._raised <= _MAX_REPORTED:
-            self._alert(reason, _IF_RAISED)
-
-    def _end_burst(self) -> None:
-        more = self._raised - _MAX_REPORTED
-        self._raised = 0
-        if more > 0:
-            self._alert(
-                f"{count_calls(more)} raised within {_BURST:g} s, besides those already reported",
-                "cluster.failed_calls() lists each with its error.",
-            )
+            self.keep_raised(self._failing(method, call), outcome[1], has_set_timer=has_set_timer)
 
     def _count(self, call: Delivery) -> None:
         """Record that a call must not run again."""
@@ -534,29 +514,54 @@ class Outbox:
 
     # -- Failed calls
 
-    def _keep(self, method: str, call: Delivery, error: str) -> None:
-        """Keep a received call, in the step that counts it, so that every checkpoint has both or neither."""
-        self.failed.add(
-            sender=call.source,
-            receiver=self._name,
-            method=method,
-            arguments=bytes(call.arguments),
-            error=cut(error.encode(errors="replace").decode(), _MAX_ERROR),
-            at=self._now(),
-            may_have_run=False,
-        )
+    def _failing(self, method: str, call: Delivery) -> FailingCall:
+        return FailingCall(call.source, self._name, method, bytes(call.arguments), Past(*call.past))
+
+    def keep_raised(self, call: FailingCall, pickled_error: Any, *, has_set_timer: bool) -> None:
+        """Report and keep a call that has raised."""
+        error = loaded_error(pickled_error)
+        details = "".join(traceback.format_exception(error))
+        sys.stderr.write(f"{call.for_log()} raised:\n{details}")
+        summary = one_line(error).partition("\n")[0]  # without the frames in its notes
+        bursts = self._raised_timers if call.past.is_timer else self._raised_calls
+        if bursts.admit():
+            self._alert(f"{call.for_alert()} raised {summary}", _IF_RAISED)
+        self._keep(call, summary, details, has_set_timer=has_set_timer)
+
+    def keep_undone(self, call: FailingCall, what: str) -> None:
+        """Report and keep a call that has had no effect on the state; `what` continues "It"."""
+        sys.stderr.write(f"{call.for_log()} {what}.\n")
+        self._alert(f"{call.for_alert()} {what}", _IF_NOT_RUN)
+        self._keep(call, f"It {what}")
+
+    def _keep(self, call: FailingCall, error: str, details: str = "", *, has_set_timer: bool = False) -> None:
+        """Keep a call in the step that counts or consumes it, so that every checkpoint has both or neither."""
+        self._begin_use()
+        past = call.past.after_failure(has_set_timer=has_set_timer)
+        self.failed.add(call._replace(past=past), error, self._now(), traceback=details)
         self._limit_failed()
         self.report()  # before the reply, so that a listing after ``wait_for_deliveries`` includes this actor
+
+    def _alert_more_raised(self, describe: Callable[[int], str], count: int) -> None:
+        self._alert(
+            f"{describe(count)} raised within {BURST:g} s, besides those already reported",
+            "cluster.failed_calls() lists each with its error.",
+        )
 
     def _limit_failed(self) -> None:
         limit = stored_calls.limit_at(len(self.failed))
         if evicted := self.failed.evict():
             _log("Deleted the failed call", evicted)
-            self._alert(
-                f"it deleted the oldest {len(evicted):,} of its failed calls, which exceeded the limit of {limit}",
-                "They can no longer be retried. Fix the cause, then retry or discard the rest of "
-                "cluster.failed_calls().",
-            )
+            self._exceeded = limit
+            if self._deleted.admit(len(evicted)):
+                self._alert_deleted(len(evicted))
+
+    def _alert_deleted(self, count: int) -> None:
+        self._alert(
+            f"it deleted the oldest {count:,} of its failed calls, which exceeded the limit of {self._exceeded}",
+            "They can no longer be retried; timers are deleted first. Fix the cause, then retry or discard the rest "
+            "of cluster.failed_calls().",
+        )
 
     def settle_failed(self, id: str, *, retry: bool) -> bool:
         """Retry or discard a failed call; return False if it is not kept.
@@ -566,7 +571,7 @@ class Outbox:
         if (record := self.failed.take(id)) is None:
             return False
         if retry:
-            self.add(record.receiver, record.method, record.arguments, source=record.sender)
+            self.add(record.receiver, record.method, record.arguments, source=record.sender, past=record.past)
         self._take_new()
         self.on_change()
         return True
@@ -621,12 +626,17 @@ def _log(what: str, calls: list[Entry] | list[FailedRecord]) -> None:
         sys.stderr.write(f"... and {more:,} more\n")
 
 
-def _loaded_error(pickled: Any) -> BaseException:
+def _count_timers(count: int) -> str:
+    return "1 timer" if count == 1 else f"{count:,} timers"
+
+
+def loaded_error(pickled: Any) -> BaseException:
     """Return a method's exception, or why it does not load: the call must be kept either way."""
     try:
         error: BaseException = loads(pickled, "the error")
     except SuperlearnerError as unloadable:
         return unloadable
+    drop_tracebacks(error)
     return error
 
 

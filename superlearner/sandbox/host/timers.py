@@ -3,6 +3,8 @@
 A timer leaves the table within the call that runs it, so a checkpoint has either the timer or its effect. Any
 thread may set or cancel a timer, even while a checkpoint is being taken. So it only queues an edit, and the event loop
 applies the edits to the table.
+
+A durable actor keeps a timer that fails among its failed calls. A retry is a stored call of the actor to itself.
 """
 
 from __future__ import annotations
@@ -15,7 +17,7 @@ import threading
 import time
 import traceback
 from collections import deque
-from collections.abc import Awaitable, Callable, Mapping, MutableMapping
+from collections.abc import Awaitable, Callable, Collection, Mapping, MutableMapping
 from concurrent.futures import Future
 from functools import partial
 from typing import Any, NamedTuple, TypeVar
@@ -24,9 +26,10 @@ from weakref import WeakKeyDictionary
 from superlearner._util.durations import Duration, in_seconds
 from superlearner._util.immutable import immutable
 from superlearner._util.signatures import signature_of
+from superlearner.core.durability.failed_calls import Past
 from superlearner.core.durability.stored_calls import TimerKey as Key
 from superlearner.core.retry import MAX_DEATHS
-from superlearner.errors import InvalidSpec, NotInProcess
+from superlearner.errors import InvalidSpec, NotInProcess, NotSerializable
 from superlearner.otp.lowlevel import (
     INFO,
     Conversion,
@@ -38,7 +41,8 @@ from superlearner.otp.lowlevel import (
     peek,
 )
 from superlearner.otp.messages import one_line
-from superlearner.sandbox.host.outbox import Outbox
+from superlearner.sandbox.host.failed_calls import FailingCall
+from superlearner.sandbox.host.outbox import SKIPPED, Outbox, loaded_error
 from superlearner.sandbox.host.stored_arguments import ProxyMethod, serialize
 from superlearner.sandbox.pickling.payload import dumps, loads
 
@@ -94,8 +98,9 @@ def call_later(delay: Duration, callback: Callable[..., Any], /, *args: Any, **k
     Months and years have no fixed length, so ``"3M"`` and NumPy's units ``M`` and ``Y`` are refused; ``"3m"`` is
     three minutes.
 
-    A timer that raises, names a method that a reload has removed, or kills the process three times on one node is
-    dropped, and a ``lost_state`` alert fires.
+    A timer fails if it raises, names a method that a reload has removed, kills the process three times on one node,
+    or is skipped by ``restart(skip_call=True)``. A ``lost_state`` alert then fires. A durable actor keeps the timer in
+    the cluster's ``failed_calls()``; any other drops it.
 
     Only the actor can set or cancel its timers, from any of its threads. Outside a method, the change is saved by the
     next checkpoint, even if no call follows. In a simulated cluster, the method must wait for the thread; a thread
@@ -213,8 +218,15 @@ class Timers:
         #: Reports the start and end of a timer to the node; and how often each timer has killed an earlier host.
         self.report: Callable[[str, bool], None]
         self.deaths: Mapping[str, int] = {}
+        #: The timers that must fail instead of running.
+        self.skipped: Collection[str] = ()
         #: Called, in any thread, when a timer was set or removed.
         self.on_change: Callable[[], None] = lambda: None
+
+    @property
+    def created(self) -> int:
+        """How many timers the actor has ever set."""
+        return self._created
 
     def add(self, seconds: float, callback: Any, arguments: tuple[Any, Any]) -> TimerHandle:
         """Set a timer."""
@@ -354,12 +366,15 @@ class Timers:
         key, entry = due
         call = TimerCall(self, self._process, key, entry)
         self.report(call.id, True)
-        if self.deaths.get(call.id, 0) < MAX_DEATHS:
+        if call.id in self.skipped:
+            call.give_up(SKIPPED)
+        elif self.deaths.get(call.id, 0) >= MAX_DEATHS:
+            call.give_up(f"was given up, as the actor's process died {MAX_DEATHS} times while it ran")
+        else:
             return call
-        self.remove(key)
-        call.alert(f"the actor's process died {MAX_DEATHS} times while it ran")
+        # The node then forgets the skip and the deaths, which an earlier checkpoint would still need.
         assert self._process.kernel.save_then is not None
-        self._process.kernel.save_then(partial(self.report, call.id, False))  # the node then resets its count
+        self._process.kernel.save_then(partial(self.report, call.id, False))
         return None
 
     def _pop_due(self) -> tuple[Key, Entry] | None:
@@ -413,8 +428,23 @@ class TimerCall(Sender):
         self.method, self._args, self._kwargs = entry
         #: Without the deadline, which differs if a restart has to set the timer again.
         self.id = f"{key[1]} {self.method}"
+        self._created_before = timers.created
+        #: It has the arguments as they were before the method could change them.
+        self._before: FailingCall | None = None
 
-    def run(self, state: Any) -> Awaitable[None] | None:
+    def _to_keep(self) -> FailingCall | None:
+        """Return what a failure would keep; None if the timer would be dropped."""
+        if not self._timers.outbox.is_durable:
+            return None
+        try:
+            arguments = dumps((self._args, self._kwargs))
+        except NotSerializable:
+            return None
+        actor = str(self._timers.actor)
+        receiver, _, method = self.method.rpartition(".")
+        return FailingCall(actor, receiver or actor, method, arguments, Past(is_timer=not receiver))
+
+    def run(self, state: Any) -> Awaitable[Any] | None:
         """Consume the timer and call its method; return what is left to await."""
         if not self._timers.remove(self.key):  # a concurrent call has cancelled it
             return None
@@ -422,28 +452,45 @@ class TimerCall(Sender):
         if receiver:
             self._timers.outbox.add(receiver, method, serialize(self._args, self._kwargs), self.key)
             return None
-        value = getattr(state, self.method)(*self._args, **self._kwargs)
-        return _without_result(value) if inspect.iscoroutine(value) else None
+        self._before = self._to_keep()
+        return call_for_timer(state, self.method, self._args, self._kwargs)
 
     def answer(self, value: Any) -> None:
-        """Handle the call's `MethodResult`."""
+        """Handle the call's `MethodResult` in the step of the event loop in which its method ends."""
         if self._process.status in ("stopping", "exited"):
             return  # interrupted: the last checkpoint applies
         if value[0] == "error":
-            error = loads(value[1], "the error")
-            traceback.print_exception(error)
-            self.alert(f"it raised {one_line(error)}")
+            self._fail(value[1])
         self._timers.report(self.id, False)
 
-    def alert(self, why: str) -> None:
-        """Report that the timer has failed."""
-        reason = f"its timer for {self.method}() was dropped, as {why}"
+    def _fail(self, pickled_error: Any) -> None:
+        if (call := self._before or self._to_keep()) is not None:
+            has_set_timer = self._timers.created > self._created_before
+            self._timers.outbox.keep_raised(call, pickled_error, has_set_timer=has_set_timer)
+        else:
+            error = loaded_error(pickled_error)
+            traceback.print_exception(error)
+            self._alert_dropped(f"was dropped, as it raised {one_line(error)}")
+
+    def give_up(self, what: str) -> None:
+        """Consume the timer without running it; `what` continues "It"."""
+        if not self._timers.remove(self.key):  # a thread has cancelled it
+            return
+        if (call := self._to_keep()) is not None:
+            self._timers.outbox.keep_undone(call, what)
+        else:
+            self._alert_dropped(what)
+
+    def _alert_dropped(self, what: str) -> None:
+        reason = f"its timer for {self.method}() {what}"
         advice = "The actor continues. See its log, fix the cause, and set the timer again."
         self._process.kernel.record("state_lost", reason=reason, detail={"advice": advice})
 
 
-async def _without_result(value: Awaitable[Any]) -> None:
-    await value
+def call_for_timer(state: Any, method: str, args: Any, kwargs: Any) -> Awaitable[Any] | None:
+    """Call the method of a timer or of its retry, which may be private; return what is left to await."""
+    value = getattr(state, method)(*args, **kwargs)
+    return value if inspect.iscoroutine(value) else None
 
 
 def _as_actor(work: Callable[[], T]) -> T:

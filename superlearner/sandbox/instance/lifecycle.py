@@ -197,7 +197,8 @@ class Instance:
         return await self._run(self._state.restart(reason))
 
     async def skip_call(self) -> None:
-        """Have later hosts fail the stored call that is running, unless their checkpoint counts it."""
+        """Have later hosts fail the stored call or timer that is running, unless their checkpoint has its effect."""
+        self._requests.skip_timers()
         if (call := self._requests.stored_call) is not None and call not in self._skipped_calls:
             self._skipped_calls.append(call)
 
@@ -473,6 +474,7 @@ class Instance:
             revives=version is not None and version.version in (*self._rewinds, self._chosen),
             timer_deaths=self._requests.timer_deaths,
             skipped_calls=self._skipped_calls,
+            skipped_timers=sorted(self._requests.skipped_timers),
             traced=self._traced,
             traced_for=self._traced_for(),
         )

@@ -83,6 +83,8 @@ class RequestQueue:
         #: The actor's timers that are running, and how often the host has died during each unfinished one.
         self._timers: set[str] = set()
         self.timer_deaths: Counter[str] = Counter()
+        #: The unfinished timers that later hosts must not run.
+        self.skipped_timers: set[str] = set()
         #: The stored call that is running, or was when the last host ended.
         self.stored_call: StoredCallId | None = None
         self._backlog.add(self)
@@ -188,9 +190,15 @@ class RequestQueue:
         """Record that a timer begins, or has finished."""
         if running:
             self._timers.add(id)
+            self.stored_call = None  # one that an earlier host was running is not what hangs now
         else:
             self._timers.discard(id)
             self.timer_deaths.pop(id, None)
+            self.skipped_timers.discard(id)
+
+    def skip_timers(self) -> None:
+        """Add the running timers to `skipped_timers`."""
+        self.skipped_timers |= self._timers
 
     def mark(self) -> int:
         """Record that the host has taken a checkpoint, or failed to; return its mark for held responses."""

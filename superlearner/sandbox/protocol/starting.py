@@ -79,8 +79,9 @@ class Start(Frame):
     revives: bool
     #: How often a host has died during each unfinished timer.
     timer_deaths: Mapping[str, int]
-    #: The stored calls that must fail instead of running.
+    #: The stored calls and the timers that must fail instead of running.
     skipped_calls: list[StoredCallId]
+    skipped_timers: list[str]
 
     #: The checkpoint policy, as in `Checkpoint`.
     every: float | None

@@ -93,6 +93,7 @@ def _start_frame(checkpoint: bytes | None) -> starting.Start:
         revives=False,
         timer_deaths={},
         skipped_calls=[],
+        skipped_timers=[],
         every=3600.0,  # a periodic checkpoint would hide that the requested one is not taken
         messages=None,
         durable=False,

@@ -276,10 +276,11 @@ def test_a_timer_that_raises_or_lost_its_method_is_consumed_with_an_alert(simula
         clock.set(delay, method, method).result()
     simulated.sandbox("it").reload(Clock)
     simulated.sleep(1.5)
-    assert "timer for fail() was dropped, as it raised ValueError: no bell" in alerts(simulated)
+    assert "timer for fail() raised ValueError: no bell" in alerts(simulated)
     simulated.sleep(3)
     simulated.chaos.kill_sandbox("it")
     assert clock.rung == ["fail", "_ring"]
+    assert [call.method for call in simulated.failed_calls()] == ["fail", "old"]
     assert ["old()" in event.reason for event in simulated.events(kind="state_lost")] == [False, True]
     assert 'raise ValueError("no bell")' in simulated.sandbox("it").logs()
 

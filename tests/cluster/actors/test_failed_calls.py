@@ -15,7 +15,9 @@ import pytest
 import superlearner as sl
 from superlearner import errors
 from superlearner.core.durability import stored_calls
+from superlearner.core.durability.failed_calls import Past
 from superlearner.sandbox.host import stored_arguments
+from superlearner.sandbox.host.failed_calls import FailingCall
 from superlearner.sandbox.host.timers import timers_here
 from superlearner.testing import VirtualCluster
 
@@ -233,7 +235,7 @@ def test_the_work_of_a_listing_is_proportional_to_its_length(simulated, gateway)
     def keep(_, count):
         table = timers_here().outbox.failed
         for _ in range(count):
-            table.add(sender="a", receiver="b", method="c", arguments=b"", error="", at=0, may_have_run=False)
+            table.add(FailingCall("a", "b", "c", b"", Past()), error="", at=0)
 
     def steps(added, total):
         gateway.run(keep, added).result()
