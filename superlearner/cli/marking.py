@@ -23,6 +23,7 @@ from superlearner.teaching.marking.roster_table import RosterTable
 from superlearner.teaching.marking.sheets import InvalidTable
 from superlearner.teaching.marking.table_file import TableFile, exclusive, read_record, read_table
 from superlearner.teaching.submissions.attempts import Submission
+from superlearner.teaching.submissions.best_copy import BestCopies
 from superlearner.teaching.submissions.class_run import ClassRun, default_jobs
 from superlearner.teaching.submissions.collection import Collector
 from superlearner.teaching.submissions.files import Handout
@@ -98,11 +99,14 @@ def _mark(
             results = Results(scheme, collector, submissions, gradebook=gradebook, pages=pages)
         if gradebook is not None:
             _refuse_other_points(gradebook, submissions, scheme, recorded)
-        jobs = min(jobs or default_jobs(grader), len(submissions))
+        copies = BestCopies(
+            submissions, scheme.points, lambda one, grades: _announce(results.add(one, grades))
+        )
+        jobs = min(jobs or default_jobs(grader), len(copies.to_grade))
         _announce(f"Submissions to grade: {len(submissions)}, {jobs} at a time.")
-        run = ClassRun(grader, lambda one, grades: _announce(results.add(one, grades)), _announce)
+        run = ClassRun(grader, copies.add, _announce)
         try:
-            run.grade(submissions, jobs)
+            run.grade(copies.to_grade, jobs)
         except KeyboardInterrupt:
             _announce(
                 f"Interrupted after {len(results.marks)} of {len(submissions)}. Their results are kept: "

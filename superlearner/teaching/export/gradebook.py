@@ -7,9 +7,10 @@ import io
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from pathlib import PurePath
+from pathlib import Path, PurePath
 
 from superlearner._util.immutable import immutable
+from superlearner.teaching.export.homes import NOTEBOOKS, home_of_progress
 from superlearner.teaching.export.inputs import WORK_ARCHIVE
 from superlearner.teaching.export.rows import Course, Row, course_order, merge, to_rows
 
@@ -35,14 +36,16 @@ class Learner:
 
     @property
     def names(self) -> list[str]:
-        """The distinct names that the files suggest: each file's own, or else its folder's."""
+        """The distinct names that the files suggest: each file's own, or else that of its folder or home."""
         return list(dict.fromkeys(map(_name_of, self.files)))
 
 
 def _name_of(file: str) -> str:
     path = PurePath(file)
+    if (home := home_of_progress(Path(file).absolute())) is not None:
+        return _SUFFIX.sub("", home.name.removesuffix(".zip"))
     name = path.parent.name.removesuffix(".zip") if _GENERIC.fullmatch(path.stem) else path.stem
-    if WORK_ARCHIVE.fullmatch(name):
+    if WORK_ARCHIVE.fullmatch(name) or name == NOTEBOOKS:
         name = path.parent.parent.name.removesuffix(".zip") or name
     return _SUFFIX.sub("", name) or path.stem
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import os
 import re
 import time
 import zipfile
@@ -10,10 +11,13 @@ import zlib
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path, PurePath
-from typing import IO
+from typing import IO, TypeVar
 
 from superlearner._util.immutable import immutable
+from superlearner.teaching.export.homes import PROGRESS, home_of_progress, homes_among, is_in_any
 from superlearner.teaching.export.parsing import FILE_LIMIT
+
+P = TypeVar("P", bound=PurePath)
 
 #: The most bytes that are unpacked from one archive, including archives inside it.
 ARCHIVE_LIMIT = 64 * 2**20
@@ -24,6 +28,7 @@ WORK_ARCHIVE = re.compile(r"superlearner-work(-\d{4}-\d\d-\d\d)?(\W+\d{1,3}\)?)?
 #: The largest index of an archive, in bytes: about 10,000 files. `zipfile` loads it whole.
 _INDEX_LIMIT = 2**20
 _UTF8_FLAG = 0x800
+_EXPORTS = (".csv", ".json", ".zip")
 _CLUTTER = {"__macosx", "thumbs.db", "desktop.ini"}
 #: In Big5, GBK and Shift JIS, a character's second byte can be a backslash. The first alternative is a folder whose
 #: name ends in an accented letter of a single-byte encoding.
@@ -45,17 +50,25 @@ class Input:
 
 
 def read_inputs(paths: Iterable[str | Path]) -> Iterator[Input]:
-    """Yield each file once, including those below folders and in zip archives, except hidden ones."""
-    return InputReader(ARCHIVE_LIMIT, {}).read(paths)
+    """Yield each file that may hold progress once, including those below folders and in zip archives."""
+    return InputReader(ARCHIVE_LIMIT, {}, only_progress=True).read(paths)
 
 
 class InputReader:
     """Reads files, archives and the archives directly inside those. Each may unpack to `archive_limit` bytes.
 
     A file whose name is in `extractors` may exceed `FILE_LIMIT`: its function returns the part that matters.
+    Hidden files are skipped, except for a home's progress file. With `only_progress`, so is the rest of a home.
     """
 
-    def __init__(self, archive_limit: int, extractors: Mapping[str, Callable[[IO[bytes]], bytes]]) -> None:
+    def __init__(
+        self,
+        archive_limit: int,
+        extractors: Mapping[str, Callable[[IO[bytes]], bytes]],
+        *,
+        only_progress: bool = False,
+    ) -> None:
+        self._only_progress = only_progress
         self._archive_limit = archive_limit
         self._extractors = extractors
         self._remaining = archive_limit
@@ -66,17 +79,45 @@ class InputReader:
     def read(self, paths: Iterable[str | Path]) -> Iterator[Input]:
         """Yield each file that is not skipped."""
         for path in map(Path, paths):
-            files = [path]
-            if path.is_dir():
-                below = filter(Path.is_file, sorted(path.rglob("*")))
-                files = [file for file in below if self._admit(str(path), file.relative_to(path))]
-                if not files:
-                    yield Input(str(path), problem="contains no files")
-            for file in files:
-                yield from self._read_file(file)
+            yield from self._read_folder(path) if path.is_dir() else self._read_file(path)
+
+    def _read_folder(self, folder: Path) -> Iterator[Input]:
+        below = filter(os.path.isfile, sorted(folder.rglob("*")))
+        files = [file for file in below if self._admit(str(folder), file.relative_to(folder))]
+        homes = homes_among(files)
+        # A link may lead to a classmate's work, which would then be skipped in its own home.
+        links = {file for file in files if is_in_any(file, homes) and file.is_symlink()}
+        self.skipped += sorted(map(str, links))
+        files = self._wanted([file for file in files if file not in links])
+        for file in files:
+            yield from self._read_file(file)
+        # The folders beside a home are homes too, also of students who have never logged in.
+        classes = {home.parent for home in homes if folder in home.parents}
+        beside = {one for parent in classes for one in parent.glob("[!.]*") if os.path.isdir(one)}  # noqa: PTH112
+        for empty in sorted(beside - {parent for file in files for parent in file.parents}):
+            yield Input(
+                str(empty), problem=f"has no readable {'progress' if self._only_progress else 'files'}"
+            )
+        if not (files or beside):
+            yield Input(str(folder), problem="has no readable progress" if homes else "contains no files")
+
+    def _wanted(self, files: list[P]) -> list[P]:
+        """With `only_progress`, reduce a home to its progress file or, without one, to what may be an export."""
+        if not self._only_progress:
+            return files
+        homes = homes_among(files)
+        complete = {home for home in map(home_of_progress, files) if home is not None}
+
+        def is_wanted(file: P) -> bool:
+            if is_in_any(file, complete):
+                return home_of_progress(file) is not None
+            return file.suffix.lower() in _EXPORTS or not is_in_any(file, homes)
+
+        return list(filter(is_wanted, files))
 
     def _admit(self, parent: str, path: PurePath) -> bool:
-        is_clutter = any(part.startswith((".", "~$")) or part.lower() in _CLUTTER for part in path.parts)
+        parts = path.parts if home_of_progress(path) is None else path.parts[: -len(PROGRESS)]
+        is_clutter = any(part.startswith((".", "~$")) or part.lower() in _CLUTTER for part in parts)
         if is_clutter:
             self.skipped.append(f"{parent}/{path.as_posix()}")
         return not is_clutter
@@ -111,6 +152,8 @@ class InputReader:
             return
         files = [member for member in archive.infolist() if not _name_of(member).endswith("/")]
         members = [member for member in files if self._admit(name, PurePath(_name_of(member)))]
+        wanted = set(self._wanted([PurePath(_name_of(member)) for member in members]))
+        members = [member for member in members if PurePath(_name_of(member)) in wanted]
         size = sum(member.file_size for member in members if self._fits(member))
         if not members:
             yield Input(name, problem="contains no files")

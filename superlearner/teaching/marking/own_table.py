@@ -63,6 +63,10 @@ class OwnTable:
         self._submitted = Counter(map(_key, students))
         return {}
 
+    def absent(self) -> list[str]:
+        """There is no roster that says who should have handed in."""
+        return []
+
     def notes(self, student: Student) -> tuple[str, ...]:
         """There is no export to take notes from."""
         return ()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 from superlearner.teaching.marking.marks import Mark, Scheme
@@ -20,6 +21,7 @@ _HEADINGS = {
     "missing": "Earlier marks that the export lacks (to restore one, type it in; if you forgot to upload, mark again):",
     "unmatched": "Not entered (name the file after the student's id, or pass --id-column):",
     "refused": "Marks that will not reach the platform, and are waiting for your decision:",
+    "without_work": "No worked copy of this lesson was found for:",
     "review": "To review, since missing points may not be the student's fault:",
     "doubts": "Check whose files are whose:",
 }
@@ -42,13 +44,14 @@ class Results:
         self._submissions = submissions
         self._gradebook = gradebook
         self._pages = pages
-        self._marks: dict[Submission, Mark] = {}
+        #: By each student's folder, which their copies share.
+        self._marks: dict[Path, Mark] = {}
         self._unmatched = gradebook.table.match([one.student for one in submissions]) if gradebook else {}
 
     @property
     def marks(self) -> list[Mark]:
         """The marks so far, in the order of the submissions."""
-        return [self._marks[one] for one in self._submissions if one in self._marks]
+        return [self._marks[one.folder] for one in self._submissions if one.folder in self._marks]
 
     @property
     def is_complete(self) -> bool:
@@ -65,7 +68,7 @@ class Results:
         mark = Mark(self._scheme, submission, tuple(one.brief() for one in grades), roster_notes=notes)
         if self._pages is not None:
             mark = replace(mark, page=self._pages.write(mark, grades))
-        self._marks[submission] = mark
+        self._marks[submission.folder] = mark
         if self._gradebook is not None:
             self._gradebook.add(mark)
         return f"[{len(self._marks)}/{len(self._submissions)}] {mark.student.name}: {mark.result}"
@@ -106,6 +109,12 @@ class Results:
             **self._lists(),
         }
 
+    def _without_work(self) -> list[str]:
+        """Return the students whose files have no work on the lesson, and then the roster's rows without files."""
+        idle = [one.student.label for one in self._submissions if not one.outline.is_worked]
+        absent = self._gradebook.table.absent() if self._gradebook else []
+        return [*idle, *(f"{who}, who is in the roster but has no files in this run" for who in absent)]
+
     def _lists(self) -> dict[str, list[str]]:
         return {
             "changes": self._gradebook.changes if self._gradebook else [],
@@ -117,6 +126,7 @@ class Results:
                 if mark.student in self._unmatched
             ],
             "refused": [f"{who}: {reason}" for who, reason in sorted(self._refused.items())],
+            "without_work": self._without_work(),
             "review": [
                 f"{mark.student.label}: {' '.join(mark.to_review)}" for mark in self.marks if mark.to_review
             ],

@@ -148,6 +148,15 @@ class Roster:
             columns, key=lambda at: (not (self._is_id(at) and self._is_unique(at)), -len(self._index[at]))
         )
 
+    def is_student(self, row: Row) -> bool:
+        """Return whether a row is a student's, and not an empty one or a further heading."""
+        return bool(row[self.key].strip()) and row is not self._possible and row != self.sheet.header
+
+    def label(self, row: Row) -> str:
+        """Return a row's name and id, for a message."""
+        names = [cell for at, cell in enumerate(row) if cell and at != self.key and self._holds_names(at)]
+        return f"{' '.join(names)} ({row[self.key]})" if names else row[self.key]
+
     def is_worksheet_for(self, student: Student) -> bool:
         """Return whether this is a Moodle worksheet, and the student comes from Moodle too."""
         return student.platform == "moodle" and bool(self._participants)

@@ -47,6 +47,8 @@ class RosterTable:
         self._key_name = roster.sheet.header[roster.key]
         self._marks_name = roster.sheet.header[roster.marks]
         self._keys: dict[Student, list[str]] = {}
+        #: The rows that may belong to a submission.
+        self._claimed: set[int] = set()
         columns = _column_keys(roster.sheet)
         self._column = columns[roster.marks]
         self._headings = columns[:-1] if roster.is_new_column else columns
@@ -69,6 +71,7 @@ class RosterTable:
             )
         found = {student: roster.candidates(student) for student in students}
         claims = Counter(rows[0] for student in students for rows in found[student] if len(rows) == 1)
+        self._claimed = {row for members in found.values() for rows in members for row in rows}
         keys = list(self._export)
         problems = {}
         for student, members in found.items():
@@ -85,6 +88,15 @@ class RosterTable:
                 else:
                     self._keys.setdefault(student, []).append(keys[rows[0]])
         return problems
+
+    def absent(self) -> list[str]:
+        """Return the students for whom `match` has found no submission, and who have no mark."""
+        roster = self._roster
+        return [
+            roster.label(row)
+            for at, row in enumerate(roster.sheet.rows)
+            if at not in self._claimed and roster.is_student(row) and not row[roster.marks].strip()
+        ]
 
     def notes(self, student: Student) -> tuple[str, ...]:
         """Return what Moodle's worksheet says about the submission of a student, or of a group's members."""

@@ -191,6 +191,9 @@ class Table(Protocol):
     def match(self, students: Sequence[Student]) -> dict[Student, str]:
         """Prepare for these students, and return why some of them can have no row."""
 
+    def absent(self) -> list[str]:
+        """Return the students of a roster whom `match` has found no submission for, and who have no mark."""
+
     def notes(self, student: Student) -> tuple[str, ...]:
         """Return what the platform's export says about the submission of a matched student."""
 

@@ -1,10 +1,9 @@
-"""Chooses which of a student's files to grade, and puts it into a folder with the others.
+"""Chooses which of a student's files to grade, and puts them into a folder with the others.
 
-The latest attempt is graded: Blackboard and Brightspace date them, and Canvas numbers its uploads.
-Among differently named files in
-a Canvas download or a folder, an untouched starter, another lesson's notebook and an imported module do not count as
-attempts. If the order is unknown, the most complete file is graded, and among equals the newest. The notes say so,
-and name the others. A module can be imported even if Canvas has appended ``-1`` to its name.
+The latest attempt is graded: Blackboard and Brightspace date them, and Canvas numbers its uploads. Another lesson's
+notebook is never an attempt. Among differently named files, neither is an untouched starter or an imported module.
+If the order is unknown, several distinct copies are graded, and `best_copy` chooses. The dates of files are no order:
+a student who has passed may start afresh. A module can be imported even if Canvas has appended ``-1`` to its name.
 """
 
 from __future__ import annotations
@@ -24,6 +23,8 @@ from superlearner.teaching.submissions.platforms import Student, without_upload_
 Fate = Literal["graded", "superseded", "ignored"]
 #: The most files that a note lists.
 _NAMED_FILES = 3
+#: The most copies of one student that are graded.
+COPY_LIMIT = 5
 
 
 @immutable
@@ -39,6 +40,21 @@ class Submission:
     #: What was not graded, and why.
     notes: tuple[str, ...]
     outline: Outline
+    #: The file's path as the student knows it.
+    name: str = ""
+    #: The student's other copies, any of which may be the latest. They share the `folder`.
+    others: tuple[Submission, ...] = ()
+
+    @property
+    def copies(self) -> tuple[Submission, ...]:
+        """All that is to be graded, the most promising copy first."""
+        return self, *self.others
+
+    @property
+    def refusal(self) -> str:
+        """Why the file earns no points, whatever its code does; empty if it is an attempt."""
+        lesson = self.outline.other_lesson
+        return f"Nothing was handed in for this lesson: {self.name} belongs to {lesson}." if lesson else ""
 
 
 def assemble(student: Student, files: Sequence[File], folder: Path) -> tuple[Submission, dict[Path, Fate]]:
@@ -54,22 +70,32 @@ def assemble(student: Student, files: Sequence[File], folder: Path) -> tuple[Sub
         except OSError as error:
             notes.append(f"{file.name} cannot be unpacked ({error.strerror}).")
     code = [file for file in placed if file.is_code]
-    solutions = [file for file in code if file.outline.is_solution]
+    own = [file for file in code if not file.outline.other_lesson]
+    solutions = [file for file in own if file.outline.is_solution]
     has_unreadable_code = len(code) < sum(file.is_code for file in files)
     if not code or (has_unreadable_code and not solutions):
         origin = files[0].origin if files else ""
         return Submission(student, folder, None, origin, tuple(notes or [_no_code(files)]), Outline()), {}
-    chosen = _choose(_latest(solutions or code))
-    rivals = [file for file in solutions if file is not chosen]
-    notes += _explain(chosen, rivals, files)
+    for_other_lessons = [file for file in code if file.outline.other_lesson]
+    candidates = _candidates(_latest(solutions or for_other_lessons or own), code)
+    chosen = candidates[:COPY_LIMIT]
+    if surplus := [file.name for file in candidates[COPY_LIMIT:]]:
+        notes.append(f"Only {COPY_LIMIT} copies were graded, and not {_listed(surplus)}.")
+    rivals = [file for file in code if file.outline.is_solution and file not in chosen]
     current = _latest(code)
     fates: dict[Path, Fate] = {
-        file.copy: "superseded" for file in code if file in rivals or file not in current
+        file.copy: "superseded" for file in own if file in rivals or file not in current
     }
-    for file in _with_modules(chosen, code):
-        fates[file.copy] = "graded"
-    student = chosen.owner or student
-    return Submission(student, folder, placed[chosen], chosen.origin, tuple(notes), chosen.outline), fates
+    student = chosen[0].owner or student
+    copies = []
+    for file in chosen:
+        if not file.outline.other_lesson:
+            fates |= dict.fromkeys((one.copy for one in _with_modules(file, own)), "graded")
+        remarks = (*notes, *_explain(file, rivals, files))
+        copies.append(
+            Submission(student, folder, placed[file], file.origin, remarks, file.outline, file.name)
+        )
+    return replace(copies[0], others=tuple(copies[1:])), fates
 
 
 def _undated(file: File) -> File:
@@ -118,39 +144,51 @@ def _is_blackboard(file: File) -> bool:
     return file.owner is not None and file.owner.platform == "blackboard"
 
 
-def _choose(files: Sequence[File]) -> File:
-    """Return the latest attempt; if the order is unknown, the most complete file.
+def _candidates(files: Sequence[File], code: Sequence[File]) -> list[File]:
+    """Return the distinct worked copies of the latest upload, the most promising first; without any, one file.
 
-    An untouched starter, another lesson's notebook and a module of a solution are not attempts.
+    `code` is all of the student's code, which they may import.
     """
     modules = {name for file in files if file.outline.defines for name in file.outline.imports}
 
-    def rank(file: File) -> tuple[bool, int, int, int, tuple[int, ...]]:
-        outline = file.outline
+    def is_attempt(file: File) -> bool:
         is_module = file.copy.suffix == ".py" and stem(_own_parts(file)[-1]) in modules
-        is_attempt = not (outline.is_untouched or outline.other_lesson or is_module)
-        return is_attempt, file.attempt, len(outline.defines), -outline.blanks, file.modified
+        return file.outline.is_worked and not is_module
 
-    return max(files, key=rank)
+    def rank(file: File) -> tuple[object, ...]:
+        outline = file.outline
+        # Saved passes can be forged, so they only decide which copies get graded.
+        promise = len(outline.passed), outline.is_copy, len(outline.defines), -outline.blanks
+        return is_attempt(file), file.attempt, *promise, file.modified
+
+    first, *rest = sorted(files, key=rank, reverse=True)
+    distinct: dict[tuple[int, ...], File] = {}
+    for file in (first, *(one for one in rest if is_attempt(one) and one.attempt == first.attempt)):
+        distinct.setdefault(tuple(one.outline.fingerprint for one in _with_modules(file, code)), file)
+    return list(distinct.values())
 
 
 def _explain(chosen: File, rivals: Sequence[File], files: Sequence[File]) -> Iterator[str]:
+    if chosen.outline.other_lesson:
+        return
     if chosen.owner is not None:  # in a mere folder, the same code may be another person's
         rivals = [file for file in rivals if file.outline.fingerprint != chosen.outline.fingerprint]
     if earlier := [file.name for file in rivals if file.attempt < chosen.attempt]:
         yield f"{chosen.name} was graded, and not the earlier {_listed(earlier)}."
     if later := [file.name for file in rivals if file.attempt > chosen.attempt]:
         yield f"{chosen.name} was graded, and not the later {_listed(later)} (a starter, a module or another lesson)."
-    if undated := [file.name for file in rivals if file.attempt == chosen.attempt]:
-        yield f"{chosen.name} was graded, and not {_listed(undated)}. It is unknown which is the latest."
+    twins = [file for file in rivals if file.outline.fingerprint == chosen.outline.fingerprint]
+    if names := [file.name for file in twins if file.outline.is_worked]:
+        yield f"{chosen.name} was graded, and not {_listed(names)} with the same code."
     if _is_blackboard(chosen) and any(file.attempt > chosen.attempt for file in files):
         yield "The latest attempt has no solution, so an earlier one was graded."
 
 
 def _with_modules(chosen: File, code: Sequence[File]) -> list[File]:
     """Return a file and those that it imports, directly or indirectly. `code` has the latest upload first."""
-    remaining = {_own_parts(file): file for file in reversed(code)}
     depth = len(chosen.parts) - 1
+    beside = [file for file in reversed(code) if _own_parts(file)[:depth] == _own_parts(chosen)[:depth]]
+    remaining = {_own_parts(file): file for file in beside}
     used = [chosen]
     for file in used:
         found = [parts for parts in remaining if parts[depth:] and stem(parts[depth]) in file.outline.imports]

@@ -90,6 +90,9 @@ class ClassRun:
         self._finished(submission, list(with_credit(self._grader.exercises, grades)))
 
     def _finish_without_grading(self, submission: Submission) -> bool:
+        if submission.refusal:
+            self._finish(submission, self._grader.not_tried(submission.refusal))
+            return True
         grades = self._load(submission)
         if not all(one.judged for one in grades):  # the cause may have been fixed
             self._kept(submission).unlink(missing_ok=True)

@@ -6,11 +6,12 @@ import os
 import re
 import unicodedata
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import count
-from pathlib import Path
+from pathlib import Path, PurePath
 
+from superlearner.teaching.export.homes import NOTEBOOKS, PROGRESS, home_around, homes_among
 from superlearner.teaching.export.inputs import WORK_MANIFEST, Input, InputReader, decode_name
 from superlearner.teaching.export.parsing import FILE_LIMIT
 from superlearner.teaching.loader.source import Unreadable
@@ -83,12 +84,15 @@ class Collector:
     def whole_class(self, paths: Sequence[Path]) -> list[Submission]:
         """Return each student's submission, by name."""
         paths = list({path.resolve(): path for path in paths}.values())
+        has_several_paths = len(paths) > 1
+        homes = self._homes_around(paths)
+        groups = self._by_home(homes)
+        paths = [path for path in paths if path not in homes]
         copies = [list(self._copy(path)) for path in paths]  # first, because any of them may be the roster
         entries = [_printable(path.resolve().name) + ("/" if path.is_dir() else "") for path in paths]
         solutions = {entry for entry, files in zip(entries, copies, strict=True) if _solutions(files)}
-        given = in_listing(entries, solutions, self._knows) if len(paths) > 1 else {}
+        given = in_listing(entries, solutions, self._knows) if has_several_paths else {}
         stems = Counter(_stem(path.resolve().name) for path in paths)
-        groups: list[tuple[Student, list[File]]] = []
         for path, entry, files in zip(paths, entries, copies, strict=True):
             own_name = entry.removesuffix("/")
             unnamed = [file for file in files if not self._assign_by_path(file, own_name)]
@@ -96,7 +100,7 @@ class Collector:
                 student, file_name = given[entry]
                 for file in unnamed:
                     self._assign(student, file, (file_name,) if file.parts == (own_name,) else file.parts)
-            elif len(paths) > 1:
+            elif has_several_paths:
                 name = _stem(own_name)
                 folder = path.resolve().parent.name
                 if stems[name] > 1 or (
@@ -123,6 +127,28 @@ class Collector:
         submissions = [self._submission(student, files) for student, files in groups]
         return sorted(submissions, key=lambda one: (one.student.name.casefold(), one.student.id, one.origin))
 
+    def _homes_around(self, paths: Sequence[Path]) -> dict[Path, Path]:
+        """Return the home of each path that is, or is in, a student's folder of notebooks.
+
+        A single home may be the teacher's, with the class's files in it. It counts only if it is given as that
+        folder, or as the lesson's notebook under names that superlearner and Jupyter choose.
+        """
+        homes = {path: home for path in paths if (home := home_around(_absolute(path)))}
+        usual = re.compile(rf"{NOTEBOOKS}(/{re.escape(self._handout.lesson)}(_updated|-Copy)?[\d_]*\.ipynb)?")
+
+        below = (_absolute(path).relative_to(home).as_posix() for path, home in homes.items())
+        return homes if len(set(homes.values())) > 1 or all(map(usual.fullmatch, below)) else {}
+
+    def _by_home(self, homes: Mapping[Path, Path]) -> list[tuple[Student, list[File]]]:
+        """Make a student of each home, from the paths that were given for it."""
+        groups: dict[Path, list[File]] = {}
+        for path, home in homes.items():
+            below = _absolute(path).relative_to(home).parts
+            for file in self._copy(path):
+                parts = (*below, *file.parts) if path.is_dir() or file.origin != str(path) else below
+                groups.setdefault(home, []).append(replace(file, parts=parts))
+        return [(Student(_printable(home.name)), files) for home, files in groups.items()]
+
     def _only_path(self, path: Path, files: list[File]) -> list[tuple[Student, list[File]]]:
         """Return the students that no platform has named. A single one gets the first telling name in their path."""
         found = self._by_layout(self._assign_download(files))
@@ -132,6 +158,11 @@ class Collector:
         outer = Student(_stem(path.resolve().name))
         first = next((file for file in files if file.parts[-1] == WORK_MANIFEST), files[0])
         inner = [Student(_stem(part)) for part in first.parts[:-1]]
+        if _is_home(own):
+            wrappers = next(file.parts for file in files if file.copy == own[0].copy)[: -len(own[0].parts)]
+            if wrappers or path.is_dir():
+                return [(Student(_stem(wrappers[-1])) if wrappers else outer, own)]
+            inner = []
         if not path.is_dir():
             folder = Student(_printable(path.parent.name))
             names = [outer, *inner, student, *filter(self._knows, [folder])]
@@ -179,7 +210,7 @@ class Collector:
         A folder with several solutions may also be one student's. It is the class if nothing beside it may be a
         classmate's, if its name is generic, or if a platform or the table of marks knows its entries.
         """
-        if _is_from_site(files):
+        if _is_one_learners(files):
             return files, []
         named = self._listing(files)
         classes = []
@@ -261,7 +292,7 @@ class Collector:
         if file.problem or not file.is_code:
             return file
         try:
-            return replace(file, outline=outline(copy, self._handout))
+            return replace(file, outline=outline(copy, self._handout, parts[-1]))
         except Unreadable as error:
             return replace(file, problem=error.problem)
 
@@ -274,7 +305,7 @@ class Collector:
 
     def _by_layout(self, files: list[File]) -> list[tuple[Student, list[File]]]:
         """Make a student of each folder, inner archive and loose code file."""
-        if _is_from_site(files):
+        if _is_one_learners(files):
             return [(Student(Path(WORK_MANIFEST).stem), files)]
         loose = []
         for file in files:
@@ -298,6 +329,8 @@ class Collector:
     def _submission(self, student: Student, files: list[File]) -> Submission:
         folder = self._spool / f"student-{next(self._numbers)}"
         folder.mkdir()
+        if _is_home(files):  # its other files were not handed in, so their problems do not matter
+            files = [file for file in files if file.is_code or not file.problem]
         submission, fates = assemble(student, files, folder)
         self._fates |= fates
         return submission
@@ -323,14 +356,25 @@ def _authors(files: list[File]) -> set[str]:
 
 
 def _may_hold_class(files: list[File]) -> bool:
-    """Return whether a folder has several solutions for this lesson, and is not one learner's archive from the site."""
+    """Return whether a folder has several solutions for this lesson, and is not one learner's home or archive."""
     *_, entries = _unwrappings(files)
-    attempts = {
-        file.parts
-        for file in entries
-        if file.outline.is_solution and not (file.outline.is_untouched or file.outline.other_lesson)
-    }
-    return len(attempts) > 1 and not _is_from_site(entries)
+    attempts = {file.parts for file in entries if file.outline.is_worked}
+    return len(attempts) > 1 and not _is_one_learners(entries)
+
+
+def _is_one_learners(files: list[File]) -> bool:
+    return _is_from_site(files) or _is_home(files)
+
+
+def _is_home(files: list[File]) -> bool:
+    """Return whether these are the files of a home folder.
+
+    Without a progress file, the folder of notebooks may be one student's upload, beside those of classmates.
+    """
+    if any(file.parts == PROGRESS for file in files):
+        return True
+    has_notebooks = PurePath() in homes_among(PurePath(*file.parts) for file in files)
+    return has_notebooks and _solutions(files) <= {f"{NOTEBOOKS}/"}
 
 
 def _is_from_site(files: list[File]) -> bool:
@@ -338,15 +382,22 @@ def _is_from_site(files: list[File]) -> bool:
 
 
 def _has_several_authors(files: list[File]) -> bool:
-    return len(_solutions(files)) > 1 and not _is_from_site(files)
+    return len(_solutions(files)) > 1 and not _is_one_learners(files)
 
 
 def _unwrappings(files: list[File]) -> Iterator[list[File]]:
-    """Yield the files, and again with their paths below each folder that wraps them all."""
+    """Yield the files, and again with their paths below each folder that wraps them all, down to a home."""
     yield files
     while files and all(len(file.parts) > 1 and file.parts[0] == files[0].parts[0] for file in files):
+        if _is_home(files):
+            return
         files = [replace(file, parts=file.parts[1:]) for file in files]
         yield files
+
+
+def _absolute(path: Path) -> Path:
+    """Return an absolute path without ``..``. Unlike `Path.resolve`, it stays in a home even if it is a link."""
+    return Path(os.path.normpath(path.absolute()))
 
 
 def _stem(name: str) -> str:

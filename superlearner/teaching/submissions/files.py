@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from pathlib import Path
 
 from superlearner._util.immutable import immutable
-from superlearner.teaching.definition.course import short_name
-from superlearner.teaching.definition.lesson import Lesson, LessonNotFound, find_lesson
+from superlearner.teaching.definition.lesson import Lesson, LessonNotFound, all_lessons, find_lessons
+from superlearner.teaching.export.homes import course_notebooks
 from superlearner.teaching.grading.kernel_history import undefined
+from superlearner.teaching.learner.current_copy import lesson_of, named_lesson
 from superlearner.teaching.loader.source import read_cells, saved_passes
 from superlearner.teaching.submissions.platforms import Student
 from superlearner.teaching.submissions.starter import challenges, exercises, starter_file
@@ -16,7 +18,6 @@ from superlearner.teaching.submissions.starter import challenges, exercises, sta
 #: The names of code files, also as a browser or an editor on Windows saves them.
 CODE = re.compile(r"\.(py|ipynb)(\.txt|\.json)?$", re.IGNORECASE)
 _IMPORTED = re.compile(r"^[ \t]*(?:from|import)\s+(\w+)", re.MULTILINE)
-_LESSON = re.compile(r"""^q = (?:\w+\.)?lesson\(\s*["'](\w{1,80})["']""", re.MULTILINE)
 _BLANK = re.compile(r"""(?<![\w"'])\.\.\.(?![\w"'])""")
 
 
@@ -27,36 +28,40 @@ class Handout:
     lesson: str
     #: The names that the exercises define.
     wanted: frozenset[str]
-    #: The cells of the notebook, and the starter as a Python file.
+    #: The cells of the notebook, the starter as a Python file, and the modules of all lessons.
     sources: frozenset[str]
     #: The starters of the challenges. Leaving one as it is does not make a file less complete.
     optional: frozenset[str] = frozenset()
-    #: False for a lesson of the course whose number means a teacher's lesson.
-    owns_number: bool = True
+    #: The lessons and other notebooks that a student may have. Of two that share a number, the one meant is first.
+    known: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, lesson: Lesson) -> Handout:
         """Read a lesson."""
+        lessons = _known_lessons(lesson)
         sources = [starter_file(lesson), *(lesson.cut(cell, solution=False) for cell in lesson.cells())]
+        # A later lesson may come with a module that solves this one.
+        modules = (path for one in lessons for path in one.folder.glob("*.py"))
+        sources += [path.read_text("utf-8", errors="replace") for path in modules]
         wanted = frozenset(one.defines for one in exercises(lesson).values())
         ids = challenges(lesson)
         optional = [
             lesson.cut(cell, solution=False).strip() for cell in lesson.cells() if cell.exercise in ids
         ]
-        owns_number = _owns_number(lesson)
-        return cls(lesson.name, wanted, frozenset(map(str.strip, sources)), frozenset(optional), owns_number)
+        known = (*(one.name for one in lessons), *sorted(map(stem, course_notebooks())))
+        return cls(lesson.name, wanted, frozenset(map(str.strip, sources)), frozenset(optional), known)
 
-    def is_named(self, name: str) -> bool:
-        """Return whether this is the lesson's name or its number."""
-        is_number = name.lstrip("0") == short_name(self.lesson).lstrip("0")
-        return name == self.lesson or (is_number and self.owns_number)
+    def lesson_of(self, code: str, name: str) -> str:
+        """Return the lesson that a file belongs to, even an unknown one; empty if it belongs to none."""
+        return lesson_of(code, name, [*self.known, self.lesson]) or named_lesson(code)
 
 
-def _owns_number(lesson: Lesson) -> bool:
-    try:
-        return lesson.part is None or find_lesson(short_name(lesson.name)).name == lesson.name
-    except LessonNotFound:  # an autograder has no course
-        return True
+def _known_lessons(lesson: Lesson) -> list[Lesson]:
+    """Return the lessons of this machine, with those of a teacher before those of the course."""
+    lessons = [lesson, *find_lessons(lesson.folder.parent)]
+    with suppress(LessonNotFound):  # an autograder has no course
+        lessons += all_lessons()
+    return sorted(dict.fromkeys(lessons), key=lambda one: one.part is not None)
 
 
 @immutable
@@ -72,16 +77,23 @@ class Outline:
     blanks: int = 0
     #: Whether it has no code but the handout's.
     is_untouched: bool = False
-    #: The lesson that a notebook opens, unless that is the handout's.
+    #: Whether it belongs to the handout's lesson.
+    is_copy: bool = False
+    #: The lesson that it belongs to, unless that is the handout's.
     other_lesson: str = ""
     #: The titles of the exercises whose saved check has passed.
     passed: frozenset[str] = frozenset()
     #: Equal for files with the same code.
     fingerprint: int = 0
 
+    @property
+    def is_worked(self) -> bool:
+        """Whether it has the student's own work on the handout's lesson."""
+        return self.is_solution and not (self.is_untouched or self.other_lesson)
 
-def outline(path: Path, handout: Handout) -> Outline:
-    """Read a code file.
+
+def outline(path: Path, handout: Handout, name: str = "") -> Outline:
+    """Read a code file, whose original has the file name `name`.
 
     Raises
     ------
@@ -91,14 +103,15 @@ def outline(path: Path, handout: Handout) -> Outline:
     cells = read_cells(path).values()
     code = "\n".join(cells)
     defines = handout.wanted & undefined(code)
-    opened = _LESSON.search(code)
+    lesson = handout.lesson_of(code, name if path.suffix == ".ipynb" else "")
     return Outline(
         defines=defines,
         is_solution=bool(defines) or "q.check(" in code,
         imports=frozenset(_IMPORTED.findall(code)),
         blanks=sum(len(_BLANK.findall(cell)) for cell in cells if cell.strip() not in handout.optional),
         is_untouched=handout.sources.issuperset(filter(None, map(str.strip, cells))),
-        other_lesson=opened[1] if opened and not handout.is_named(opened[1]) else "",
+        is_copy=lesson == handout.lesson,
+        other_lesson="" if lesson == handout.lesson else lesson,
         passed=saved_passes(path),
         fingerprint=hash(code),
     )

@@ -31,6 +31,7 @@ from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.definition.lesson_files import prepare_scratch
 from superlearner.teaching.grading.printed import shortened
 from superlearner.teaching.loader.source import Unreadable, read_cells
+from superlearner.teaching.submissions.judged_code import CODE_LIMIT, within_limit
 from superlearner.teaching.submissions.starter import challenges, exercises
 from superlearner.teaching.ui.feedback import Shown, show_verdict
 
@@ -65,6 +66,8 @@ class Grade:
     died: bool = False
     #: False if superlearner or the lesson's check has failed, so that the outcome says nothing about the solution.
     judged: bool = True
+    #: The student's code that was judged.
+    code: str = ""
 
     @classmethod
     def of(cls, exercise: Exercise, shown: Shown) -> Grade:
@@ -81,7 +84,7 @@ class Grade:
 
     def brief(self) -> Grade:
         """Return this grade without its feedback, which for a whole class would fill the memory."""
-        return replace(self, feedback=_TIMED_OUT if self.timed_out else "", html="")
+        return replace(self, feedback=_TIMED_OUT if self.timed_out else "", html="", code="")
 
     @property
     def timed_out(self) -> bool:
@@ -137,6 +140,10 @@ class Grader:
                 failed.append(one.id)
             yield one
 
+    def not_tried(self, message: str) -> list[Grade]:
+        """Return the grades of a student who has handed in nothing to check."""
+        return [Grade.unchecked(one, "not tried", message) for one in self.exercises.values()]
+
     def attempted_challenges(self, file: Path) -> Iterator[Grade]:
         """Yield feedback on the challenges that a file has tried, and that do not count towards its mark."""
         for challenge in challenges(self.lesson).values():
@@ -161,11 +168,13 @@ class Grader:
         work = scratch / "work"
         output = scratch / "output"
         result = scratch / "result"
+        code = scratch / "code"
         job = {
             "folder": str(self.lesson.folder.absolute()),
             "id": exercise.id,
             "file": str(file.absolute()),
             "result": str(result),
+            "code": str(code),
             "seed": self.seed,
             "timeout": self.timeout,
             "failed": failed,
@@ -196,6 +205,8 @@ class Grader:
             one = Grade(**json.loads(result.read_bytes()))
         except (OSError, ValueError, TypeError):
             one = _unfinished(exercise, limit, tree.wait())
+            with suppress(OSError), code.open(encoding="utf-8", errors="replace") as kept:
+                one = replace(one, code=within_limit(kept.read(CODE_LIMIT + 1)))
         with output.open(encoding="utf-8", errors="replace") as printed:
             return _with_output(one, shortened(printed.read(OUTPUT_LIMIT << 20).rstrip()))
 

@@ -8,7 +8,7 @@ import os
 import random
 import re
 import sys
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import asdict, replace
 from functools import partial
@@ -36,6 +36,7 @@ from superlearner.teaching.questions.exercises import check as check_exercise
 from superlearner.teaching.questions.exercises import use
 from superlearner.teaching.submissions.copies import equals_worked_solution
 from superlearner.teaching.submissions.grader import Grade
+from superlearner.teaching.submissions.judged_code import imported_code, selected_code, within_limit
 from superlearner.teaching.submissions.starter import exercises
 from superlearner.teaching.ui.feedback import Shown, show_verdict
 from superlearner.teaching.ui.replay import ChartReplay
@@ -142,13 +143,33 @@ def _with_stand_ins(
     return selection
 
 
-def check(lesson: Lesson, exercise: Exercise, file: Path, timeout: float, failed: Collection[str]) -> Grade:
-    """Load `file`, and judge one exercise. `failed` are the earlier exercises that have not passed."""
+def check(
+    lesson: Lesson,
+    exercise: Exercise,
+    file: Path,
+    timeout: float,
+    failed: Collection[str],
+    keep: Callable[[str], object] = lambda _code: None,
+) -> Grade:
+    """Load `file`, and judge one exercise. `failed` are the earlier exercises that have not passed.
+
+    `keep` gets the code to be judged before it runs, since it may never return.
+    """
     try:
         program = statements(read_cells(file))
     except Unreadable as error:
         return Grade.unchecked(exercise, "not tried", str(error))
-    judge = partial(_judge, lesson, exercise, file, timeout, failed)
+
+    def judge(program: list[Statement]) -> Grade:
+        listings = []
+
+        def selected(selection: Selection) -> None:
+            listings.append(selected_code(file, selection))
+            keep(listings[0])
+
+        one = _judge(lesson, exercise, file, timeout, failed, program, selected)
+        return replace(one, code=within_limit("\n\n".join([*listings, *imported_code(file)])))
+
     restored = with_deleted_uses(program, lesson, exercise, failed)
     one = judge(restored)
     if one.outcome != "passed" and restored != program:
@@ -167,6 +188,7 @@ def _judge(
     timeout: float,
     failed: Collection[str],
     program: list[Statement],
+    selected: Callable[[Selection], None],
 ) -> Grade:
     selection = select(program, exercise)
     unjudged = _defined_below_check(program, selection, lesson, exercise)
@@ -177,6 +199,7 @@ def _judge(
     namespace.update(__file__=str(file), display=print)
     sys.path.append(str(file.parent))
     selection = _with_stand_ins(selection, context, failed, namespace)
+    selected(selection)
     judged = _judged_cells(selection, exercise)
 
     def unchecked(outcome: Outcome, message: str) -> Grade:
@@ -234,12 +257,17 @@ def _effort(exercise: Exercise, *, thorough: bool, all_cores: bool) -> Iterator[
         yield
 
 
+def _keep(path: Path, code: str) -> None:
+    path.write_text(code, "utf-8", errors="replace")
+
+
 def main(
     *,
     folder: str,
     id: str,
     file: str,
     result: str,
+    code: str,
     seed: int,
     timeout: float,
     failed: list[str],
@@ -254,7 +282,7 @@ def main(
     exercise = exercises(lesson, [id])[id]
     with _effort(exercise, thorough=thorough, all_cores=all_cores):
         try:
-            grade = check(lesson, exercise, Path(file), timeout, failed)
+            grade = check(lesson, exercise, Path(file), timeout, failed, partial(_keep, Path(code)))
         except SimulatorFailed as error:
             unchecked = Grade.unchecked(exercise, "not tried", str(error))
             grade = replace(unchecked, judged=False, doubt="Not judged: superlearner's simulator has failed.")

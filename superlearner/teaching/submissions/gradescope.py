@@ -6,15 +6,19 @@ only the teacher sees, notes a failed import, a killed check, and a solution tha
 
 from __future__ import annotations
 
+import copy
 import json
 import sys
 import tempfile
+import time
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from superlearner._util import new_files
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.submissions import reports
+from superlearner.teaching.submissions.attempts import Submission
+from superlearner.teaching.submissions.best_copy import Graded, best_of
 from superlearner.teaching.submissions.collection import Collector
 from superlearner.teaching.submissions.credit import with_credit
 from superlearner.teaching.submissions.files import Handout
@@ -41,15 +45,34 @@ def grade_upload(grader: Grader, upload: Path, results: Path, points: Mapping[st
         submission = Collector(Path(spool), Handout.of(grader.lesson), [results]).one_student(upload)
         # A plain file is graded in place, where it finds the modules next to it.
         file = upload if upload.is_file() and upload.suffix.lower() != ".zip" else submission.file
-        if file is None:
-            message = " ".join([*submission.notes, "Upload your .ipynb or .py file."])
-            graded = iter([Grade.unchecked(one, "not tried", message) for one in exercises])
-        else:
-            graded = grader.grade(file)
-        for one in graded:
+        if file is None or submission.refusal:
+            reasons = [submission.refusal] if submission.refusal else submission.notes
+            grades += grader.not_tried(" ".join([*reasons, "Upload your .ipynb or .py file."]))
+            write(submission.notes)
+            yield from grades
+            return
+        deadline = time.monotonic() + grader.timeout * len(exercises)
+        for one in grader.grade(file):
             grades.append(one)
             write(() if file == upload else submission.notes)
-            yield one
+            if not submission.others:
+                yield one
+        if submission.others:
+            first = (submission, list(with_credit(grader.exercises, grades)))
+            best, grades[:] = best_of([first, *_other_copies(grader, submission, deadline)], points)
+            write(best.notes)
+            yield from grades
+
+
+def _other_copies(grader: Grader, submission: Submission, deadline: float) -> Iterator[Graded]:
+    """Grade the student's other copies in the time that is left, since Gradescope discards a run that is late."""
+    for other in submission.others:
+        assert other.file is not None
+        hurried = copy.copy(grader)
+        hurried.timeout = (deadline - time.monotonic()) / len(grader.exercises)
+        if hurried.timeout < 1:
+            return
+        yield other, list(with_credit(grader.exercises, hurried.grade(other.file)))
 
 
 def main(settings: Path, upload: Path | None = None, results: Path | None = None) -> None:

@@ -86,15 +86,23 @@ def page(
     texts = [*about, summary(grades)] if grades else about
     paragraphs = "".join(f"<p>{escape(text)}</p>" for text in texts)
     table = _points_table(grades, points) if points else ""
-    feedback = "".join(one.html for one in (*grades, *challenges))
+    feedback = "".join(one.html + _listing(one) for one in (*grades, *challenges))
     return (
         f'<!doctype html><html lang="en"><meta charset="utf-8"><title>{title}</title>'
         '<meta name="viewport" content="width=device-width, initial-scale=1">'
         "<style>body { font-family: system-ui, sans-serif; max-width: 70em; margin: 0 auto; padding: 1em; }"
         ".points { margin-bottom: 1em; } .points :is(th, td) { text-align: left; padding: 0.1em 2em 0.1em 0; }"
+        ".judged { margin: 0.5em 0 2em; } .judged pre { white-space: pre-wrap; overflow-wrap: anywhere; }"
         f"{feedback and asset('feedback.css')}</style>"
         f"<h1>{title}</h1>{paragraphs}{table}{feedback}</html>"
     )
+
+
+def _listing(one: Grade) -> str:
+    if not one.code:
+        return ""
+    summary = f"<summary>The code that was judged: {escape(one.title)}</summary>"
+    return f'<details class="judged" open>{summary}<pre>{escape(one.code)}</pre></details>'
 
 
 def _points_table(grades: Sequence[Grade], points: Mapping[str, float]) -> str:

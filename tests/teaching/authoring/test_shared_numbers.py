@@ -75,12 +75,13 @@ def test_the_number_means_the_teachers_lesson_and_the_name_means_ours(own):
 def test_a_notebook_that_opens_the_number_belongs_to_the_teachers_lesson(own):
     theirs = Handout.of(own)
     ours = Handout.of(NEWEST)
-    assert [theirs.is_named(name) for name in (NUMBER, OWN, NEWEST.name)] == [True, True, False]
-    assert [ours.is_named(name) for name in (NUMBER, OWN, NEWEST.name)] == [False, False, True]
+    for handout in (theirs, ours):
+        found = [handout.lesson_of(f'q = sl.lesson("{name}")', "") for name in (NUMBER, OWN, NEWEST.name)]
+        assert found == [OWN, OWN, NEWEST.name]
 
 
 def test_a_number_that_nobody_shares_names_our_lesson():
-    assert Handout.of(NEWEST).is_named(NUMBER)
+    assert Handout.of(NEWEST).lesson_of(f'q = sl.lesson("{NUMBER}")', "") == NEWEST.name
 
 
 def test_the_panel_lists_the_teachers_lesson_apart(own):

@@ -71,12 +71,12 @@ def brightspace(day: str, name: str) -> str:
         ({blackboard(2, "b.py"): STARTER}, {blackboard(1, "a.py"): CODE}, ["not the earlier a.py"]),
         ({blackboard(1, "a.py"): CODE}, {blackboard(2, "a.pdf"): ""}, ["latest attempt has no solution"]),
         ({brightspace("Oct 1", "a.py"): CODE}, {brightspace("Sep 2", "a.py"): BOTH}, ["earlier"]),
-        ({brightspace("Okt 1", "a.py"): BOTH}, {brightspace("Sep 2", "a.py"): CODE}, ["unknown which"]),
         (
-            {"ann/b.py": BOTH},
-            {"ann/a.py": CODE, "ann/c.py": "import b\nq.check('hall', b.Hall)"},
-            ["unknown"],
+            {blackboard(1, "a.py"): CODE},
+            {blackboard(2, "a.py"): f'q = lesson("02")\n{BOTH}'},
+            ["later", "latest"],
         ),
+        ({"ann/a.py": CODE}, {"ann/b.py": f'q = lesson("02")\n{BOTH}', "ann/c.py": STARTER}, []),
     ],
 )
 def test_which_upload_is_graded(graded, others, notes, collector):
@@ -86,6 +86,19 @@ def test_which_upload_is_graded(graded, others, notes, collector):
     assert ann.file.read_text("utf-8") == code
     for note, expected in zip(ann.notes, notes, strict=True):
         assert expected in note
+    assert ann.others == ()
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {brightspace("Okt 1", "a.py"): BOTH, brightspace("Sep 2", "a.py"): CODE},
+        {"ann/b.py": BOTH, "ann/a.py": CODE, "ann/c.py": "import b\nq.check('hall', b.Hall)"},
+    ],
+)
+def test_uploads_of_unknown_order_are_all_graded_the_most_complete_first(files, collector):
+    ann, _ = from_download(collector, files | {"bob.py": CODE})
+    assert [copy.file.read_text("utf-8") for copy in ann.copies] == list(files.values())
 
 
 @pytest.mark.parametrize(("later", "attempt", "late"), [(BOTH, 902, True), (STARTER, 901, False)])

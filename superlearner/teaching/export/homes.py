@@ -1,0 +1,64 @@
+"""Recognises students' home folders among collected files, as from JupyterHub. Each is named after its student."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+from functools import cache
+from pathlib import Path, PurePath
+from typing import TypeVar
+
+from superlearner.teaching.definition.course import course_folder
+
+P = TypeVar("P", bound=PurePath)
+
+#: The folder of notebooks, and the progress file, below a home.
+NOTEBOOKS = "superlearner"
+PROGRESS = (".local", "share", "superlearner", "progress.json")
+
+
+@cache
+def course_notebooks() -> frozenset[str]:
+    """Return the file names of the notebooks that every learner gets."""
+    return frozenset(path.name for path in (course_folder() / "notebooks").glob("*.ipynb"))
+
+
+def home_of_progress(file: P) -> P | None:
+    """Return the home whose progress file this is, if it is one.
+
+    >>> home_of_progress(PurePath("home/ann/.local/share/superlearner/progress.json")).name
+    'ann'
+    """
+    return file.parents[len(PROGRESS) - 1] if file.parts[-len(PROGRESS) :] == PROGRESS else None
+
+
+def homes_among(files: Iterable[P]) -> set[P]:
+    """Return the folders that have a progress file, or a notebook of the course, where a home has it.
+
+    >>> files = ["ann/superlearner/playground.ipynb", "teacher/superlearner/bob.ipynb"]
+    >>> [home.name for home in homes_among(map(PurePath, files))]
+    ['ann']
+    """
+    homes = set()
+    for file in files:
+        if file.parent.name == NOTEBOOKS and file.name in course_notebooks():
+            homes.add(file.parent.parent)
+        elif (home := home_of_progress(file)) is not None:
+            homes.add(home)
+    return homes
+
+
+def home_around(path: Path) -> Path | None:
+    """Return the home on disk whose folder of notebooks is, or contains, `path`."""
+    for folder in (path, *path.parents):
+        if folder.name == NOTEBOOKS:
+            with suppress(OSError):
+                markers = [*folder.iterdir(), folder.parent.joinpath(*PROGRESS)]
+                if homes_among(filter(Path.is_file, markers)):
+                    return folder.parent
+    return None
+
+
+def is_in_any(file: PurePath, homes: Collection[PurePath]) -> bool:
+    """Return whether a file is in one of the homes."""
+    return any(folder in homes for folder in file.parents)
