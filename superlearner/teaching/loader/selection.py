@@ -11,7 +11,7 @@ from superlearner.teaching.definition.check import Exercise
 from superlearner.teaching.loader.source import Statement, needed_by
 
 #: What drives a notebook, or runs only when a file is the main program.
-_SKIPPED = re.compile(r"(\w+ = )?q\.(check|use|load|hint|solution|replay|rerun)\(|if __name__ ==")
+_SKIPPED = re.compile(r"(\w+ = )?q\.(check|use|load|hint|my_code|solution|replay|rerun)\(|if __name__ ==")
 #: What starts a cluster, a search or a sweep.
 _EXPERIMENTS = frozenset({"connect", "Cluster", "LocalCluster", "VirtualCluster", "explore", "sweep"})
 

@@ -30,6 +30,8 @@ from superlearner.teaching.submissions.platforms import (
 
 #: The most bytes that are unpacked from one download. They go to disk, one file at a time.
 DOWNLOAD_LIMIT = 2 * 2**30
+#: The folder in which a download carries earlier versions of the student's code. They were not handed in.
+_KEPT_CODE = "progress_code"
 
 
 class Collector:
@@ -281,7 +283,7 @@ class Collector:
             self._roster |= blackboard_receipt(parts[-1], found.content)
             if parts[-1] == GRADESCOPE_ROSTER:
                 self._read_roster(found)
-            else:
+            elif _KEPT_CODE not in parts[:-1]:
                 yield self._file(found, parts, copy)
 
     def _file(self, found: Input, parts: tuple[str, ...], copy: Path) -> File:

@@ -316,9 +316,9 @@ def test_a_timeout_in_an_unrelated_cell_is_not_the_exercises():
     assert not _with_output(wrong, "Cell 2: Does a loop in your code never end?").timed_out
 
 
-def test_of_two_versions_the_fuller_one_is_graded_and_the_other_is_named():
+def test_of_two_versions_both_are_graded_the_fuller_one_first():
     write({"all/ann/a.py": "class Counter: ...", "all/ann/b.py": CODE, "all/bob.py": CODE})
-    assert collect("all")[0].notes == ("b.py was graded, and not a.py. It is unknown which is the latest.",)
+    assert [copy.name for copy in collect("all")[0].copies] == ["b.py", "a.py"]
 
 
 def test_equal_solutions_in_one_folder_are_both_named():

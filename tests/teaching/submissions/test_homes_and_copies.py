@@ -123,6 +123,14 @@ def test_five_distinct_copies_are_graded_those_with_saved_passes_first():
     assert ann.notes[0].startswith("Only 5 copies were graded, and not superlearner/")
 
 
+def test_the_kept_versions_in_a_download_are_neither_graded_nor_readable():
+    kept = {f"progress_code/{LESSON.name}.{suffix}": LESSON.solution(EXERCISE) for suffix in ("txt", "py")}
+    write({"ann.zip": zipped({"superlearner-work.json": "{}", NAME: tried(), **kept})})
+    [ann] = collect("ann.zip")
+    assert ([copy.name for copy in ann.copies], ann.notes) == ([NAME], ())
+    assert not list(ann.folder.rglob("progress_code"))
+
+
 PASSED = Grade("a", "A", "passed", "", None, "", "")
 POINTS = {"a": 1, "b": 1, "c": 3}
 
@@ -158,7 +166,7 @@ def test_homes_are_marked_and_those_without_work_are_listed():
     home("home/cyd")
     Path(f"home/cyd/superlearner/{NAME}").unlink()
     kept = {"exercise": EXERCISE, "outcome": "passed", "at": 1, "source": LESSON.solution(EXERCISE)}
-    write({f"home/bob/.local/share/superlearner/progress_code/{LESSON.name}.jsonl": json.dumps(kept)})
+    write({f"home/bob/.local/share/superlearner/progress_code/{LESSON.name}.txt": json.dumps(kept)})
     write({"home/dee/.bashrc": "", "roster.csv": "login,name\nann,A\nbob,B\ncyd,C\ndee,D\neve,Eve Ek\n"})
     result = grade(
         1, "home", "--roster", "roster.csv", "--column", "Lab", "--gradebook", "marks.csv", "--json"
