@@ -37,6 +37,7 @@ MODULES = [
     "teaching/submissions/test_class_grading.py",
     "teaching/loader/test_graded_notebooks.py",
     "teaching/export/test_handed_in_files.py",
+    "teaching/submissions/test_homes_and_copies.py",
     "teaching/marking/test_late_marks.py",
     "teaching/marking/test_moodle_worksheets.py",
     "teaching/submissions/test_stray_files.py",
