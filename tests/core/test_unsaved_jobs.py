@@ -50,6 +50,19 @@ def test_a_missing_final_checkpoint_is_reported_once(history, is_reported, expos
     assert unsaved.note(RESTARTED) is None
 
 
+def test_a_node_that_has_left_is_not_awaited_again_until_it_rejoins():
+    unsaved = FinalCheckpoints()
+    unsaved.expose("shop", "alpha")
+    assert unsaved.awaits("alpha")
+    unsaved.left("alpha")
+    unsaved.expose("shop", "alpha")
+    assert "shop" not in unsaved
+    assert not unsaved.awaits("alpha")
+    unsaved.note(Event("node_joined", node="alpha"))
+    unsaved.expose("shop", "alpha")
+    assert unsaved.awaits("alpha")
+
+
 def test_the_next_run_says_from_when_changes_are_lost():
     unsaved = FinalCheckpoints()
     unsaved.restore(["shop"])

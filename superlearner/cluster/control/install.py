@@ -9,7 +9,7 @@ import math
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary
 
 from distributed import Client, Security
@@ -97,18 +97,14 @@ async def install(
             ) as client,
         ):
             await _check_scheduler(client)
-            patience = setting.get("start-timeout") + await client.run_on_scheduler(_longest_takeover)
+            status = await client.run_on_scheduler(_status)
+            patience = setting.get("start-timeout") + status.longest_takeover
             limit.reschedule(asyncio.get_running_loop().time() + patience)
-            progress.step = _STARTING
-            while (step := await client.run_on_scheduler(why_not_preloaded)) is not None:
-                progress.step = step
-            progress.step = _STARTING
-            await _ensure_started(client, address, state_dir)
-            while (step := await client.run_on_scheduler(_why_not_ready)) is not None:
-                progress.step = step
-            progress.step = "waiting for the workers to join"
-            await client.run_on_scheduler(_wait_for_agents, timeout=setting.get("connect-timeout"))
-            warn_once(await client.run_on_scheduler(features.lost_by, "scheduler"))  # its log may go unread
+            if status.is_ready:
+                _check_state_dir(address, state_dir, status.state_dir)
+            else:
+                await _wait_until_ready(client, address, state_dir, progress)
+            warn_once(status.lost_guarantees)  # its log may go unread
             dashboard = _dashboard(client)
     except (OSError, TimeoutError) as error:
         raise_if_expired(address, error, security)
@@ -124,6 +120,46 @@ async def install(
         failure.advice = "Stored state is kept. Check the scheduler's log, and connect again."
         raise failure from None
     return SchedulerAddress(address, security, dashboard)
+
+
+class _Status(NamedTuple):
+    """All that a client needs to know of a cluster that is ready.
+
+    Dask logs every remote call, and nobody reads the log of a ``SubprocessCluster``, whose scheduler freezes once that
+    pipe is full. So this takes one call.
+    """
+
+    #: Whether the control plane serves clients, and every worker has joined it or failed to.
+    is_ready: bool
+    state_dir: str | None
+    longest_takeover: float
+    lost_guarantees: list[str]
+
+
+def _status(dask_scheduler: Any) -> _Status:
+    from superlearner.cluster.control.plane import PLUGIN_NAME
+
+    plane = dask_scheduler.plugins.get(PLUGIN_NAME)
+    is_ready = plane is not None and plane.is_ready and not plane.expects_agents
+    return _Status(is_ready, _state_dir_of(plane), _longest_takeover(), features.lost_by("scheduler"))
+
+
+def _state_dir_of(plane: Any) -> str | None:
+    return None if plane is None or plane.state_path is None else str(plane.state_path)
+
+
+async def _wait_until_ready(
+    client: Client, address: str, state_dir: str | Bucket | None, progress: Progress
+) -> None:
+    progress.step = _STARTING
+    while (step := await client.run_on_scheduler(why_not_preloaded)) is not None:
+        progress.step = step
+    progress.step = _STARTING
+    await _ensure_started(client, address, state_dir)
+    while (step := await client.run_on_scheduler(_why_not_ready)) is not None:
+        progress.step = step
+    progress.step = "waiting for the workers to join"
+    await client.run_on_scheduler(_wait_for_agents, timeout=setting.get("connect-timeout"))
 
 
 async def _ensure_started(client: Client, address: str, state_dir: str | Bucket | None) -> None:
@@ -144,6 +180,10 @@ async def _ensure_started(client: Client, address: str, state_dir: str | Bucket 
         # Created by the scheduler, whose paths may be those of another system.
         plane = Deferred(partial(ControlPlane, state=state_dir))
         used = await client.run_on_scheduler(_start_once, plane)
+    _check_state_dir(address, state_dir, used)
+
+
+def _check_state_dir(address: str, state_dir: str | Bucket | None, used: str | None) -> None:
     if state_dir is not None and used != str(state_dir):
         raise InvalidSpec(
             f"The control plane at {address} is already running "
@@ -200,7 +240,7 @@ async def plane_state(dask_scheduler: Any) -> tuple[bool, str | None]:
 
     await asyncio.gather(*starting)
     plane = dask_scheduler.plugins.get(PLUGIN_NAME)
-    return plane is not None, None if plane is None or plane.state_path is None else str(plane.state_path)
+    return plane is not None, _state_dir_of(plane)
 
 
 async def _start_once(plane: Any, dask_scheduler: Any) -> str | None:

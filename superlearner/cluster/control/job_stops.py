@@ -2,6 +2,9 @@
 
 Cancelling kills all processes of a job within milliseconds. But ``close``, ``scale`` and ``adapt`` first wait for a
 ``retire_workers`` request, so this wraps its handler. `worker_kills` covers clusters whose scheduler runs elsewhere.
+
+A worker or a scheduler that closes, as on Ctrl-C, may also be killed before the sandboxes are saved. So these count as
+unsaved from that moment until their nodes have left.
 """
 
 from __future__ import annotations
@@ -25,12 +28,19 @@ from superlearner.core.control.saved_registry import SavedSandbox
 from superlearner.core.health.close_losses import losses_at_close
 from superlearner.core.health.final_checkpoints import UNSAVED, FinalCheckpoints
 from superlearner.core.history import Event
+from superlearner.core.spec import SandboxSpec
 
 logger = logging.getLogger(__name__)
 #: Seconds after which jobs are cancelled, even if their sandboxes are not saved.
 SAVE_TIMEOUT = 15.0
 #: The same while the program exits: Dask then gives up closing a cluster after 10 s, and would leave its jobs behind.
 SAVE_TIMEOUT_AT_EXIT = 7.0
+#: Seconds between two checks whether the nodes of a closing scheduler have left or disconnected.
+_LEAVE_POLL = 0.02
+
+
+def _is_plain(spec: SandboxSpec) -> bool:
+    return spec.checkpoint.durability != "reply"
 
 
 class StoppableCluster(KillableCluster, EventSink, Protocol):
@@ -57,6 +67,8 @@ class JobStops:
         #: The addresses of the connected workers whose jobs are being cancelled.
         self.cancelled: set[str] = set()
         self._cancelled_jobs: WeakSet[object] = WeakSet()
+        #: Held while a closing scheduler waits for the final checkpoints.
+        self._closing = asyncio.Lock()
         self._dask_retire = servers.replace_handler(plane.scheduler, "retire_workers", self._retire_workers)
 
     def close(self) -> None:
@@ -77,6 +89,10 @@ class JobStops:
                 await self.kills.prepare(workers, SAVE_TIMEOUT)
         except Exception:  # a job that is not cancelled would keep using its allocation
             logger.exception("superlearner: jobs are cancelled although their sandboxes could not be saved")
+        async with (
+            self._closing
+        ):  # Ctrl-C also makes the program close its cluster, which kills on this response
+            pass
         return await self._dask_retire(**options)
 
     async def _stop(self, jobs: list[Job]) -> None:
@@ -107,13 +123,53 @@ class JobStops:
 
     # -- Final checkpoints --
 
-    def restore(self, sandboxes: Collection[SavedSandbox]) -> None:
-        """Record which sandboxes an earlier run has left unsaved, and that waiting for a worker is no failure."""
+    async def save_before_close(self) -> None:
+        """Save and stop the sandboxes while the scheduler can still confirm that for its successor."""
+        plane = self._plane
+
+        def connected() -> list[str]:
+            return [
+                name for name, node in plane.state.nodes.items() if node.address in plane.scheduler.workers
+            ]
+
+        if (
+            self.kills.are_expected
+        ):  # their workers may be dead, and the precautions report every later change
+            return
+        async with self._closing:
+            for node in connected():
+                self.leaving(node)
+            if not any(map(self._unsaved.awaits, connected())):
+                return
+            # The workers may have got the same signal, and exit before they respond.
+            stopping = asyncio.create_task(plane.stop_nodes(connected()))
+            while not stopping.done() and any(map(self._unsaved.awaits, connected())):
+                await asyncio.wait((stopping,), timeout=_LEAVE_POLL)
+            stopping.cancel()
+            await asyncio.gather(stopping, return_exceptions=True)
+
+    def leaving(self, node: str) -> None:
+        """Record that the sandboxes of a node are unsaved until it has `left`."""
+        records = self._plane.state.sandboxes.values()
+        exposed = [record.id for record in records if record.node == node and _is_plain(record.spec)]
+        for id in exposed:
+            self._unsaved.expose(id, node)
+        self._store(exposed)
+
+    def restore(self, sandboxes: Collection[SavedSandbox], *, was_killed: bool) -> None:
+        """Record which sandboxes an earlier run has left unsaved, and that waiting for a worker is no failure.
+
+        If its scheduler `was_killed`, it could confirm no final checkpoint.
+        """
         monitor = self._plane.alert_monitor
         if sandboxes and (self._jobs.is_queue or not self._plane.state.nodes):
             monitor.evaluate()  # resolves the earlier run's alerts, which would otherwise fire without a wait
             monitor.planned.sandboxes.update(saved.spec.id for saved in sandboxes)
-        unsaved = [saved.spec.id for saved in sandboxes if saved.reason == UNSAVED]
+        unsaved = [
+            saved.spec.id
+            for saved in sandboxes
+            if saved.reason == UNSAVED or (was_killed and saved.down is None and _is_plain(saved.spec))
+        ]
         self._unsaved.restore(unsaved)
         self._store(unsaved)
 
@@ -126,7 +182,7 @@ class JobStops:
         record = self._plane.state.sandboxes.get(event.sandbox or "")
         node = self._plane.state.nodes.get(event.node or "")
         in_job = node is not None and bool(node.domain.job)
-        exposed = in_job and record is not None and record.spec.checkpoint.durability != "reply"
+        exposed = (in_job or self._closing.locked()) and record is not None and _is_plain(record.spec)
         if (loss := self._unsaved.note(event, exposed=exposed)) is not None:
             self._plane.record(loss)
         if event.sandbox is not None:

@@ -59,6 +59,7 @@ from superlearner.core.link_faults import SCHEDULER
 from superlearner.core.node_reports import (
     EventsReport,
     NodeFailedReport,
+    NodeLeavingReport,
     NodeLeftReport,
     NodeReadyReport,
     NodeReport,
@@ -252,6 +253,11 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         addresses = {worker.name: worker.address for worker in self.scheduler.workers.values()}
         return self.node_names.of(name), addresses[name]
 
+    @property
+    def is_ready(self) -> bool:
+        """Whether clients may send requests."""
+        return self._ready.is_set()
+
     async def wait_ready(self) -> None:
         """Wait until clients may send requests."""
         await self._ready.wait()
@@ -345,15 +351,20 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
     def _worker_names(self) -> set[str]:
         return {self.node_names.of(worker.name) for worker in self.scheduler.workers.values()}
 
+    @property
+    def expects_agents(self) -> bool:
+        """Whether a present worker has neither joined as a node nor failed to."""
+        joined = {known.address for known in self.known_nodes.values()}
+        return any(
+            worker.address not in joined and self.node_names.of(worker.name) not in self.failed
+            for worker in self.scheduler.workers.values()
+        )
+
     async def wait_for_agents(self, timeout: float) -> None:
         """Wait until all present workers have joined as nodes, or failed to; at most `timeout` seconds."""
         with suppress(TimeoutError):
             async with asyncio.timeout(timeout):
-                while any(
-                    worker.address not in {known.address for known in self.known_nodes.values()}
-                    and self.node_names.of(worker.name) not in self.failed
-                    for worker in self.scheduler.workers.values()
-                ):
+                while self.expects_agents:
                     await self.wait_change()
 
     def restore(self, *, clients_are_gone: bool = False) -> None:
@@ -369,7 +380,8 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
                     self._directory.forget(saved.spec.id, None)
                 else:
                     kept.append(saved)
-            self._job_stops.restore(kept)
+            was_killed = self.is_external and self._recorder.crashed_after is not None
+            self._job_stops.restore(kept, was_killed=was_killed)
             self._crowding.waited(saved.spec.id for saved in kept)
             self.restore_sandboxes(kept, self._directory.load_groups())
             self.report_unreadable(self._directory)
@@ -384,6 +396,8 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
     async def before_close(self) -> None:
         """Stop the control plane while the scheduler can still communicate."""
         self.stop()
+        if self.is_external and self.keeps_state:  # a local cluster's daemon has saved them already
+            await self._job_stops.save_before_close()
         self.snapshots.end()
         self.record(Event("cluster_stopped", at=self.now(), detail={"address": self.scheduler.address}))
         self._unpublish()
@@ -573,6 +587,12 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
             return
         if isinstance(report, NodeLeftReport) and (node := self._node_at(report.address)) is not None:
             self._job_stops.left(node)
+        if (
+            isinstance(report, NodeLeavingReport)
+            and self.is_external
+            and (node := self._node_at(report.address))
+        ):
+            self._job_stops.leaving(node)
         super().on_report(report, worker)
 
     def on_exposed(self, report: SandboxExposedReport) -> None:

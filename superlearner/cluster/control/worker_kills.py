@@ -51,6 +51,11 @@ class WorkerKills:
         #: Ends the period in which kills are expected; None outside of one.
         self._timer: asyncio.TimerHandle | None = None
 
+    @property
+    def are_expected(self) -> bool:
+        """Whether the sandboxes have been saved, and not all of the announced kills have been seen yet."""
+        return self._expected > 0
+
     async def prepare(self, workers: int, timeout: float) -> None:
         """Save every sandbox within `timeout` seconds, as this many workers are about to be killed."""
         plane = self._plane

@@ -296,7 +296,8 @@ class NodeAgent(Node):
         if isinstance(report, EventsReport):
             self._departure.note(report.events)
         # Callers may be waiting for a start, and a reply must not overtake the report that it could be undone.
-        is_urgent = isinstance(report, InstanceStartedReport | SandboxExposedReport)
+        # A node that is leaving may be killed at any moment.
+        is_urgent = isinstance(report, InstanceStartedReport | SandboxExposedReport | NodeLeavingReport)
         servers.send_to_scheduler(self.worker, pack_report(report), now=is_urgent)
 
     async def settled(self, patience: float) -> bool:

@@ -26,7 +26,7 @@ from superlearner.cluster.node.agent import IDENTIFY_OP, NodeAgent, node_name
 from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
 from superlearner.cluster.node.renewer import Renewer
 from superlearner.cluster.node.sandbox_actor import SandboxActor
-from superlearner.cluster.node.termination import close_on_sigterm
+from superlearner.cluster.node.termination import close_on_signals
 from superlearner.cluster.node.worker_log import WorkerLog
 from superlearner.cluster.storage import probe
 from superlearner.cluster.storage.bucket import Bucket
@@ -107,7 +107,7 @@ class NodePlugin(NodeAgent, WorkerPlugin):
         await super().setup(worker)
         servers.add_handlers(worker, rpc={CLUSTER_ID_OP: self._cluster_and_socket}, stream={})
         self._started = True
-        self._restore_sigterm = close_on_sigterm(worker)
+        self._restore_signals = close_on_signals(worker)
         self._renewer = Renewer(self)
         self._keep_renewer_running()
 
@@ -149,7 +149,7 @@ class NodePlugin(NodeAgent, WorkerPlugin):
             try:
                 await super().teardown(worker)
             finally:
-                self._restore_sigterm()
+                self._restore_signals()
                 self._renewer.close()
 
     def output_log(self, sandbox: str) -> Callable[[bytes], None]:

@@ -1,6 +1,7 @@
-"""Closes a worker on SIGTERM, so that its sandboxes are saved.
+"""Closes a worker on SIGTERM or Ctrl-C, so that its sandboxes are saved.
 
-Dask does that only through a nanny; a worker that receives the signal directly would exit immediately.
+Dask does that only through a nanny. A worker that receives the signal itself, as every process in a terminal's
+foreground does, would exit immediately, or cancel the tasks that are saving.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ import os
 import signal
 import threading
 from collections.abc import Callable
+from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
 from superlearner.cluster.dask_compat import servers
@@ -18,36 +20,57 @@ if TYPE_CHECKING:
     from distributed import Worker
 
 
-def close_on_sigterm(worker: Worker) -> Callable[[], None]:
-    """Delay the effect of SIGTERM until the worker has closed; return the function that undoes this.
+def close_on_signals(worker: Worker) -> Callable[[], None]:
+    """Delay the effect of SIGTERM and SIGINT until the worker has closed; return the function that undoes this.
 
-    A program that handles the signal itself is left alone.
+    A program that handles a signal itself is left alone, and so is the Ctrl-C of a program that embeds a worker.
     """
-    previous = signal.getsignal(signal.SIGTERM)
+    undo = ExitStack()
+    if threading.current_thread() is threading.main_thread():
+        on_sigterm = signal.getsignal(signal.SIGTERM)
+        if on_sigterm is signal.SIG_DFL or servers.is_signal_handler_of_dask(on_sigterm):
+            undo.callback(_close_first(worker, signal.SIGTERM))
+        on_sigint = signal.getsignal(signal.SIGINT)
+        if servers.is_signal_handler_of_dask(on_sigint) or (worker.nanny and _only_interrupts(on_sigint)):
+            undo.callback(_close_first(worker, signal.SIGINT))
+    return undo.close
+
+
+def _only_interrupts(handler: object) -> bool:
+    """Return whether it is Python's handler of SIGINT, or the one with which ``asyncio.run`` replaces that."""
+    runner = getattr(getattr(handler, "func", None), "__self__", None)
+    return handler is signal.default_int_handler or isinstance(runner, asyncio.Runner)
+
+
+def _close_first(worker: Worker, number: signal.Signals) -> Callable[[], None]:
+    """Close the worker before the signal reaches its current handler; return the function that undoes this."""
+    previous = signal.getsignal(number)
     pid = os.getpid()
     loop = asyncio.get_running_loop()
     closing: list[asyncio.Task[object]] = []
+    is_delayed = False
 
     def restore() -> None:
-        if signal.getsignal(signal.SIGTERM) is on_signal:
-            signal.signal(signal.SIGTERM, previous)
+        if signal.getsignal(number) is on_signal:
+            signal.signal(number, previous)
 
     def pass_on(_: object = None) -> None:
         restore()
-        signal.raise_signal(signal.SIGTERM)
+        signal.raise_signal(number)
 
     def close() -> None:
-        if not closing:
-            closing.append(loop.create_task(servers.close_worker(worker, "signal-15")))
-            closing[0].add_done_callback(pass_on)
+        closing.append(loop.create_task(servers.close_worker(worker, f"signal-{number}")))
+        closing[0].add_done_callback(pass_on)
 
     def on_signal(*_: object) -> None:
-        if os.getpid() == pid and not loop.is_closed():
+        nonlocal is_delayed
+        if os.getpid() != pid or loop.is_closed():  # a task has forked this process
+            pass_on()
+        elif not is_delayed:
+            is_delayed = True
             loop.call_soon_threadsafe(close)
-        else:  # a task has forked this process
+        elif number == signal.SIGINT:  # the user insists; a repeated SIGTERM may come from a supervisor
             pass_on()
 
-    unhandled = previous is signal.SIG_DFL or servers.is_signal_handler_of_dask(previous)
-    if unhandled and threading.current_thread() is threading.main_thread():
-        signal.signal(signal.SIGTERM, on_signal)
+    signal.signal(number, on_signal)
     return restore

@@ -1,7 +1,8 @@
-"""Detects sandboxes whose batch job has ended before their final checkpoint.
+"""Detects sandboxes whose batch job or worker has ended before their final checkpoint.
 
 A batch system kills all processes of a job together, so the job cannot report that. Instead, a sandbox counts as
-unsaved from its start until its node has left in an orderly way.
+unsaved from its start until its node has left in an orderly way. Outside a job, that begins when its worker or
+the scheduler starts to close.
 """
 
 from __future__ import annotations
@@ -39,6 +40,8 @@ class FinalCheckpoints:
         self._unwritten: set[str] = set()
         #: The sandboxes whose job has ended, until their next start.
         self._interrupted: set[str] = set()
+        #: The nodes that have left, until they are lost or join again.
+        self._left: set[str | None] = set()
 
     def __contains__(self, sandbox: str) -> bool:
         return sandbox in self._running or sandbox in self._interrupted
@@ -49,7 +52,12 @@ class FinalCheckpoints:
 
     def expose(self, sandbox: str, node: str) -> None:
         """Add a sandbox with unsaved changes on a node that is in no job, but may be about to be killed."""
-        self._running[sandbox] = node
+        if node not in self._left:  # otherwise nothing would confirm the final checkpoint again
+            self._running[sandbox] = node
+
+    def awaits(self, node: str) -> bool:
+        """Return whether a node has yet to leave, and runs a sandbox that is unsaved until then."""
+        return node not in self._left and node in self._running.values()
 
     def spare(self, sandboxes: Iterable[str], nodes: Container[str | None]) -> list[str]:
         """Undo `expose` for those of the sandboxes that run on these nodes, which were not killed; return them."""
@@ -60,6 +68,7 @@ class FinalCheckpoints:
 
     def left(self, node: str) -> list[str]:
         """Record that a node has stopped its sandboxes and reported all failures; return those that it has saved."""
+        self._left.add(node)
         saved = [id for id in self._on(node) if id not in self._failed and id not in self._unwritten]
         for id in saved:
             del self._running[id]
@@ -91,6 +100,9 @@ class FinalCheckpoints:
                 self._unwritten.discard(id)
             case "node_lost":
                 self._interrupted.update(self._on(event.node))
+                self._left.discard(event.node)
+            case "node_joined":
+                self._left.discard(event.node)
             case "sandbox_exited":
                 self._running.pop(id, None)
             case "sandbox_destroyed" | "sandbox_reset":

@@ -11,6 +11,7 @@ import superlearner as sl
 from superlearner.cli.app import main
 from superlearner.errors import Unsupported
 from tests.support.cluster.cluster_kit import dask_by_hand
+from tests.support.cluster.dask_processes import Dask
 
 pytestmark = pytest.mark.slow
 
@@ -48,6 +49,18 @@ def test_destroyed_actors_leave_no_series_or_task_groups(address):
                 client.run_on_scheduler(wait_for_tasks, [])
                 found.append(client.run_on_scheduler(kept))
     assert found[-1] == found[1]
+
+
+def test_a_connection_makes_two_of_the_remote_calls_that_dask_logs(tmp_path):
+    """The scheduler of a ``SubprocessCluster`` freezes once its unread log has filled a pipe."""
+    dask = Dask(tmp_path / "dask", workers=["a"])
+    try:
+        sl.connect(dask.address).close()
+        before = dask.log.read_text().count("Run out-of-band function")
+        sl.connect(dask.address).close()
+        assert dask.log.read_text().count("Run out-of-band function") - before == 2
+    finally:
+        dask.kill()
 
 
 def test_old_client_is_told_to_upgrade_itself(address, monkeypatch):
