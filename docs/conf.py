@@ -20,8 +20,10 @@ import superlearner.views
 
 project = "superlearner"
 release = superlearner.__version__
-extensions = ["myst_parser", "sphinx.ext.autodoc", "sphinx.ext.napoleon"]
+extensions = ["myst_parser", "sphinx.ext.autodoc", "sphinx.ext.autosummary", "sphinx.ext.napoleon"]
 
+templates_path = ["_templates"]
+exclude_patterns = ["_templates"]
 myst_heading_anchors = 4
 default_role = "py:obj"
 add_module_names = False
@@ -31,7 +33,8 @@ autodoc_default_options = {
     "members": True,
     # Include what a class inherits, except from these.
     "inherited-members": (
-        "object, BaseException, BaseModel, tuple, dict, str, int, float, Future, InterruptibleFuture, AnyWidget"
+        "object, BaseException, BaseModel, tuple, list, dict, str, int, float, Future, "
+        "InterruptibleFuture, AnyWidget"
     ),
 }
 napoleon_google_docstring = False
@@ -58,16 +61,14 @@ _AMBIGUOUS_NAMES = {*vars(builtins), "Operation", "Trace"}
 
 
 def _skip_member(app: Any, what: str, name: str, member: Any, skip: bool, options: Any) -> bool | None:
-    """Document re-exported errors and OTP names only on their own pages, and omit the errors' helpers."""
+    """Document classes and re-exported OTP names only on their own pages, and omit the errors' helpers."""
     if name in _FORMER_NAMES:
         return True
     if what != "module":
         return None
-    if app.env.docname == "api/errors":
-        return not isinstance(member, type) or None
-    module = getattr(member, "__module__", None) or ""
-    reexported = module.startswith("superlearner.errors") or name in superlearner.otp.__all__
-    return (app.env.docname == "api/cluster" and reexported) or None
+    if isinstance(member, type) or app.env.docname == "api/errors":
+        return True
+    return (app.env.docname == "api/cluster" and name in superlearner.otp.__all__) or None
 
 
 def _keep_colons(app: Any, what: str, name: str, member: Any, options: Any, lines: list[str]) -> None:

@@ -12,9 +12,11 @@ import typing
 from collections.abc import Iterator
 from typing import Any
 
+import pytest
+
 from superlearner._util.garbage import parse
 from superlearner.testing import Network
-from tests.support.project.api_reference import OPAQUE, documented, functions_of, is_ours
+from tests.support.project.api_reference import MODULES, OPAQUE, documented, exported, functions_of, is_ours
 
 
 @functools.cache
@@ -79,3 +81,9 @@ def test_returned_classes_are_documented():
 def test_an_undocumented_class_is_found():
     found = {path.rpartition(".")[2] for path in missing_classes([Network])}
     assert {"NetworkRun", "Deployment"} <= found
+
+
+@pytest.mark.parametrize("module", MODULES)
+def test_every_exported_class_has_a_page(module):
+    classes = {one for one in exported(pkgutil.resolve_name(module)) if inspect.isclass(one) and is_ours(one)}
+    assert classes - set(documented()) == set(), "list it in a table of docs/api/"

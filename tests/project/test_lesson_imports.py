@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ast
-import re
 from collections.abc import Iterator
 from importlib import import_module
 from pathlib import Path
@@ -13,14 +12,12 @@ import pytest
 from superlearner._util.garbage import parse
 from superlearner.teaching.definition.exercise_script import plain
 from superlearner.teaching.definition.lesson import Lesson, find_lessons
+from tests.support.project.api_reference import CLASSES, MODULES
 
 ROOT = Path(__file__).parents[2]
 #: Each line has a lesson and a name. Lines are only ever removed.
 LISTED = Path(__file__).with_name("internal_lesson_imports.txt")
 
-REFERENCE = "".join(page.read_text("utf-8") for page in (ROOT / "docs" / "api").glob("*.rst"))
-MODULES = re.findall(r"automodule:: (\S+)", REFERENCE)
-CLASSES = re.findall(r"autoclass:: (\S+)", REFERENCE)
 #: The course's own applications, and the modules that the manual offers to authors.
 ALLOWED = (
     "superlearner.examples.",

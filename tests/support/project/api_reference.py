@@ -15,10 +15,15 @@ from tests.support.manual_kit import ROOT
 REFERENCE = "".join(
     page.read_text(encoding="utf-8") for page in sorted((ROOT / "docs" / "api").glob("*.rst"))
 )
-
-
+MODULES = re.findall(r"^\.\. automodule:: (\S+)$", REFERENCE, re.MULTILINE)
+#: The classes that have a page.
+CLASSES = [f"superlearner.{name}" for name in re.findall(r"^ +~(\S+)$", REFERENCE, re.MULTILINE)]
 #: Classes that the reference describes without their methods, which are internal.
-OPAQUE = [pkgutil.resolve_name(name) for name in re.findall(r"autoclass:: (\S+)\n +:no-members:", REFERENCE)]
+OPAQUE = [
+    pkgutil.resolve_name(f"superlearner.{name}")
+    for table in re.findall(r":template: opaque\.rst\n\n((?: +~\S+\n)+)", REFERENCE)
+    for name in re.findall(r"~(\S+)", table)
+]
 
 
 def is_ours(value: Any) -> bool:
@@ -26,7 +31,7 @@ def is_ours(value: Any) -> bool:
 
 
 def exported(module: ModuleType) -> list[Any]:
-    """Return what ``automodule`` documents."""
+    """Return the public objects of a module."""
     if hasattr(module, "__all__"):
         return [getattr(module, name) for name in module.__all__]
     public = [value for name, value in vars(module).items() if not name.startswith("_")]
@@ -35,10 +40,9 @@ def exported(module: ModuleType) -> list[Any]:
 
 def documented() -> list[Any]:
     """Return the classes and functions in the reference."""
-    found = []
-    for directive, name in re.findall(r"^\.\. auto(module|class|function):: (\S+)$", REFERENCE, re.MULTILINE):
-        value = pkgutil.resolve_name(name)
-        found += exported(value) if directive == "module" else [value]
+    found = [pkgutil.resolve_name(name) for name in CLASSES]
+    for module in MODULES:
+        found += [value for value in exported(pkgutil.resolve_name(module)) if not inspect.isclass(value)]
     return [value for value in found if is_ours(value)]
 
 
