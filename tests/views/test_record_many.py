@@ -572,7 +572,7 @@ def test_the_viewer_unfolds_searches_and_scrolls(cluster):
         expect(page.locator(".step.current")).to_be_in_viewport(ratio=0.9)
         expect(page.locator(".lanes").get_by_text("p12")).to_be_in_viewport()
 
-        expect(page.locator(".sl-replay > .nodes")).to_have_attribute("tabindex", "0")  # it scrolls
+        expect(page.locator(".sl-replay .nodes[role=group]")).to_have_attribute("tabindex", "0")  # it scrolls
         card = page.locator("[data-thing=p12]")
         card.locator("summary").click()
         expect(card.locator(".field.changed")).to_contain_text("'key 0': 0")

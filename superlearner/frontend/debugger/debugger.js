@@ -1,5 +1,6 @@
 // The protocol debugger. Stepping through a run happens here; only a new step needs the kernel.
 import { button, handleKey, html, setText } from "../shared/elements.js";
+import { FullScreen } from "../shared/full_screen.js";
 import { Stepper } from "../shared/stepper.js";
 import { Actions } from "./actions.js";
 import { evidenceCards, flightList, stepCards } from "./cards.js";
@@ -105,8 +106,10 @@ export class Debugger {
     this.notes = html("div", { class: "notes" });
     this.origin = html("span");
     this.textButton = button("Text", () => this.toggleText(), { class: "quiet" });
-    this.screenButton = button("Full screen", () => this.toggleFullScreen(), { class: "quiet" });
-    this.screenButton.hidden = !document.fullscreenEnabled;
+    this.fullScreen = new FullScreen(
+      () => this.root,
+      (message) => this.say(message, true),
+    );
     this.sheet = html(
       "div",
       { class: "sheet" },
@@ -130,7 +133,7 @@ export class Debugger {
         this.origin,
         this.python.button,
         this.textButton,
-        this.screenButton,
+        this.fullScreen.button,
       ),
       this.python.element,
     );
@@ -237,14 +240,6 @@ export class Debugger {
     this.draw();
   }
 
-  toggleFullScreen() {
-    if (document.fullscreenElement === this.root) document.exitFullscreen();
-    else
-      this.root
-        .requestFullscreen()
-        .catch(() => this.say("The browser does not allow full screen here.", true));
-  }
-
   takeOver() {
     this.stepper.pause();
     this.playing = true;
@@ -270,7 +265,7 @@ export class Debugger {
       c: () => this.guided || this.actions.act("copy"),
       t: () => this.toggleText(),
       v: () => this.toggleVariables(),
-      f: () => this.toggleFullScreen(),
+      f: () => this.fullScreen.toggle(),
     });
   }
 
@@ -299,10 +294,7 @@ export class Debugger {
     this.keepingFocus(() => {
       const { run, guided, playing, showsText } = this;
       const { summary, verdict, actions, real, sources, clip } = run.view;
-      const isFullScreen = document.fullscreenElement === this.root;
-      const zoom = Math.max(1, Math.min(this.width / SHEET.width, this.root.clientHeight / SHEET.height));
-      this.sheet.style.zoom = isFullScreen ? String(zoom) : "";
-      setText(this.screenButton, isFullScreen ? "Exit full screen" : "Full screen");
+      this.fullScreen.fit(this.sheet, SHEET);
 
       const modes = {
         guided,

@@ -1,5 +1,6 @@
 // A replay. It follows an experiment while it runs, holding each step long enough to be seen.
 import { button, handleKey, html, setText } from "../shared/elements.js";
+import { FullScreen } from "../shared/full_screen.js";
 import { Stepper } from "../shared/stepper.js";
 import { Scene } from "../stage/scene.js";
 import { merged } from "../stage/state.js";
@@ -35,6 +36,11 @@ const STAGE_HEIGHT = 364;
 /** With more lanes, the stage and the diagram scroll within the window's height, less these pixels. */
 const FEW_LANES = 7;
 const TOOLBARS = 135;
+/** The size in pixels that a full screen is scaled from, unless the replay is higher. */
+const SHEET = { width: 880, height: 360 };
+
+/** The factor by which Presentation Mode or a full screen scales an element. @param {Element} element */
+const zoomOf = (element) => element.currentCSSZoom ?? 1;
 
 /**
  * The last step in which a sandbox or a caller takes part. Later ones only tidy up, as when a killed node rejoins.
@@ -61,7 +67,7 @@ export function restingStep(view) {
 function scrollWithin(pane, element) {
   const outer = pane.getBoundingClientRect();
   const inner = element.getBoundingClientRect();
-  pane.scrollTop += Math.min(inner.top - outer.top, Math.max(0, inner.bottom - outer.bottom));
+  pane.scrollTop += Math.min(inner.top - outer.top, Math.max(0, inner.bottom - outer.bottom)) / zoomOf(pane);
 }
 
 export class Replay {
@@ -93,6 +99,12 @@ export class Replay {
     this.stepper = new Stepper(this);
     this.textButton = button("Text", () => this.toggleText());
     this.textButton.setAttribute("aria-expanded", "false");
+    this.fullScreen = new FullScreen(
+      () => this.root,
+      (message) => setText(this.note, message),
+    );
+    /** The height of the content when it was last laid out in its page. */
+    this.height = 0;
     this.foldButton = button("", () => this.toggleFold(), { hidden: "" });
     this.finder = new Finder(
       () => this.search(),
@@ -120,10 +132,11 @@ export class Replay {
       this.origin,
       this.finder.button,
       this.textButton,
+      this.fullScreen.button,
     ];
-    this.root = html(
-      "section",
-      { class: "sl-viewer sl-stage sl-replay", "aria-label": "Replay", tabindex: -1 },
+    this.sheet = html(
+      "div",
+      {},
       html("div", { class: "controls" }, ...controls),
       this.finder.element,
       this.status,
@@ -133,7 +146,15 @@ export class Replay {
       this.seats,
       this.note,
     );
-    this.root.addEventListener("keydown", (event) => handleKey(event, this.stepper.keys));
+    /** @type {HTMLElement} */
+    this.root = html(
+      "section",
+      { class: "sl-viewer sl-stage sl-replay", "aria-label": "Replay", tabindex: -1 },
+      this.sheet,
+    );
+    this.root.addEventListener("keydown", (event) =>
+      handleKey(event, { ...this.stepper.keys, f: () => this.fullScreen.toggle() }),
+    );
     this.observer = new ResizeObserver(() => requestAnimationFrame(() => this.layOut()));
     this.observer.observe(this.root);
     this.update(view);
@@ -231,6 +252,8 @@ export class Replay {
   }
 
   layOut() {
+    if (!this.fullScreen.isOn) this.height = this.root.offsetHeight;
+    this.fullScreen.fit(this.sheet, { ...SHEET, height: Math.max(SHEET.height, this.height) });
     this.width = this.nodes.clientWidth;
     if (!this.width) return;
     const { view, entries } = this;
@@ -306,9 +329,12 @@ export class Replay {
     // In a crowded node, the card of the chosen participant would be folded or hidden.
     const filter = Object.keys(state.sandboxes).find((id) => id === view.lanes[this.finder.query.lane]);
     this.scene.draw(state, { filter, width, now, marks, height: STAGE_HEIGHT });
+    const zoom = zoomOf(this.sheet);
+    this.root.style.setProperty("--zoom", String(zoom));
+    const toolbars = this.fullScreen.isOn ? 0 : TOOLBARS;
     const above =
-      this.nodes.getBoundingClientRect().bottom - this.root.getBoundingClientRect().top + TOOLBARS;
-    this.root.style.setProperty("--above", view.lanes.length > FEW_LANES ? `${above}px` : "");
+      this.nodes.getBoundingClientRect().bottom - this.root.getBoundingClientRect().top + toolbars;
+    this.root.style.setProperty("--above", view.lanes.length > FEW_LANES ? `${above / zoom}px` : "");
     this.sequence.select(index);
     this.revealSelection();
     this.seats.replaceChildren(...seatMaps(step?.seats ?? []));
