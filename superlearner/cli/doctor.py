@@ -10,6 +10,7 @@ import socket
 import stat
 import sys
 from collections.abc import Iterator
+from pathlib import Path
 
 import click
 
@@ -28,6 +29,8 @@ from superlearner.views.text.numbers import size
 
 #: The newest Python among the classifiers of ``pyproject.toml``.
 NEWEST_TESTED = (3, 15)
+#: The plugin of jupyter-collaboration that runs cells. JupyterLab has room for only one, and prefers it to ours.
+_OTHER_EXECUTOR = "@jupyter/docprovider-extension:notebook-cell-executor"
 
 
 @immutable
@@ -92,6 +95,24 @@ def fallbacks() -> Iterator[Check]:
     except (ImportError, SuperlearnerError) as error:
         advice = "install the required versions of the packages above, or upgrade superlearner"
         yield Check("internals of dependencies", ok=False, found=str(error), advice=advice)
+
+
+def collaboration() -> Iterator[Check]:
+    """Check that jupyter-collaboration, if it is installed, leaves running cells to superlearner's extension."""
+    if importlib.util.find_spec("jupyterlab") is None:
+        return
+    from jupyter_core.paths import jupyter_path
+
+    extension, _, _ = _OTHER_EXECUTOR.partition(":")
+    folders = jupyter_path("labextensions")
+    if not any(Path(folder, extension).is_dir() for folder in folders):
+        return
+    from jupyterlab_server.config import get_page_config
+
+    is_off = not {extension, _OTHER_EXECUTOR}.isdisjoint(get_page_config(folders)["disabledExtensions"])
+    found = "works beside jupyter-collaboration" if is_off else "turned off by jupyter-collaboration"
+    advice = f"run `jupyter labextension disable {_OTHER_EXECUTOR}`, and reload JupyterLab"
+    yield Check("the notice about edits that were not run", is_off, found, advice, needed=False)
 
 
 def chromium() -> Iterator[Check]:
@@ -188,7 +209,19 @@ def simulator() -> Iterator[Check]:
         yield Check("simulator", ok=True, found="an actor has survived the loss of its node")
 
 
-PROBES = (python, packages, fallbacks, simulator, machine, disks, kernel, runtime, loopback, chromium)
+PROBES = (
+    python,
+    packages,
+    fallbacks,
+    simulator,
+    machine,
+    disks,
+    kernel,
+    runtime,
+    loopback,
+    collaboration,
+    chromium,
+)
 
 
 def examine() -> list[Check]:
