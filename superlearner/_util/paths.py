@@ -130,8 +130,8 @@ def recreate_private(folder: Path) -> None:
         folder.mkdir(mode=0o700, exist_ok=True)
 
 
-def write_private(path: Path, text: str, *, sync: bool = False) -> None:
-    """Atomically write a file that only its owner can read; with `sync`, also fsync it."""
+def write_private(path: Path, text: str, *, sync: bool = False, group: bool = False) -> None:
+    """Atomically write a file that only its owner can read, or with `group` its group too; with `sync`, fsync it."""
     # mkstemp creates the file with mode 0600.
     descriptor, temporary = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
     try:
@@ -140,6 +140,8 @@ def write_private(path: Path, text: str, *, sync: bool = False) -> None:
             if sync:
                 file.flush()
                 sync_handle(file.fileno())
+        if group:
+            Path(temporary).chmod(0o640)
         when_free(Path(temporary).replace, path)
     except BaseException:
         Path(temporary).unlink(missing_ok=True)

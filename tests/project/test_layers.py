@@ -40,7 +40,7 @@ INNER_LAYERS = {
     ),
     "superlearner.teaching": (
         "definition", "learner", "grading", "housekeeping", "export", "ui", "loader", "protocols", "questions",
-        "authoring", "submissions", "marking", "site", "content",
+        "authoring", "submissions", "marking", "site", "room", "content",
     ),
 }  # fmt: skip
 
@@ -65,6 +65,8 @@ EXEMPT = {
         # Like a display hook, `Cluster.record` imports its view when it is called; the other is its annotation.
         ("cluster.client.manager", "views.replay.block_recording"),
         ("cluster.client.manager", "views.replay.recording"),
+        # So does `Classroom.watch`.
+        ("teaching.ui.classroom", "teaching.room.view"),
         # Only for the annotation of `Exercise.finale`.
         ("teaching.definition.check", "teaching.protocols.finale"),
         # Only for annotations in the code behind `NetworkRun.as_python`.

@@ -227,6 +227,7 @@ def test_every_command_that_is_named_exists(page: Path):
 #: A phrase of the manual, and the constant in the package that its first number stands for, or that value.
 #: The defaults of settings are only in the generated table.
 LIMITS = {
+    "damaged, or larger than 1 MiB": "teaching.room.reader:COPY_LIMIT",
     "last 64 KiB": "sandbox.instance.output:OUTPUT_KEPT",
     "100 KiB in total": "sandbox.protocol.retries:MAX_RETRY_BYTES",
     "16 KiB": "sandbox.instance.output:PAST_KEPT",

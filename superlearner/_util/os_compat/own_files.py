@@ -57,6 +57,16 @@ def why_foreign(path: str | Path, status: os.stat_result, *, any_mode: bool = Fa
     return None
 
 
+def user_name(uid: int) -> str:
+    """Return the name of an account, or its number if it has none."""
+    try:
+        import pwd  # unavailable on Windows and in a browser
+
+        return pwd.getpwuid(uid).pw_name
+    except (ImportError, KeyError):
+        return f"user {uid}"
+
+
 def _sample(beside: str | Path, device: int) -> os.stat_result | None:
     if device not in _samples:
         try:

@@ -10,7 +10,7 @@ from pathlib import Path, PurePosixPath
 
 from superlearner._util.simulated_mode import SIMULATED_VARIABLE
 from superlearner.teaching.definition.lesson import LESSONS_VARIABLE, RECORDINGS, Lesson
-from superlearner.teaching.definition.progress_path import PROGRESS_VARIABLE
+from superlearner.teaching.definition.progress_path import CLASS_VARIABLE, PROGRESS_VARIABLE
 
 _IMPORT = re.compile(r"^\s*(?:#\s*)?(?:from\s+(\w+)|import\s+([\w., ]+))", re.MULTILINE)
 
@@ -86,6 +86,7 @@ def prepare_scratch(lesson: Lesson, work: Path, *, real: bool = False) -> dict[s
         SIMULATED_VARIABLE: "0" if real else "1",
         LESSONS_VARIABLE: str(lesson.folder.absolute().parent),
         PROGRESS_VARIABLE: str(work.with_name("progress.json")),
+        CLASS_VARIABLE: "",  # or the teacher would see the scratch progress as this user's
         "PYTHONUTF8": "1",
     }
 

@@ -10,6 +10,8 @@ from superlearner._util.paths import local_path
 
 #: Overrides the path of the progress file.
 PROGRESS_VARIABLE = "SUPERLEARNER_PROGRESS"
+#: Names the folder that gets a copy of the progress file, for the teacher.
+CLASS_VARIABLE = "SUPERLEARNER_CLASS_DIR"
 #: The mount point of a browser's persistent storage.
 BROWSER_FILES = Path("/drive")
 

@@ -1,4 +1,4 @@
-"""The learner's progress: one small, private JSON file that never leaves the machine. See `default_path`."""
+"""The learner's progress: one small, private JSON file. See `default_path`, and `class_copy` for a hub's teacher."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ from superlearner._util.paths import write_private
 from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import ChartQuestion, Exercise, Outcome, Puzzle, Question
 from superlearner.teaching.definition.progress_path import BROWSER_FILES, default_path
+from superlearner.teaching.learner.class_copy import write_copy
 
 _VERSION = 1
 #: Shown with the progress on Binder.
@@ -228,7 +229,10 @@ class Progress:
             yield known
             known.setdefault("learner", f"id-{secrets.token_hex(6)}")
             known["saved"] = timestamp()
-            write_private(self.path, json.dumps(known, indent=1, sort_keys=True) + "\n", sync=True)
+            text = json.dumps(known, indent=1, sort_keys=True) + "\n"
+            write_private(self.path, text, sync=True)
+            # Still under the lock, so that an older copy cannot replace a newer one.
+            write_copy(str(known["learner"]), text)
         finally:
             lock.release()
 

@@ -11,9 +11,10 @@ from contextlib import suppress
 from dataclasses import replace
 from html import escape
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from superlearner._util.immutable import immutable
+from superlearner._util.install_command import install_command
 from superlearner.errors import Unsupported
 from superlearner.teaching.definition.check import Exercise, Puzzle, Question, title_of
 from superlearner.teaching.definition.course import short_name
@@ -26,6 +27,9 @@ from superlearner.teaching.ui.feedback import Shown
 from superlearner.teaching.ui.quiz import UNKNOWN
 from superlearner.teaching.ui.replay import replace_widget
 from superlearner.views.text import numbers as fmt
+
+if TYPE_CHECKING:
+    from superlearner.teaching.room.view import RoomView
 
 __all__ = ["Classroom", "InvalidProgress", "QuestionProgress", "is_report"]
 
@@ -114,6 +118,28 @@ class Classroom:
         self.learners = group(parsed, by_folder=by_folder)
         #: Reasons to doubt which learner a file belongs to.
         self.warnings = attribution_warnings(self.learners, names=names)
+
+    @staticmethod
+    def watch(folder: str | Path | None = None, *, lesson: str | int | None = None) -> RoomView:
+        """Return a live view of a class on a hub: its votes on a prediction, and how many are at each step.
+
+        Parameters
+        ----------
+        folder
+            The folder with the copies of the learners' progress. Default: ``$SUPERLEARNER_CLASS_DIR``.
+        lesson
+            The number or name of the lesson to show first. Default: the one in which most learners voted last.
+
+        Raises
+        ------
+        InvalidSpec
+            If there is no such folder, or this account may not list it.
+        """
+        try:
+            from superlearner.teaching.room.view import RoomView
+        except ModuleNotFoundError as error:
+            raise Unsupported(f"The live view needs {error.name}: run `{install_command('lab')}`.") from error
+        return RoomView(folder, lesson)
 
     def steps(self) -> Iterator[QuestionProgress]:
         """Yield each question that at least one learner has tried, in course order."""
