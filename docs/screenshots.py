@@ -135,7 +135,7 @@ def save(name: str, view: Locator, *parts: str) -> None:
 
 
 def replay(page: Page) -> None:
-    """Record the README's example."""
+    """Record two sales, with a kill between them."""
     page.evaluate(RUN_CELL, SETUP + REPLAY)
     save("replay", page.locator(".sl-replay"), ".controls", ".columns", ".sequence")
 

@@ -57,14 +57,12 @@ SHOWN = {
     "explore_runs": "Runs of `explore` per CPU second; ratio to a hand-written search",
 }
 #: What the README repeats.
-HEADLINES = (
-    "actor_call",
-    "actor_500_in_flight",
-    "actor_echo_32_mb",
-    "memory_per_sandbox",
-    "restart_after_host_kill",
-    "failover_30_last",
-)
+HEADLINES = {
+    "durable_call": "A durable call",
+    "actor_call": "A plain call",
+    "actor_echo_32_mb": "A plain call that echoes 32 MB",
+    "restart_after_host_kill": "Recovery of a killed sandbox",
+}
 HEADING = (
     "| Benchmark | Median | Range | Dask | Dask, direct | Ratio | Ratio to Ray | Name |\n"
     + "|---" * 8
@@ -100,10 +98,8 @@ def row(name: str, figure: dict[str, Any]) -> str:
     return f"| {SHOWN[name]} | {median} | {between} | {dask} | {direct} | {ratio} | {ray} | `{name}` |\n"
 
 
-def in_words(name: str, ratio: float, peer: str) -> str:
-    """Return the ratio of our time or memory to a peer's as a phrase."""
-    if name.startswith("memory"):
-        return f"{ratio * 100:.0f} % of what {peer} uses"
+def in_words(ratio: float, peer: str) -> str:
+    """Return the ratio of our time to a peer's as a phrase."""
     factor = max(ratio, 1 / ratio)
     times = f"{factor:.0f}" if factor >= 10 else f"{factor:.1f}"
     if factor < NOISE:
@@ -118,10 +114,8 @@ def headlines(page: str) -> str:
     for median, dask, ray, name in rows:
         if name in HEADLINES:
             ratios = {"Dask": dask, "Ray": ray}
-            phrases = [
-                in_words(name, float(ratio[:-1]), peer) for peer, ratio in ratios.items() if ratio != "–"
-            ]
-            lines[name] = f"| {SHOWN[name]} | {median} | {'; '.join(phrases) or '–'} |\n"
+            phrases = [in_words(float(ratio[:-1]), peer) for peer, ratio in ratios.items() if ratio != "–"]
+            lines[name] = f"| {HEADLINES[name]} | {median} | {'; '.join(phrases) or '–'} |\n"
     busy = re.search(r"Background CPU load: (\d+) %\.", page)
     caveat = f"\n{busy[0]}\n" if busy and int(busy[1]) >= 10 else ""
     heading = "\n| Benchmark | Median | Comparison |\n|---|---|---|\n"

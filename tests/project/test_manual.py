@@ -70,7 +70,7 @@ def run_script(page: Path, folder: Path, section: str | None = None) -> str:
 
 @pytest.mark.slow
 def test_the_first_example_survives_a_kill(tmp_path: Path):
-    assert run_script(README, tmp_path) == "70 130\n"
+    assert run_script(README, tmp_path) == "seat 1\nseat 2\n"
 
 
 @pytest.mark.slow
@@ -90,11 +90,6 @@ def test_the_parameter_server_survives_a_killed_worker(tmp_path: Path):
         == blocks(page, "text", section)
         == ["steps: 4\nsame weights: True\n"]
     )
-
-
-def test_the_replay_in_the_readme_was_recorded_from_its_example():
-    (example,) = blocks(README, "py")
-    assert example.split("cluster = sl.connect()\n")[1] in (DOCS / "screenshots.py").read_text("utf-8")
 
 
 def test_the_experiment_for_authors_quotes_the_template():
@@ -490,9 +485,9 @@ def test_a_table_of_options_matches_the_signature(function: str, option_tables: 
 # -- Complete lists -------------------------------------------------------------------------------------------
 
 
-def test_the_readme_lists_every_page():
-    text = README.read_text(encoding="utf-8")
-    assert [page.name for page in DOCS.glob("*.md") if f"(docs/{page.name})" not in text] == ["index.md"]
+def test_the_index_lists_every_page():
+    text = (DOCS / "index.md").read_text(encoding="utf-8")
+    assert [page.name for page in DOCS.glob("*.md") if f"({page.name})" not in text] == ["index.md"]
 
 
 def test_the_settings_page_matches_the_schema():

@@ -110,7 +110,7 @@ def test_a_failed_start_names_the_simulation_which_runs_the_readmes_example(syst
     refusal = system.script(example, code=1, DASK_SUPERLEARNER__START_TIMEOUT="0.01").splitlines()[-1]
     assert "DaemonFailed: The local cluster was not ready within 0.01 s" in refusal
     assert "SUPERLEARNER_SIMULATED" in refusal
-    assert "70 130\n" in system.script(example, SUPERLEARNER_SIMULATED="1")
+    assert "seat 1\nseat 2\n" in system.script(example, SUPERLEARNER_SIMULATED="1")
 
 
 @pytest.mark.full

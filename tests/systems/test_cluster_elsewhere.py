@@ -93,7 +93,7 @@ CHOOSE = "from superlearner.cli.lab import choose_simulated; print(choose_simula
 
 
 def test_the_readmes_example_runs(system):
-    assert system.script(EXAMPLE) == "70 130\n"
+    assert system.script(EXAMPLE) == "seat 1\nseat 2\n"
 
 
 def test_the_demo_passes_in_a_venv_on_windows(wine):

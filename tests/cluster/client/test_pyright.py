@@ -48,7 +48,7 @@ def programs():
     # Without the lines that mypy must reject, Pyright checks only the inferred types.
     usage = re.sub(r".*# type: ignore.*\n", "", Path(__file__).with_name("typed_usage.py").read_text("utf-8"))
     return {
-        "readme": "".join([*blocks(README, "python"), *blocks(README, "py")]),
+        "readme": "".join(blocks(README, "python")),
         "tutorial": CELLS + "".join(example.source for example in tutorial),
         "lesson": standalone(find_lesson("01"), "counter"),
         "usage": usage,
