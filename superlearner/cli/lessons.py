@@ -216,13 +216,19 @@ def pack_lesson(lesson: str, output: Path | None, *, without_solutions: bool, as
 )
 @json_option
 def add_lesson(file: Path, into: Path | None, *, as_json: bool) -> None:
-    """Add or update a teacher's lesson from its zip file or folder. Your own work is never overwritten.
+    """Add or update a teacher's lesson or syllabus. Your own work is never overwritten.
+
+    FILE is a lesson's zip file or folder, or a syllabus whose name ends in .yaml.
 
     A lesson contains code that will run as you: add lessons only from people you trust.
     """
     from superlearner.teaching.authoring.package import add
+    from superlearner.teaching.authoring.syllabus_check import is_syllabus
     from superlearner.teaching.learner.notebook_copies import copy_notebooks, home_folder
 
+    if is_syllabus(file):
+        _add_syllabus(file, as_json=as_json)
+        return
     folder = local_path(into or home_folder(), "--into")
     lesson = add(file)
     copies = copy_notebooks(folder, only=lesson)
@@ -232,6 +238,30 @@ def add_lesson(file: Path, into: Path | None, *, as_json: bool) -> None:
         return
     command = f"superlearner lab {into}" if into else "superlearner lab"
     echo("\n".join([f"Added {lesson.name}. Run `{command}` and open {notebook}.", *copies.notices()]))
+
+
+def _add_syllabus(file: Path, *, as_json: bool) -> None:
+    from superlearner.teaching.authoring.syllabus_check import add_syllabus
+    from superlearner.teaching.definition.lesson import all_lessons
+    from superlearner.teaching.definition.syllabus_file import installed_path
+
+    added = add_syllabus(file, all_lessons())
+    weeks = added.syllabus.weeks
+    if as_json:
+        rows = [
+            {
+                "title": week.title,
+                "date": week.date and week.date.isoformat(),
+                "lessons": [one.name for one in week.lessons],
+                "note": week.note,
+            }
+            for week in weeks
+        ]
+        print_json({"syllabus": installed_path(), "weeks": rows, "warnings": added.warnings})
+        return
+    for warning in added.warnings:
+        echo(warning, err=True)
+    echo(f"Added a syllabus of {fmt.count(len(weeks), 'week')}. To remove it, delete {installed_path()}.")
 
 
 @lessons.command("site")

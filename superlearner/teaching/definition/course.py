@@ -6,6 +6,10 @@ from pathlib import Path
 
 from superlearner.teaching.definition.progress_path import default_path
 
+#: The tour, which is listed with part one.
+TOUR = "00_start_here"
+#: The one notebook of the course that is not built from a lesson.
+DASHBOARD = "dashboard"
 #: The lessons of parts two to four, each with the numbers of the lessons that it builds on. In part one, each lesson
 #: builds on the one before. They are listed by name because a teacher's own lessons may have the same numbers.
 PART_TWO: dict[str, tuple[int, ...]] = {

@@ -1,7 +1,10 @@
-"""What a lesson's front matter says about it, for the Course panel and the site."""
+"""A lesson's topics, duration and prerequisites."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
+from superlearner.teaching.definition.course import BUILDS_ON, number_of
 from superlearner.teaching.definition.lesson import InvalidLesson, Lesson
 from superlearner.teaching.definition.lesson_text import UnreadableOptions, front_matter
 
@@ -27,3 +30,11 @@ def topics_and_minutes(lesson: Lesson) -> tuple[list[str], int | None]:
         f"{lesson.place('lesson.md', 'lesson:')}: the front matter cannot be read. It must be YAML, as in "
         "`lesson: {topics: [queues, backpressure], minutes: 30}`."
     )
+
+
+def prerequisites(lesson: Lesson, course: Sequence[Lesson]) -> list[Lesson]:
+    """Return the lessons of `course` that a lesson builds on directly."""
+    numbers = BUILDS_ON.get(lesson.name, ())
+    if lesson.part == 1:
+        numbers = ((number_of(lesson.name) or 0) - 1,)
+    return [other for other in course if other.part is not None and number_of(other.name) in numbers]

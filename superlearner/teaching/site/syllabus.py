@@ -4,13 +4,10 @@ from __future__ import annotations
 
 from html import escape
 
-from superlearner.teaching.definition.course import BUILDS_ON, PART_TITLES, number_of
+from superlearner.teaching.definition.course import PART_TITLES, TOUR, number_of
 from superlearner.teaching.definition.lesson import Lesson
-from superlearner.teaching.definition.lesson_metadata import topics_and_minutes
+from superlearner.teaching.definition.lesson_metadata import prerequisites, topics_and_minutes
 from superlearner.teaching.site.links import page_url
-
-#: The tour, which the site lists with part one.
-TOUR = "00_start_here"
 
 
 def by_part(lessons: list[Lesson]) -> dict[str, list[Lesson]]:
@@ -29,14 +26,6 @@ def number(lesson: Lesson) -> int | None:
 def numbered_title(lesson: Lesson) -> str:
     """Return a title such as ``21. Replicate a log``."""
     return lesson.title if number(lesson) is None else f"{number(lesson)}. {lesson.title}"
-
-
-def prerequisites(lesson: Lesson, course: list[Lesson]) -> list[Lesson]:
-    """Return the lessons of `course` that a lesson builds on directly."""
-    numbers = BUILDS_ON.get(lesson.name, ())
-    if lesson.part == 1:
-        numbers = ((number(lesson) or 0) - 1,)
-    return [other for other in course if other.part is not None and number(other) in numbers]
 
 
 def duration(minutes: int) -> str:

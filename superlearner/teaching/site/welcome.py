@@ -9,14 +9,14 @@ from importlib.resources import files
 from string import Template
 
 from superlearner.teaching.definition.check import Outcome, Puzzle
-from superlearner.teaching.definition.course import RAFT_ROUTE, REAL_ONLY
+from superlearner.teaching.definition.course import RAFT_ROUTE, REAL_ONLY, TOUR
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.definition.walkthroughs import walkthroughs_of
 from superlearner.teaching.learner.progress import done_outcomes, is_required
 from superlearner.teaching.questions.walkthroughs import show_walkthrough
 from superlearner.teaching.site.content_names import asset_url
 from superlearner.teaching.site.links import notebook_url, page_url, puzzle_url
-from superlearner.teaching.site.syllabus import TOUR, by_part, facts_html, number, numbered_title
+from superlearner.teaching.site.syllabus import by_part, facts_html, number, numbered_title
 from superlearner.teaching.site.tour_recording import tour_image
 
 #: The first of these walkthroughs that the site has plays below the tour. Each has its lesson, its id, and

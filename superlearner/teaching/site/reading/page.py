@@ -12,7 +12,7 @@ from superlearner.teaching.authoring.spoilers import reveals, solution_lines
 from superlearner.teaching.authoring.withheld_predictions import predictions_of
 from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import ChartQuestion, Exercise, Prediction, Puzzle, Recall
-from superlearner.teaching.definition.course import REAL_ONLY
+from superlearner.teaching.definition.course import REAL_ONLY, TOUR
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.definition.page_markup import for_notebook, for_page
 from superlearner.teaching.definition.walkthroughs import walkthroughs_of
@@ -23,7 +23,7 @@ from superlearner.teaching.site.reading.outputs import is_interactive, is_sweep,
 from superlearner.teaching.site.reading.parts import Code, Part, Request, Text, parts_of
 from superlearner.teaching.site.reading.recording import Recorded, needs_real
 from superlearner.teaching.site.reading.starters import using_starters
-from superlearner.teaching.site.syllabus import TOUR, facts_html, numbered_title
+from superlearner.teaching.site.syllabus import facts_html, numbered_title
 from superlearner.teaching.site.tour_recording import tour_image
 from superlearner.teaching.ui.choices import arranged
 
