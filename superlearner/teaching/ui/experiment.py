@@ -15,6 +15,7 @@ from typing import Any, Self
 from superlearner._util.durations import Duration, in_seconds
 from superlearner.cluster.client import sandbox_output
 from superlearner.cluster.client.observer import Observer, observed_by
+from superlearner.core.event_kinds import validate_kind
 from superlearner.errors import SuperlearnerError
 from superlearner.teaching.definition.check import Evidence, Observation, Prediction, Raised, read
 from superlearner.teaching.grading.attack_moves import refuse_in_attack
@@ -176,6 +177,7 @@ class Experiment(Observer):
 
         `name` is that of a node, a sandbox or a process.
         """
+        validate_kind(kind)
         within = in_seconds(within, "within")
         return self._describe(kind, name, within) or f"No {kind} within {within:g} s."
 

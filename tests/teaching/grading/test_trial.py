@@ -7,7 +7,7 @@ import linecache
 import pytest
 
 from superlearner import LocalSandboxManager
-from superlearner.errors import CallTimeout
+from superlearner.errors import CallTimeout, InvalidSpec
 from superlearner.otp import GenServer, Reply, child, supervisor
 from superlearner.teaching import Progress, Questions
 from superlearner.teaching.content.shop import Customers, Hall
@@ -235,6 +235,8 @@ def test_experiment_waits_for_event_and_describes_it(manager):
         q.start(child(GenServer, id="counter", name="counter")).kill("counter")
         assert "counter died (killed" in seen.wait("process_exited", "counter")
         assert seen.wait("node_lost", within=0.01) == "No node_lost within 0.01 s."
+        with pytest.raises(InvalidSpec, match="Did you mean 'node_lost'"):
+            seen.wait("node_lsot", within=0.01)
     q.clean_up()
 
 
