@@ -267,7 +267,8 @@ def _grade_one(
 
 
 def _report(lesson: Lesson, path: Path, one: Grade, *, quiet: bool) -> None:
-    """Show a grade's feedback, and save it as progress."""
+    """Show a grade's feedback, and save it as progress, with the code that was judged."""
+    from superlearner.teaching.learner.checked_code import CheckedCode
     from superlearner.teaching.learner.progress import Progress
 
     if not quiet:
@@ -275,5 +276,7 @@ def _report(lesson: Lesson, path: Path, one: Grade, *, quiet: bool) -> None:
     try:
         if one.judged and _is_plain_file(path):  # a folder or an archive is somebody else's work
             Progress().checked(lesson.name, one.id, one.outcome, mistake=one.mistake)
+            if one.code and one.outcome != "not tried":
+                CheckedCode(Progress()).keep(lesson.name, one.id, one.outcome, one.code)
     except OSError as error:
         echo(f"Your progress could not be saved: {error}.", err=True)

@@ -10,8 +10,10 @@ import sys
 from textwrap import dedent
 
 import pytest
+from click.testing import CliRunner
 from IPython.core.interactiveshell import InteractiveShell
 
+from superlearner.cli import main
 from superlearner.teaching import Lesson, Progress, Questions
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.grading.kernel_history import NOTEBOOK
@@ -133,6 +135,14 @@ def test_the_code_of_a_script_is_kept(tmp_path):
     with VirtualCluster() as cluster:
         runpy.run_path(str(script), {"q": Questions(FIRST, Progress(), cluster)}, "__main__")
     assert kept() == [("passed", script.read_text("utf-8"))]
+
+
+@pytest.mark.slow
+def test_the_file_that_a_learner_grades_is_kept(tmp_path):
+    file = tmp_path / "mine.py"
+    file.write_text(f"from superlearner.otp import GenServer, Reply\n{RIGHT}", "utf-8")
+    assert CliRunner().invoke(main, ["lessons", "grade", "01", str(file)]).exit_code == 0
+    assert kept() == [("passed", file.read_text("utf-8"))]
 
 
 def test_the_worked_solution_is_fetched_by_a_click_and_is_not_counted(kernel, monkeypatch):
