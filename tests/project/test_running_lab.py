@@ -5,12 +5,10 @@ from __future__ import annotations
 import json
 import os
 import signal
-import socket
 import subprocess
 import sys
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from pathlib import Path
 
 import psutil
@@ -21,9 +19,19 @@ from superlearner.cli import running_lab
 from superlearner.cli.running_lab import FolderInUse, RunningLab, announce, claimed
 from superlearner.cluster.storage.connection_file import find_connection, is_zombie
 from tests.support.pace import scaled
+from tests.support.teaching.lab_command import lab_command
 
 COMMAND = [sys.executable, "-m", "superlearner"]
 LAB = RunningLab(os.getpid(), "http://127.0.0.1:8888", "secret", simulated=True)
+#: A program, because Jupyter's client leaves an event loop open.
+RUN_CELL = """
+import sys, jupyter_client
+client = jupyter_client.BlockingKernelClient(connection_file=sys.argv[1])
+client.load_connection_file()
+client.start_channels()
+reply = client.execute("import superlearner as sl; sl.connect(nodes=1)", reply=True)
+assert reply["content"]["status"] == "ok"
+"""
 
 pytestmark = pytest.mark.usefixtures("own_folders")
 
@@ -74,27 +82,14 @@ def folder(tmp_path, monkeypatch) -> Path:
     return tmp_path / "course"
 
 
-@contextmanager
-def lab(folder: Path, *options: str):
-    """Yield the process of `superlearner lab`, and the URL that it has printed."""
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1]
-    command = [*COMMAND, "lab", f"--port={port}", *options, folder]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
-        try:
-            yield process, next(line.split()[1] for line in process.stdout if line.startswith("JupyterLab: "))
-        finally:
-            process.terminate()
-
-
 @pytest.mark.slow
 def test_a_second_lab_opens_the_first(folder, tmp_path, monkeypatch):
     opened = tmp_path / "opened"
     browser = tmp_path / "browser.py"
     browser.write_text(f"import pathlib, sys\npathlib.Path({str(opened)!r}).write_text(sys.argv[1])")
     monkeypatch.setenv("BROWSER", f'"{sys.executable}" "{browser}" %s')
-    with lab(folder, "--simulated", "--no-browser") as (first, url):
-        with lab(folder / ".." / folder.name, "--simulated") as (second, same_url):
+    with lab_command(folder, "--simulated", "--no-browser") as (first, url):
+        with lab_command(folder / ".." / folder.name, "--simulated") as (second, same_url):
             assert second.wait(scaled(30)) == 0
         assert same_url == url
         assert first.poll() is None
@@ -105,31 +100,18 @@ def test_a_second_lab_opens_the_first(folder, tmp_path, monkeypatch):
 
 
 def connect_in_a_kernel(url: str, runtime: Path) -> None:
-    import zmq
-    from jupyter_client import BlockingKernelClient
-
     address = url.partition("/lab/")[0]
     request = urllib.request.Request(f"{address}/api/kernels?{url.partition('?')[2]}", b"{}")
     with urllib.request.urlopen(request, timeout=scaled(60)) as response:
         file = runtime / f"kernel-{json.load(response)['id']}.json"
-    client = BlockingKernelClient(connection_file=str(file), context=zmq.Context())
-    client.load_connection_file()
-    client.start_channels()
-    try:
-        reply = client.execute(
-            "import superlearner as sl; sl.connect(nodes=1)", reply=True, timeout=scaled(90)
-        )
-    finally:
-        client.stop_channels()
-        client.context.destroy()
-    assert reply["content"]["status"] == "ok"
+    subprocess.run([sys.executable, "-c", RUN_CELL, file], check=True, timeout=scaled(90))
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("number", [signal.SIGINT, pytest.param(signal.SIGKILL, marks=pytest.mark.full)])
 def test_a_cluster_that_a_notebook_has_started_stops_with_the_lab(folder, tmp_path, number):
-    with lab(folder, "--no-browser", "--nodes=1") as (process, url):
+    with lab_command(folder, "--no-browser", "--nodes=1") as (process, url):
         subprocess.run([*COMMAND, "stop"], check=True, capture_output=True)
         connect_in_a_kernel(url, tmp_path / "runtime")
         guardian = psutil.Process(find_connection().pid)
@@ -146,7 +128,7 @@ def test_a_cluster_that_a_notebook_has_started_stops_with_the_lab(folder, tmp_pa
 def test_a_cluster_from_a_terminal_outlives_the_lab_and_is_mentioned(folder):
     subprocess.run([*COMMAND, "start", "--nodes=1"], check=True, capture_output=True)
     try:
-        with lab(folder, "--no-browser") as (process, _):
+        with lab_command(folder, "--no-browser") as (process, _):
             process.send_signal(signal.SIGINT)
             assert "The cluster is still running" in process.communicate(timeout=scaled(60))[0]
         assert find_connection() is not None

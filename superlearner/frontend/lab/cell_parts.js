@@ -1,4 +1,5 @@
 // Reads JupyterLab's cells. Use their models where possible: a cell outside the window may not be rendered.
+import { namedLesson } from "../shared/current_copy.js";
 
 /** @param {any} cell @returns {string} */
 export const sourceOf = (cell) => cell.model.sharedModel.getSource();
@@ -15,7 +16,8 @@ export const isCode = (cell) => cell?.model.type === "code";
  */
 export const isOfCourse = (cells) =>
   cells.some(
-    (cell) => isCode(cell) && /^q = sl\.lesson\(|^from superlearner\.teaching\./m.test(sourceOf(cell)),
+    (cell) =>
+      isCode(cell) && (namedLesson(sourceOf(cell)) || /^from superlearner\.teaching\./m.test(sourceOf(cell))),
   );
 
 /** A selector's start that outranks the selectors of JupyterLab's own Shift+Enter. */

@@ -29,6 +29,9 @@ function isCalled(lesson, name) {
   return name === lesson || (name === prefix && prefix !== "design");
 }
 
+/** @param {string} code Return the name that it passes to `sl.lesson`, if any. */
+export const namedLesson = (code) => OPENS.exec(code)?.[1];
+
 /**
  * Return which of `lessons` the notebook with this code and path belongs to. The first one wins a shared number.
  * @param {string} code
@@ -36,7 +39,7 @@ function isCalled(lesson, name) {
  * @param {string[]} lessons
  */
 export function lessonOf(code, path, lessons) {
-  const named = OPENS.exec(code)?.[1];
+  const named = namedLesson(code);
   if (named) return lessons.find((lesson) => isCalled(lesson, named)) ?? null;
   const name = path.slice(path.lastIndexOf("/") + 1);
   const matches = lessons.filter(

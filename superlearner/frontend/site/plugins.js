@@ -26,27 +26,6 @@ async function copyOf(contents, path, published) {
   }
 }
 
-/**
- * Make a document's saves wait for each other. On a busy machine an autosave can outlast its interval; the next one
- * would then take it for somebody else's change, and block the page with the dialog "File Changed".
- * @param {{save: () => Promise<void>}} context
- */
-function saveInTurn(context) {
-  const save = context.save.bind(context);
-  let running = Promise.resolve();
-  /** @type {Promise<void> | null} */
-  let waiting = null;
-  const start = () => {
-    waiting = null;
-    running = save();
-    return running;
-  };
-  context.save = () => {
-    waiting ??= running.then(start, start);
-    return waiting;
-  };
-}
-
 /** @param {(name: string) => Promise<any>} module Loads one of JupyterLab's own modules. */
 export async function sitePlugins(module) {
   const names = ["lab/apputils", "lab/coreutils", "lab/notebook", "lite/apputils", "lite/services"];
@@ -103,10 +82,7 @@ export async function sitePlugins(module) {
       optional: [INotebookTracker],
       activate(/** @type {any} */ app, /** @type {any} */ notebooks) {
         if (!notebooks) return; // a puzzle's REPL
-        const opened = (/** @type {any} */ panel) => {
-          saveInTurn(panel.context);
-          update(app, panel.context).catch(console.warn);
-        };
+        const opened = (/** @type {any} */ panel) => update(app, panel.context).catch(console.warn);
         notebooks.forEach(opened);
         notebooks.widgetAdded.connect((/** @type {any} */ _, /** @type {any} */ panel) => opened(panel));
       },

@@ -1,4 +1,5 @@
 // Decides how two sets of a learner's files become one, so that neither loses any work.
+import { canonical, withoutSnapshots, workIn } from "../../shared/same_work.js";
 import { isUntouched } from "../versions.js";
 import { Refused } from "./archive.js";
 import { isCode, mergeCode } from "./checked_code.js";
@@ -7,25 +8,6 @@ import { isProgress, mergeProgress, PROGRESS } from "./progress.js";
 
 /** @typedef {import("./archive.js").Files} Files */
 
-/** @param {any} cell Return what a learner has put into it; merely opening a notebook changes its metadata. */
-const workIn = (cell) => [
-  cell.cell_type,
-  [cell.source].flat().join(""),
-  cell.outputs,
-  cell.attachments ?? {},
-];
-
-/**
- * A replacer for `JSON.stringify` that undoes what a Jupyter server's save does: it splits lines and sorts keys.
- * @param {string} _key
- * @param {any} value
- */
-function canonical(_key, value) {
-  if (Array.isArray(value)) return value.every((line) => typeof line === "string") ? value.join("") : value;
-  if (typeof value !== "object" || value === null) return value;
-  return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)));
-}
-
 /**
  * @param {string} path
  * @param {Uint8Array} a
@@ -33,8 +15,8 @@ function canonical(_key, value) {
  * @param {(key: string, value: any) => any} replacer Reduces a notebook to what is compared.
  */
 export function isSame(path, a, b, replacer = canonical) {
-  const [first, second] = [a, b].map((bytes) => asNotebook(path, bytes)?.cells.map(workIn));
-  if (first && second) return JSON.stringify(first, replacer) === JSON.stringify(second, replacer);
+  const [first, second] = [a, b].map((bytes) => asNotebook(path, bytes));
+  if (first && second) return workIn(first, replacer) === workIn(second, replacer);
   return a.length === b.length && a.every((byte, index) => byte === b[index]);
 }
 
@@ -45,11 +27,6 @@ export function isSame(path, a, b, replacer = canonical) {
 function hasWork(path, bytes) {
   const notebook = asNotebook(path, bytes);
   return !notebook || !isUntouched(notebook);
-}
-
-/** @type {typeof canonical} Also ignores the snapshots of widgets, which change without any edit. */
-function withoutSnapshots(key, value) {
-  return canonical(key, value?.["application/vnd.jupyter.widget-view+json"] ?? value);
 }
 
 const EXTENSION = /(\.[^./]+)?$/;

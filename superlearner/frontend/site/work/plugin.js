@@ -39,7 +39,7 @@ export async function workPlugin(module) {
     await context.ready;
     const { open } = await work.askOtherTabs();
     if (!open.some(({ path }) => path === context.path)) return;
-    const message = `Already open in another tab: ${context.path}. Close one, or they may overwrite each other.`;
+    const message = `Already open in another tab: ${context.path}. Close one, so that your edits stay in one file.`;
     const warning = Notification.warning(message, { autoClose: false });
     context.disposed.connect(() => Notification.dismiss(warning));
   }

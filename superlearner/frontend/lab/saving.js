@@ -1,0 +1,255 @@
+// Saves a lesson soon after the learner has edited, run or answered something, and says so if that fails.
+// Only the learner's acts lead to a request, because a hub may count any request as activity.
+import { button, closest, html } from "../shared/elements.js";
+import { addBar } from "../shared/notebook_bar.js";
+import { isOfCourse } from "./cell_parts.js";
+import { isCancelled, LessonFile } from "./lesson_file.js";
+
+/** Milliseconds from the first unsaved change to the save, unless the link is slow. */
+const DELAY = 2000;
+/** On a slow link, a pause lasts this many times as long as the save before it, so that the kernel can be heard. */
+const PAUSE = 3;
+/** Milliseconds after which a save is overdue, and the longest pause. */
+const PATIENCE = 20_000;
+
+/**
+ * @typedef {object} Notices What a lesson's tabs tell the learner.
+ * @property {(error?: any) => void} notSaved Without an error, the save is overdue.
+ * @property {() => void} saved
+ * @property {(path: string) => void} setAside
+ */
+
+/**
+ * Return a function that runs its argument after the earlier ones have finished. A save that overlapped another would
+ * take it for somebody else's change.
+ * @returns {(act: () => Promise<any>) => Promise<any>}
+ */
+function turns() {
+  let last = Promise.resolve();
+  return (act) => {
+    last = last.then(act, act);
+    return last;
+  };
+}
+
+/**
+ * Return a `save` for a document context. Calls that wait for their turn share one save.
+ * @param {ReturnType<typeof turns>} inTurn
+ * @param {() => Promise<void>} save
+ */
+function queued(inTurn, save) {
+  /** @type {Promise<void> | undefined} */
+  let waiting;
+  return () => {
+    waiting ??= inTurn(() => {
+      waiting = undefined;
+      return save();
+    });
+    return waiting;
+  };
+}
+
+/**
+ * Run `act` while no other tab of this browser reads or writes the file. One that has just lost the focus is saving.
+ * @param {string} path
+ * @param {() => Promise<any>} act
+ */
+async function alone(path, act) {
+  let hasBegun = false;
+  try {
+    return await navigator.locks.request(`superlearner file ${path}`, () => {
+      hasBegun = true;
+      return act();
+    });
+  } catch (error) {
+    if (hasBegun) throw error;
+    return act(); // there are no locks at an insecure address, or if site data is blocked
+  }
+}
+
+/**
+ * Take over the saving of a lesson. Return the function to call when it has an output or an answer to save.
+ * @param {any} context Its document context.
+ * @param {any} documents JupyterLab's document manager.
+ * @param {Notices} notices
+ */
+function keepSaved(context, documents, notices) {
+  const file = new LessonFile(context, documents.services.contents, notices.setAside);
+  const inTurn = turns();
+  let delay = DELAY;
+  let hasResults = false;
+  /** @type {number | undefined} */
+  let timer;
+
+  async function save() {
+    if (context.isDisposed) throw new Error("The notebook was closed before it was saved.");
+    const began = performance.now();
+    const overdue = setTimeout(notices.notSaved, PATIENCE);
+    hasResults = false;
+    try {
+      await alone(context.path, () => file.save());
+      delay = Math.min(Math.max(DELAY, PAUSE * (performance.now() - began)), PATIENCE);
+      notices.saved();
+    } catch (error) {
+      hasResults = true;
+      if (isCancelled(error)) notices.saved();
+      else notices.notSaved(error);
+      throw error;
+    } finally {
+      clearTimeout(overdue);
+    }
+  }
+
+  const isDue = () => !context.isDisposed && ((hasResults && context.model.dirty) || file.hasEdits());
+
+  function flush() {
+    clearTimeout(timer);
+    timer = undefined;
+    if (documents.autosave && isDue()) context.save().catch(console.warn);
+  }
+
+  function soon() {
+    timer ??= setTimeout(flush, delay);
+  }
+
+  /** Bring last night's tab up to date before the learner types in it. */
+  function onFocus() {
+    if (isDue()) flush();
+    else if (documents.autosave) inTurn(() => alone(context.path, () => file.catchUp())).catch(console.warn);
+  }
+
+  // Ctrl+S, JupyterLab's own autosave and other extensions use these methods.
+  context.save = queued(inTurn, save);
+  context.revert = () => inTurn(() => file.revert());
+  context.model.contentChanged.connect(soon);
+
+  const listening = new AbortController();
+  const { signal } = listening;
+  // The learner has to leave the browser to press Ctrl-C, after which the server cannot ask the page for its edits.
+  window.addEventListener("blur", flush, { signal });
+  document.addEventListener("visibilitychange", () => document.hidden && flush(), { signal });
+  window.addEventListener("focus", onFocus, { signal });
+  window.addEventListener("online", flush, { signal });
+  context.disposed.connect(() => listening.abort());
+
+  return () => {
+    hasResults = true;
+    soon();
+  };
+}
+
+/**
+ * Say why a save has failed, and what to do.
+ * @param {any} error Undefined if the save is overdue.
+ * @param {boolean} hasServer
+ */
+function advice(error, hasServer) {
+  if (!error) return "Saving is taking unusually long. Keep this tab open.";
+  const status = error.response?.status;
+  // A hub answers for a server that has stopped.
+  const isAway = hasServer && (error instanceof TypeError || [424, 502, 503, 504].includes(status));
+  if (isAway) return "The server does not respond. Keep this tab open, start the lab again, and return here.";
+  const reason = String(error.message).replace(/\.?$/, ".");
+  return `${reason} Keep this tab open until that is fixed.`;
+}
+
+/**
+ * @param {(name: string) => Promise<any>} module Loads one of JupyterLab's own modules.
+ * @param {boolean} hasServer False on the static site.
+ */
+export async function savingPlugin(module, hasServer) {
+  const { IDocumentManager } = await module("@jupyterlab/docmanager");
+  const { INotebookTracker, NotebookActions } = await module("@jupyterlab/notebook");
+  const { Widget } = await module("@lumino/widgets");
+
+  /**
+   * Return the notices of a lesson, which are bars above each of its views.
+   * @param {any} app
+   * @param {any} notebooks JupyterLab's notebook tracker.
+   * @param {any} context
+   * @returns {Notices}
+   */
+  function noticesOf(app, notebooks, context) {
+    /** @type {any[]} */
+    let warnings = [];
+    let reason = "";
+
+    /** @param {string} text @param {Record<string, () => void>} actions @returns {any[]} */
+    const show = (text, actions) =>
+      notebooks
+        .filter((/** @type {any} */ panel) => panel.context === context)
+        .map((/** @type {any} */ panel) => {
+          const buttons = Object.entries(actions).map(([label, act]) => button(label, act));
+          const line = html("div", { class: "sl-resume sl-unsaved" }, html("span", { role: "alert" }, text));
+          line.append(...buttons);
+          return addBar(Widget, panel, line);
+        });
+
+    /** @param {any[]} bars */
+    function remove(bars) {
+      for (const bar of bars) bar.dispose();
+    }
+
+    return {
+      notSaved(error) {
+        const next = advice(error, hasServer);
+        if (next === reason) return; // a screen reader would repeat it after every edit
+        reason = next;
+        remove(warnings);
+        warnings = show(`Your latest work is not saved. ${reason}`, {
+          "Try again": () => context.save().catch(console.warn),
+        });
+      },
+      saved() {
+        reason = "";
+        remove(warnings);
+      },
+      setAside(path) {
+        const text =
+          "This notebook was changed elsewhere, so the newer version is shown. " +
+          `The edits that you made in this tab are in ${path}.`;
+        const bars = show(text, {
+          "Open my edits": () => app.commands.execute("docmanager:open", { path }),
+          Close: () => remove(bars),
+        });
+      },
+    };
+  }
+
+  /** @param {any} app @param {any} documents @param {any} notebooks */
+  function activate(app, documents, notebooks) {
+    if (!documents || !notebooks) return; // a puzzle's REPL
+    /** @type {WeakMap<object, (() => void) | undefined>} By context, which the views of a notebook share. */
+    const followed = new WeakMap();
+
+    /** @param {any} panel */
+    function follow({ context, content }) {
+      if (context.model.collaborative) return undefined; // the server saves a shared document
+      if (isOfCourse(content.widgets))
+        return keepSaved(context, documents, noticesOf(app, notebooks, context));
+      // The site's autosave is so frequent that a save on a busy machine can outlast its interval.
+      if (!hasServer) context.save = queued(turns(), context.save.bind(context));
+      return undefined;
+    }
+
+    /** @param {any} panel */
+    async function add(panel) {
+      await panel.context.ready;
+      if (panel.isDisposed) return;
+      if (!followed.has(panel.context)) followed.set(panel.context, follow(panel));
+      const onResult = followed.get(panel.context);
+      if (!onResult) return;
+      /** @param {unknown} _ @param {any} execution */
+      const executed = (_, { notebook }) => notebook === panel.content && onResult();
+      NotebookActions.executed.connect(executed, panel);
+      const onClick = (/** @type {Event} */ event) => closest(event, ".jp-OutputArea") && onResult();
+      panel.node.addEventListener("click", onClick, { capture: true });
+    }
+
+    notebooks.forEach(add);
+    notebooks.widgetAdded.connect((/** @type {unknown} */ _, /** @type {any} */ panel) => add(panel));
+  }
+
+  const optional = [IDocumentManager, INotebookTracker];
+  return { id: "superlearner:saving", autoStart: true, optional, activate };
+}
