@@ -9,7 +9,7 @@ Only `DurableDict` and `read_only`, which ``superlearner`` exports, are for appl
 from superlearner.otp._classes import cloudpickle_hook
 from superlearner.otp._classes import copies as class_copies
 from superlearner.otp._classes import identity as class_identity
-from superlearner.otp._classes.class_state import content_hash, is_received
+from superlearner.otp._classes.class_state import Update, content_hash, is_received
 from superlearner.otp._classes.code_pickler import (
     CodePickler,
     ModulesByName,
@@ -74,5 +74,6 @@ from superlearner.otp._state.durable_dict import DurableDict, Saving, all_small,
 from superlearner.otp._state.layouts import pickler_with_names, reducer_with_names
 from superlearner.otp._state.loadable import check_hooks
 from superlearner.otp._state.model_upgrade import Mismatch
+from superlearner.otp._state.replaced_classes import ReplacedClasses
 from superlearner.otp._state.running_work import Predecessors, awaited_frames
 from superlearner.otp._state.snapshot import describe_failure, dumps, parts

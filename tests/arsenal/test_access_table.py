@@ -30,7 +30,7 @@ OPERATIONS = {
         list_failed_calls
     """,
     OPERATORS: """
-        call_actor call_sandboxes send_message retry_failed_call discard_failed_call
+        call_actor call_sandboxes send_message retry_failed_call retry_failed_calls discard_failed_call
         create_sandbox create_sandboxes destroy_sandbox destroy_sandboxes checkpoint_sandbox migrate_sandbox
         reload_sandbox reset_sandbox restart_sandbox restore_sandbox roll_back_sandbox
         replace_process_state resume_process suspend_process terminate_process simulate_failure
@@ -55,6 +55,7 @@ PANEL = [
     (OPERATORS, "send", {"method": "increment", "text": ""}),
     (OPERATORS, "settle", {"call": "none", "retry": True}),
     (OPERATORS, "settle", {"call": "none", "retry": False}),
+    (OPERATORS, "retry", {"end": "0"}),
     (OPERATORS, "create", {"what": "counter", "node": "auto", "durable": False}),
 ]
 COMMANDS = {EVERYONE: "get_sandbox", OPERATORS: "restart_sandbox", ADMINS: "drain_node"}

@@ -383,20 +383,22 @@ def test_page_keeps_view_during_outage_and_reconnects(world, tmp_path):
         running.close()
 
 
-def test_only_operators_get_the_arguments_of_failed_calls(server, world):
+def test_only_operators_get_the_arguments_and_tracebacks_of_failed_calls(server, world):
     (call,) = failed_calls(world, "moonlight")
     for level, text in {"read": "charge(…)", "operate": "charge('moonlight')"}.items():
         listed = by_rest(
             server.url, server.tokens[level], shared().get("list_failed_calls"), {"actor": call.holder}
         )
-        assert [row["call"] for row in json.loads(listed.body)["calls"]] == [text]
+        (row,) = json.loads(listed.body)["calls"]
+        assert (row["call"], row["attempts"]) == (text, 1)
+        assert "in charge" in row["traceback"] if level == "operate" else row["traceback"] == ""
     call.discard()
 
 
 @pytest.mark.slow
 @in_a_browser
 def test_an_operator_retries_and_discards_failed_calls_and_a_reader_only_looks(server, world):
-    holder = failed_calls(world, "<b>tea</b>", "cake")[0].holder
+    holder = failed_calls(world, "<b>tea</b>", "cake", "jam", "milk")[0].holder
 
     def open_tab(shown):
         shown.goto(f"{server.url}/dashboard")
@@ -410,17 +412,26 @@ def test_an_operator_retries_and_discards_failed_calls_and_a_reader_only_looks(s
     with lab.browser_page(1366, 650, password=server.tokens["read"]) as shown:
         content = open_tab(shown)
         assert "cake" not in content.inner_text()
+        assert "in charge" not in content.text_content()
         assert content.get_by_role("button").count() == 0
 
     with lab.browser_page(1366, 650, password=server.tokens["operate"]) as shown:
         content = open_tab(shown)
+        content.get_by_text("Traceback", exact=True).last.press("Enter")
+        traceback = content.get_by_role("group", name=f"Traceback of {holder}.charge('milk')")
+        assert "in charge" in traceback.inner_text()
         content.get_by_role("button", name=f"Discard {holder}.charge('cake')").press("Enter")
         confirm = content.get_by_role("button", name="Yes, discard")
         confirm.wait_for()
-        assert len(world.cluster.failed_calls(holder)) == 2
+        assert len(world.cluster.failed_calls(holder)) == 4
         confirm.click()
         content.get_by_text("was discarded").wait_for()
         content.get_by_role("button", name=f"Retry {holder}.charge('<b>tea</b>')").click()
+        retry_all = content.get_by_role("button", name="Retry all 2")
+        retry_all.wait_for()
+        assert traceback.is_visible()
+        retry_all.press("Enter")
+        content.get_by_text("Retried 2 of the calls.").wait_for()
         content.get_by_text("It holds no failed stored calls.").wait_for()
     world.cluster.wait_for_deliveries(timeout=60)
-    assert world.cluster.actor(holder).charged == ["<b>tea</b>"]
+    assert world.cluster.actor(holder).charged == ["<b>tea</b>", "jam", "milk"]

@@ -5,6 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from superlearner.core.durability import stored_calls
+from superlearner.core.durability.failed_calls import FailedRecord, retry_risk
 from superlearner.core.durability.stored_calls import NO_CALL, PATIENCE, SILENCE, WINDOW, Lane, classify
 from superlearner.core.health.deliveries import (
     OutboxStatus,
@@ -127,6 +128,7 @@ def test_all_is_delivered_after_two_equal_sweeps_without_pending_calls():
     idle = {"ann": OutboxStatus(delayed=1, newest="7")}
     assert all_delivered(idle, idle)
     assert not all_delivered({"ann": OutboxStatus(delayed=1, newest="6")}, idle)
+    assert all_delivered({"ann": idle["ann"]._replace(failed=1, newest_failed="a timer")}, idle)
     assert is_only_saving({"ann": OutboxStatus(unsaved=True)})
     busy = {"ann": OutboxStatus(pending=1, oldest="bob.deposit"), "cy": "it has failed"}
     assert not all_delivered(busy, busy)
@@ -134,6 +136,19 @@ def test_all_is_delivered_after_two_equal_sweeps_without_pending_calls():
         "ann has 1 stored call pending, starting with bob.deposit()",
         "cy may have some, but it has failed",
     ]
+
+
+@pytest.mark.parametrize(
+    ("may_have_run", "past", "risk"),
+    [
+        (False, (1,), ""),
+        (False, (2, True, False), ""),
+        (False, (1, True, True), "it has set another timer"),
+        (True, (1,), "it may have run"),
+    ],
+)
+def test_a_list_retries_only_what_cannot_take_effect_twice(may_have_run, past, risk):
+    assert retry_risk(FailedRecord("id", 1, "ann", "bob", "pay", b"", "", 0, may_have_run, past=past)) == risk
 
 
 def test_a_delayed_call_is_waited_for_once_it_is_due():

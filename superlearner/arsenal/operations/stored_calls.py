@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from superlearner.arsenal.access import caller_access, sees_attributes
-from superlearner.arsenal.operation import AwaitedCluster, Field, Result, operation
-from superlearner.arsenal.results.listing import Next, Page
+from superlearner.arsenal.operation import AwaitedCluster, Field, Params, Result, operation
+from superlearner.arsenal.results.listing import MAX_ITEMS, Next, Page
 from superlearner.arsenal.results.rows import SANDBOX, OneSandbox
-from superlearner.core.durability.failed_calls import SHOWN_BYTES
+from superlearner.core.durability.failed_calls import CURSOR_PATTERN, SHOWN_BYTES, Cursor
 from superlearner.errors import (
     CallTimeout,
     NoConnection,
@@ -26,12 +28,12 @@ class FailedCallQuery(Page):
 
     actor: str | None = Field(None, max_length=63, description="Only the calls that this actor holds.")
     cursor: str | None = Field(
-        None, max_length=200, pattern=r"^[0-9]{1,18}-", description="`next` of the previous response."
+        None, max_length=200, pattern=CURSOR_PATTERN, description="`next` of the previous response."
     )
 
 
 class FailedCallRow(Result):
-    """A stored call that has failed."""
+    """A stored call, or a timer of a durable actor, that has failed."""
 
     id: str = Field(description="Identifies this failure; if a retry fails too, the call gets a new id.")
     holder: str = Field(description="The actor that keeps it: its receiver, or its sender if it was dropped.")
@@ -40,8 +42,17 @@ class FailedCallRow(Result):
     method: str
     call: str = Field(description="The method with its arguments, shortened; `read` access omits them.")
     error: str
+    traceback: str = Field(description="Shortened; empty if it has not raised. `read` access omits it.")
+    attempts: int = Field(description="How often it has failed: once, and once more for each retry.")
     at: float = Field(description="When it failed, in Unix time.")
     may_have_run: bool = Field(description="Whether it was dropped without an answer.")
+    is_timer: bool
+    has_set_timer: bool = Field(description="Whether it is a timer that set another one before it raised.")
+
+
+def _row(call: Any) -> FailedCallRow:
+    fields = {name: getattr(call, name) for name in FailedCallRow.model_fields.keys() - {"call"}}
+    return FailedCallRow(call=call._text, **fields)  # noqa: SLF001
 
 
 class FailedCallList(Result):
@@ -56,29 +67,50 @@ class FailedCallList(Result):
 
 @operation("GET", "/distributed/failed-calls", access="read", timeout=30.0, errors=[NoSandbox])
 async def list_failed_calls(cluster: AwaitedCluster, params: FailedCallQuery) -> FailedCallList:
-    """List the stored calls that have raised, were skipped or were dropped, also while their holder hangs."""
-    position, _, holder = (params.cursor or "0-").partition("-")
+    """List the stored calls and timers that have raised, were skipped or were dropped, also while their holder hangs.
+
+    The pages end with the calls that existed when the first one was read.
+    """
+    cursor = Cursor.parse(params.cursor) if params.cursor else Cursor()
     max_size = SHOWN_BYTES if sees_attributes(caller_access.get()) else 0
-    found = await cluster._some_failed_calls(  # noqa: SLF001
-        params.actor, (holder, int(position)), params.limit + 1, max_size
+    calls, rest = await cluster._some_failed_calls(params.actor, cursor, params.limit, max_size)  # noqa: SLF001
+    return FailedCallList(
+        calls=list(map(_row, calls)), next=None if rest is None else str(rest), unreadable=calls.unreadable
     )
-    shown = found[: params.limit]
-    rows = [
-        FailedCallRow(
-            id=call.id,
-            holder=call.holder,
-            sender=call.sender,
-            receiver=call.receiver,
-            method=call.method,
-            call=call._text,  # noqa: SLF001
-            error=call.error,
-            at=call.at,
-            may_have_run=call.may_have_run,
-        )
-        for call in shown
-    ]
-    cursor = f"{shown[-1]._position}-{shown[-1].holder}" if len(found) > len(shown) else None  # noqa: SLF001
-    return FailedCallList(calls=rows, next=cursor, unreadable=found.unreadable)
+
+
+class CallsToRetry(Params):
+    """The failed calls to retry."""
+
+    actor: str | None = Field(None, max_length=63, description="Only the calls that this actor holds.")
+
+
+class RetriedCalls(Result):
+    """The result of retrying the failed calls."""
+
+    retried: int = Field(description="How many calls were sent again.")
+    skipped: list[FailedCallRow] = Field(
+        description=f"The first {MAX_ITEMS} calls that were skipped, without their arguments and tracebacks."
+    )
+    total_skipped: int
+    unreadable: dict[str, str] = Field(
+        description="The actors that may hold more, and why they were not read."
+    )
+
+
+@operation("POST", "/distributed/failed-calls/retries", access="operate", timeout=60.0, errors=_ERRORS)
+async def retry_failed_calls(cluster: AwaitedCluster, params: CallsToRetry) -> RetriedCalls:
+    """Retry each failed call once, except those that may have run, and timers that have set another one.
+
+    Retrying those could apply a change twice, or double a periodic job: use `retry_failed_call` after checking them.
+    """
+    retries, unreadable = await cluster._retry_failed_calls(params.actor)  # noqa: SLF001
+    return RetriedCalls(
+        retried=len(retries.retried),
+        skipped=list(map(_row, retries.skipped[:MAX_ITEMS])),
+        total_skipped=len(retries.skipped),
+        unreadable=unreadable,
+    )
 
 
 class OneFailedCall(OneSandbox):

@@ -6,19 +6,31 @@ import asyncio
 import functools
 import logging
 import sys
-from collections.abc import Iterable, Mapping
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 from superlearner._util.call_mode import HasMode, Mode, awaitable_if_async
 from superlearner._util.running_cell import CellLogger
 from superlearner.cluster.client.sandbox_handle import SandboxHandle
 from superlearner.cluster.client.session import Session
-from superlearner.core.durability.failed_calls import PAGE_CALLS, FailedRecord, PageRequest, Past
+from superlearner.core.durability.failed_calls import (
+    NO_END,
+    PAGE_CALLS,
+    Cursor,
+    FailedRecord,
+    PageRequest,
+    Past,
+    retry_risk,
+)
 from superlearner.errors import NoSandbox, SuperlearnerError
 from superlearner.sandbox.host.call_texts import stored_call_text
 from superlearner.sandbox.pickling import payload
 
 logger = CellLogger(__name__)
+#: Maximum number of skipped calls that a message names.
+_MAX_NAMED = 5
 
 
 class FailedCall(HasMode[Mode]):
@@ -52,6 +64,7 @@ class FailedCall(HasMode[Mode]):
         self._session = session
         self._pickle = record.arguments
         self._position = record.position
+        self._risk = retry_risk(record)
         self.id = record.id
         self.holder = holder
         self.sender = record.sender
@@ -110,7 +123,34 @@ class FailedCall(HasMode[Mode]):
         return was_kept
 
 
-class FailedCalls(list[FailedCall[Any]]):
+@dataclass(frozen=True, repr=False)
+class Retries:
+    """The result of `FailedCalls.retry`. A call that was no longer kept is in neither list.
+
+    Attributes
+    ----------
+    retried : list of FailedCall
+        The calls that were sent again.
+    skipped : list of FailedCall
+        The calls that may have run, and the timers that have set another one. Retry or discard each individually.
+    """
+
+    retried: list[FailedCall[Any]]
+    skipped: list[FailedCall[Any]]
+
+    def __repr__(self) -> str:
+        return f"<Retries: {len(self.retried):,} retried, {len(self.skipped):,} skipped>"
+
+
+def describe_skipped(skipped: Sequence[FailedCall[Any]]) -> str:
+    """Name the calls that a list has not retried, each with the reason."""
+    names = [f"{call.receiver}.{call._text}, as {call._risk}" for call in skipped[:_MAX_NAMED]]  # noqa: SLF001
+    if len(skipped) > _MAX_NAMED:
+        names.append(f"and {len(skipped) - _MAX_NAMED:,} more")
+    return f"{'; '.join(names)}. Retry or discard each of those individually."
+
+
+class FailedCalls(list[FailedCall[Any]], HasMode[Mode]):
     """A list of failed calls, oldest first for each holder. A notebook displays it as a table.
 
     Attributes
@@ -119,9 +159,23 @@ class FailedCalls(list[FailedCall[Any]]):
         The actors that may hold more, each with the reason why it could not be read.
     """
 
+    #: Set by the listing.
+    _session: Session
+
     def __init__(self, calls: Iterable[FailedCall[Any]], unreadable: Mapping[str, str]) -> None:
         super().__init__(calls)
         self.unreadable = dict(unreadable)
+
+    @awaitable_if_async
+    def retry(self) -> Retries:
+        """Retry each call in this list once, in its order, as `FailedCall.retry` does. Repeating it does nothing.
+
+        It skips the calls that may have run, and the timers that set another one before they raised, since a retry
+        would double a periodic job. Those are named in a warning, and in the result's ``skipped``.
+
+        If a holder does not respond, the calls of the others are still retried, and then its error is raised.
+        """
+        return self._session.run(_retry_and_warn(self._session, list(self)))
 
     def _repr_html_(self) -> str:
         from superlearner.views.controls.failed_calls import table
@@ -130,18 +184,16 @@ class FailedCalls(list[FailedCall[Any]]):
 
 
 async def find(
-    session: Session,
-    actor: str | None,
-    after: tuple[str, int] = ("", 0),
-    limit: int = sys.maxsize,
-    max_size: int | None = None,
-) -> FailedCalls:
-    """List the calls that one actor holds, or all.
+    session: Session, actor: str | None, cursor: Cursor, limit: int = sys.maxsize, max_size: int | None = None
+) -> tuple[FailedCalls[Any], Cursor | None]:
+    """List up to `limit` calls that one actor holds, or all; also return where more follow.
 
-    They begin `after` a holder and position. Reading a holder ends at `limit`; for `max_size`, see `PageRequest`.
+    For `max_size`, see `PageRequest`.
     """
-    first_holder, position = after
+    first_holder = cursor.holder
+    position = cursor.after
     unreadable: dict[str, str] = {}
+    ends: dict[str, int] = {}
     if actor is None:
         sweep = await session.transport.ask("outboxes", saves=False)
         unreadable = {name: status for name, status in sweep.items() if isinstance(status, str)}
@@ -151,14 +203,20 @@ async def find(
 
     async def read(holder: str) -> list[FailedCall[Any]]:
         calls: list[FailedCall[Any]] = []
-        request = PageRequest(position if holder == first_holder else 0, max_size, min(limit, PAGE_CALLS))
+        request = PageRequest(
+            after=position if holder == first_holder else 0,
+            max_size=max_size,
+            limit=min(limit + 1, PAGE_CALLS),
+            end=cursor.holder_end if holder == first_holder else cursor.end,
+        )
         try:
             while True:
                 page = await SandboxHandle(session, holder)._read_failed(request)  # noqa: SLF001
                 calls += (FailedCall(session, holder, record) for record in page.records)
-                if not page.remaining or len(calls) >= limit:
+                ends[holder] = page.end
+                if not page.remaining or len(calls) > limit:
                     break
-                request = request._replace(after=page.records[-1].position)
+                request = request._replace(after=page.records[-1].position, end=page.end)
         except NoSandbox:
             if actor is not None:
                 raise
@@ -166,15 +224,65 @@ async def find(
             unreadable[holder] = error.what().rstrip(".")
         return calls
 
-    found = await asyncio.gather(*(read(holder) for holder in holders if holder >= first_holder))
-    return FailedCalls((call for calls in found for call in calls), dict(sorted(unreadable.items())))
+    lists = await asyncio.gather(*(read(holder) for holder in holders if holder >= first_holder))
+    found = [call for calls in lists for call in calls]
+    listing: FailedCalls[Any] = FailedCalls(found[:limit], dict(sorted(unreadable.items())))
+    listing._session = session  # noqa: SLF001
+    if len(found) <= limit:
+        return listing, None
+    last = listing[-1]
+    end = max(ends.values()) if cursor.end == NO_END else cursor.end
+    return listing, Cursor(last.holder, last._position, ends[last.holder], end)  # noqa: SLF001
 
 
-async def find_and_warn(session: Session, actor: str | None) -> FailedCalls:
-    """As `find`; a program that only loops over the list would not notice that it is incomplete."""
-    calls = await find(session, actor)
+async def find_and_warn(session: Session, actor: str | None) -> FailedCalls[Any]:
+    """List all calls; a program that only loops over the list would not notice that it is incomplete."""
+    calls, _ = await find(session, actor, Cursor())
     if calls.unreadable:
         reasons = "; ".join(f"{name} ({why})" for name, why in calls.unreadable.items())
-        level = logging.WARNING if session.real else logging.INFO
-        logger.log(level, "superlearner: failed_calls() could not read these actors: %s.", reasons)
+        _warn(session, f"failed_calls() could not read these actors: {reasons}.")
     return calls
+
+
+async def find_and_retry(session: Session, actor: str | None, end: int) -> tuple[Retries, dict[str, str]]:
+    """Retry the calls up to a position, without reading their arguments; also return the unreadable actors."""
+    calls, _ = await find(session, actor, Cursor(end=end), max_size=0)
+    return await _retry(session, calls), calls.unreadable
+
+
+async def _retry_and_warn(session: Session, calls: list[FailedCall[Any]]) -> Retries:
+    if skipped := _skipped(calls):  # first, as an error would hide them
+        _warn(session, f"retry() skipped {describe_skipped(skipped)}")
+    return await _retry(session, calls)
+
+
+def _skipped(calls: Iterable[FailedCall[Any]]) -> list[FailedCall[Any]]:
+    return [call for call in calls if call._risk]  # noqa: SLF001
+
+
+async def _retry(session: Session, calls: list[FailedCall[Any]]) -> Retries:
+    by_holder: dict[str, list[str]] = defaultdict(list)
+    for call in calls:
+        if not call._risk:  # noqa: SLF001
+            by_holder[call.holder].append(call.id)
+    retried: set[str] = set()
+    errors: list[SuperlearnerError] = []
+
+    async def retry(holder: str, ids: list[str]) -> None:
+        handle: SandboxHandle[Any] = SandboxHandle(session, holder)
+        try:
+            for first in range(0, len(ids), PAGE_CALLS):
+                retried.update(await handle._settle(ids[first : first + PAGE_CALLS], retry=True))  # noqa: SLF001
+        except SuperlearnerError as error:
+            errors.append(error)
+
+    await asyncio.gather(*(retry(holder, ids) for holder, ids in by_holder.items()))
+    if errors:
+        errors[0].definite = errors[0].definite and not retried
+        errors[0].advice += f" {len(retried):,} of the listed calls are known to have been retried."
+        raise errors[0]
+    return Retries([call for call in calls if call.id in retried], _skipped(calls))
+
+
+def _warn(session: Session, text: str) -> None:
+    logger.log(logging.WARNING if session.real else logging.INFO, "superlearner: %s", text)

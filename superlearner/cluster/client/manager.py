@@ -20,7 +20,7 @@ from superlearner.cluster.client.actor import Actor
 from superlearner.cluster.client.call_reports import report_creation
 from superlearner.cluster.client.chaos import Chaos
 from superlearner.cluster.client.declaration import Declaration
-from superlearner.cluster.client.failed_calls import FailedCalls, find, find_and_warn
+from superlearner.cluster.client.failed_calls import FailedCalls, find, find_and_retry, find_and_warn
 from superlearner.cluster.client.live_snapshot import LiveSnapshot
 from superlearner.cluster.client.names import Filters, id_in
 from superlearner.cluster.client.new_actor import NewActor
@@ -33,6 +33,7 @@ from superlearner.cluster.client.session_calls import SessionCalls
 from superlearner.cluster.client.validation import split_target
 from superlearner.cluster.wire.addresses import location, plain_address
 from superlearner.core.childspec import Strategy, choice
+from superlearner.core.durability.failed_calls import NO_END, Cursor
 from superlearner.core.event_kinds import validate_filter, validate_kind
 from superlearner.core.health.alerts import Alert, AlertState
 from superlearner.core.health.bottlenecks import Bottlenecks
@@ -550,10 +551,11 @@ class Manager(HasMode[Mode]):
         return self._session.run(deliveries.wait_for_all(self._session, in_flight, optional_timeout(timeout)))
 
     @awaitable_if_async
-    def failed_calls(self, actor: SandboxLike | None = None) -> FailedCalls:
-        """List the stored calls that have raised, were skipped or were dropped; each has ``retry()`` and ``discard()``.
+    def failed_calls(self, actor: SandboxLike | None = None) -> FailedCalls[Mode]:
+        """List the stored calls, and the timers of durable actors, that have raised, were skipped or were dropped.
 
-        This also works while their holder hangs. Actors that cannot be read are named in the list's ``unreadable``, and
+        Each has ``retry()`` and ``discard()``, and the list's own ``retry()`` retries all that are safe to repeat.
+        Listing also works while a holder hangs. Actors that cannot be read are named in the list's ``unreadable``, and
         in a warning.
 
         Parameters
@@ -568,14 +570,17 @@ class Manager(HasMode[Mode]):
 
         Examples
         --------
-        >>> for call in cluster.failed_calls("mailer"):                         # doctest: +SKIP
-        ...     call.retry()
+        >>> cluster.failed_calls("mailer").retry()                              # doctest: +SKIP
+        <Retries: 30 retried, 0 skipped>
         """
         holder = None if actor is None else self.sandbox(actor).id
         return self._session.run(find_and_warn(self._session, holder))
 
-    def _some_failed_calls(self, actor: str | None, after: tuple[str, int], limit: int, max_size: int) -> Any:
-        return self._session.run(find(self._session, actor, after, limit, max_size))
+    def _some_failed_calls(self, actor: str | None, cursor: Cursor, limit: int, max_size: int) -> Any:
+        return self._session.run(find(self._session, actor, cursor, limit, max_size))
+
+    def _retry_failed_calls(self, actor: str | None, end: int = NO_END) -> Any:
+        return self._session.run(find_and_retry(self._session, actor, end))
 
     # -- Operations ------------------------------------------------------------------------------------
 

@@ -67,7 +67,7 @@ if TYPE_CHECKING:
 
 #: Timeout in seconds for inspecting a sandbox, after which it counts as unresponsive.
 INSPECT_TIMEOUT = 10.0
-#: Seconds for one page of an actor's failed calls, and for retrying or discarding one.
+#: Seconds for one page of an actor's failed calls, and for retrying or discarding them.
 _PAGE_TIMEOUT = 5.0
 _SETTLE_TIMEOUT = 20.0
 #: Called with an `Operation` after each call made by this process, on the thread or loop that ran the call. Lessons
@@ -839,16 +839,22 @@ class SandboxHandle(HasMode[Mode]):
         return self._session.run(self._read_failed(request))
 
     def _settle_call(self, id: str, *, retry: bool) -> Any:
-        return self._session.run(self._settle(id, retry=retry))
+        return self._session.run(self._settle_one(id, retry=retry))
 
     async def _read_failed(self, request: PageRequest) -> Page:
         page: Page = await self._inspect(pickle.dumps(request), _PAGE_TIMEOUT)
         return page
 
-    async def _settle(self, id: str, *, retry: bool) -> Any:
-        """Retry or discard a failed call. Only the user repeats this, as a second attempt would return False."""
+    async def _settle_one(self, id: str, *, retry: bool) -> bool:
+        return bool(await self._settle([id], retry=retry))
+
+    async def _settle(self, ids: list[str], *, retry: bool) -> Any:
+        """Retry or discard failed calls, and return the ids of those that were kept.
+
+        Only the user repeats this, as a second attempt would find none.
+        """
         try:
-            return await self._request("command", "settle_call", ((id,), {"retry": retry}), _SETTLE_TIMEOUT)
+            return await self._request("command", "settle_calls", ((ids,), {"retry": retry}), _SETTLE_TIMEOUT)
         except (CallTimeout, NoConnection, NotDurable, ProcessDied) as error:
             error.advice = "It may have taken effect, or still do so; repeating it is harmless."
             if isinstance(error, CallTimeout):
@@ -944,7 +950,7 @@ class SandboxHandle(HasMode[Mode]):
         with contextlib.suppress(SuperlearnerError):  # the reload reports why the sandbox does not respond
             ids = await self._request("command", "class_ids", ((), {}), INSPECT_TIMEOUT)
             found += [id.name for id in ids if not id.number]
-            found += await self._request("command", "stored_functions", ((), {}), 60.0)
+            found += await self._request("command", "stored_names", ((), {}), 60.0)
         return found
 
     async def _change_version(self, verb: str, **fields: Any) -> Any:

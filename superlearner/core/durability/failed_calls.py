@@ -14,6 +14,9 @@ PAGE_CALLS = 1000
 PAGE_BYTES = 2**20
 #: Maximum bytes of arguments that are read to show a call as text.
 SHOWN_BYTES = 2**16
+#: Above every position.
+NO_END = 10**18 - 1
+CURSOR_PATTERN = r"^([0-9]{1,18}-){3}"
 #: Maximum length of one traceback, and of all those of one holder. They never displace a call.
 MAX_TRACEBACK = 8000
 MAX_TRACEBACKS = 64 * 2**20
@@ -43,7 +46,7 @@ class FailedRecord(NamedTuple):
 
     #: Unique to this failure: a repeated request must not affect a later failure of the same call.
     id: str
-    #: Ascending among the calls of its holder.
+    #: Ascending among the calls of its holder; see `next_position`.
     position: int
     sender: str
     receiver: str
@@ -59,6 +62,24 @@ class FailedRecord(NamedTuple):
     traceback: str = ""
     #: Its `Past`, including this failure. Release 0.9.0 has not counted the earlier ones.
     past: tuple[Any, ...] = (1,)
+
+
+def next_position(last: int, at: float) -> int:
+    """Return the position of a call that fails at a Unix time, given the `last` one that its holder has assigned.
+
+    It follows the clock, so that one number tells the calls of all holders from those that fail later.
+
+    >>> next_position(5, at=2.0), next_position(3_000_000, at=2.0)
+    (2000000, 3000001)
+    """
+    return max(last + 1, int(at * 1_000_000))
+
+
+def retry_risk(record: FailedRecord) -> str:
+    """Return why a call must be retried individually, if at all; an empty string if a list may retry it."""
+    if record.may_have_run:
+        return "it may have run"
+    return "it has set another timer" if Past(*record.past).has_set_timer else ""
 
 
 def shortened_traceback(text: str, longest: int = MAX_TRACEBACK) -> str:
@@ -77,9 +98,11 @@ class PageRequest(NamedTuple):
 
     #: The position of the last call of the previous page.
     after: int = 0
-    #: Arguments of more bytes are omitted; None: no limit.
+    #: Arguments of more bytes are omitted; None: no limit. With 0, so are the tracebacks, which may quote them.
     max_size: int | None = None
     limit: int = PAGE_CALLS
+    #: The position at which the listing ends.
+    end: int = NO_END
 
 
 class Page(NamedTuple):
@@ -88,3 +111,31 @@ class Page(NamedTuple):
     records: list[FailedRecord]
     #: How many more follow.
     remaining: int
+    #: The `PageRequest.end` that leaves out the calls which fail from now on.
+    end: int = 0
+
+
+class Cursor(NamedTuple):
+    """Where a listing of several holders continues.
+
+    It ends with the calls that existed when it began: otherwise it would never end for a client that retries each call,
+    and finds it again further on.
+
+    >>> Cursor.parse(str(Cursor("web-1", after=3, holder_end=7, end=9)))
+    Cursor(holder='web-1', after=3, holder_end=7, end=9)
+    """
+
+    holder: str = ""
+    after: int = 0
+    #: The end for that holder, which is exact even if its clock is behind; and the end for those that follow.
+    holder_end: int = NO_END
+    end: int = NO_END
+
+    def __str__(self) -> str:
+        return f"{self.after}-{self.holder_end}-{self.end}-{self.holder}"
+
+    @classmethod
+    def parse(cls, text: str) -> Cursor:
+        """Read a text that matches `CURSOR_PATTERN`."""
+        after, holder_end, end, holder = text.split("-", 3)
+        return cls(holder, int(after), int(holder_end), int(end))

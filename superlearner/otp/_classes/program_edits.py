@@ -8,7 +8,14 @@ from types import FunctionType, ModuleType
 from typing import Any
 
 from superlearner.otp._classes import identity, models
-from superlearner.otp._classes.class_state import Variable, content_hash, find_variables, is_code
+from superlearner.otp._classes.class_state import (
+    Update,
+    Values,
+    Variable,
+    content_hash,
+    find_variables,
+    is_code,
+)
 from superlearner.otp._classes.cloudpickle_compat import extract_code_globals
 from superlearner.otp._classes.copied_modules import is_by_name
 from superlearner.otp._classes.fingerprints import (
@@ -20,7 +27,7 @@ from superlearner.otp._classes.fingerprints import (
     module_of,
 )
 from superlearner.otp._classes.identity import ClassId, identify
-from superlearner.otp._classes.versions import COMPUTED, INITIAL, same_origin
+from superlearner.otp._classes.versions import COMPUTED, INITIAL, RELOADED, same_origin
 
 #: By the path of a variable: the content hashes that its value may have in the program that sent it. There are
 #: none if it cannot be compared.
@@ -32,14 +39,33 @@ _DECLARATIONS = ""
 _CONSTRUCTOR = "()"
 
 
-def stored_code() -> StoredCode:
-    """Describe the classes of this sandbox, without those that a reload has replaced."""
+def stored_code(pickled: Iterable[Update] = ()) -> StoredCode:
+    """Describe the classes of this sandbox, without those that a reload has replaced.
+
+    `pickled` are the classes in the pickles that it keeps. If one differs from the version that is described, its name
+    is listed again without a definition. No program has that, so a reload follows and converts the pickle.
+    """
     own = identity.registry()
-    return {
+    described = {
         id: _received_variables(cls)
         for id, cls in list(own.classes.items())
         if id.number or own.current.get(id.name, cls) is cls
     }
+    for cls, _, values in pickled:
+        id = identify(cls).id
+        if not id.number and (id not in described or _has_other_values(values, described[id])):
+            described[ClassId(*id.name, definition="")] = {}
+    return described
+
+
+def _has_other_values(values: Values, hashes: VariableHashes) -> bool:
+    """Return whether a pickled class has got a variable from another program than the class with these hashes."""
+    for path, ((origin, source, *_), value) in values.items():
+        if source in (INITIAL, RELOADED) and hashes.get(path):
+            own = origin, content_hash(value)
+            if not any(same_origin(one, other) for one in own for other in hashes[path]):
+                return True
+    return False
 
 
 def edited_names(stored: StoredCode) -> list[str]:
@@ -101,12 +127,13 @@ class CodeComparison:
         for name in {id.name for id in stored if not id.number}:
             if (cls := identity.defined(*name)) is None:
                 continue
-            if identify(cls).id in stored:
+            if identify(cls).id in stored and ClassId(*name, definition="") not in stored:
                 self._classes.setdefault(identify(cls).id, cls)
             else:
                 self.edited.add(cls.__qualname__)
                 own = [content_hash(_constructors(cls))]
-                if all(stored[id].get(_CONSTRUCTOR, own) != own for id in stored if id.name == name):
+                versions = [stored[id] for id in stored if id.name == name and id.definition]
+                if all(version.get(_CONSTRUCTOR, own) != own for version in versions):
                     self._edited_constructors.add(cls)
         for id, cls in self._classes.items():
             if id in stored:

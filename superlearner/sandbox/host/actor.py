@@ -506,6 +506,8 @@ class ActorServer(ClassHost):
     async def _handle_stored_call(self, request: Any, sender: Sender, state: Any) -> Any:
         if isinstance(state, _Unmade):
             return Reply(refusal("the receiver could not be created"), state)
+        if self.mismatches is not None and not self.mismatches.refuses:
+            request = replace(request, arguments=self.outbox.with_current_classes(request.arguments))
         if (outcome := self.outbox.admit(request.method, request.arguments)) is not None:
             return Reply(outcome, state)
         timers_before = self.timers.created

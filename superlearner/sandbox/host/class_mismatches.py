@@ -22,20 +22,20 @@ class ClassMismatches:
 
     def __init__(self, kernel: Kernel, *, refuse: bool) -> None:
         self._kernel = kernel
-        self._refuse = refuse
+        self.refuses = refuse
         #: By reason: when it was last reported.
         self._reported: dict[str, float] = {}
 
     def admit(self, conflicts: list[Conflict]) -> None:
         """Report a call that is about to run; raise `ClassMismatch` if it must not."""
-        names = self._report(conflicts, "refused" if self._refuse else "accepted")
-        if names and self._refuse:
+        names = self._report(conflicts, "refused" if self.refuses else "accepted")
+        if names and self.refuses:
             raise ClassMismatch(self._kernel.sandbox, names[0])
 
     def admits_message(self, conflicts: list[Conflict]) -> bool:
         """Report a cast or send, and return whether it is delivered."""
-        names = self._report(conflicts, "dropped" if self._refuse else "accepted")
-        return not (names and self._refuse)
+        names = self._report(conflicts, "dropped" if self.refuses else "accepted")
+        return not (names and self.refuses)
 
     def _report(self, conflicts: list[Conflict], outcome: Outcome) -> list[str]:
         """Record the events behind the alert, and return the names of the classes."""

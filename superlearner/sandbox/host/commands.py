@@ -28,8 +28,10 @@ from superlearner.sandbox.host.actor import ActorServer
 from superlearner.sandbox.host.background_work import passive
 from superlearner.sandbox.host.held_actors import held_actors
 from superlearner.sandbox.host.json_values import JsonValue, state_as_json
+from superlearner.sandbox.host.outbox import Outbox
 from superlearner.sandbox.host.response_encoder import ResponseEncoder, Write
 from superlearner.sandbox.host.state_losses import actor_of, background_work, check_background
+from superlearner.sandbox.host.stored_arguments import PickledCode
 from superlearner.sandbox.pickling import imported_code
 from superlearner.sandbox.pickling.payload import loads
 
@@ -50,8 +52,8 @@ UNSAVED_COMMANDS = frozenset(
         *("kill", "terminate", "crash"),
         *("tree", "processes", "process", "events", "trace", "whereis", "which_children", "count_children"),
         *("start_trace", "read_trace", "stop_trace", "held_actors", "blocking_calls"),
-        *("cancel_call", "acknowledge", "class_ids", "stored_code", "stored_functions", "outdated_modules"),
-        "settled_code",
+        *("cancel_call", "acknowledge", "class_ids", "stored_code", "stored_names", "outdated_modules"),
+        *("settled_code", "return_calls_from"),
     }
 )
 #: Seconds for which reading a state waits for the process's earlier messages.
@@ -114,10 +116,14 @@ class CommandRunner:
                 if running:
                     raise
             else:
+                if (outbox := self._outbox()) is not None:
+                    await outbox.recall_converted()
                 return reload.warnings
 
     async def _reload(self, reload: Reload, payload: bytes, began: float) -> None:
         running = set(sys.modules)
+        # Held until the end, so that the reload replaces these classes as it does those of the state.
+        _pickled_code = self._pickled_code()
         # Before the request is unpickled: that may already reset the attributes of a class.
         before = passive(background_work(self._rt.kernel))
         with reloading(reload):
@@ -142,13 +148,24 @@ class CommandRunner:
     async def _settled_code(self) -> StoredCode:
         """Describe the code once no reload is in progress, as that may yet be undone."""
         async with self._reloading:
-            return stored_code()
+            return stored_code(self._pickled_code().classes)
 
-    async def _stored_functions(self) -> set[tuple[str, str]]:
-        """Return the names of the functions in the states; a thread finds them, as a large state takes a while."""
+    async def _stored_names(self) -> set[tuple[str, str]]:
+        """Return the names of the functions in the states, and of the classes and functions in stored calls."""
         kernel = self._rt.kernel
-        with ThreadPoolExecutor(1) as thread:
-            return await kernel.loop.run_in_executor(thread, stored_functions, snapshots.live_data(kernel))
+        pickled = self._pickled_code()
+        ids = [class_identity.identify(cls).id for cls, _, _ in pickled.classes]
+        with ThreadPoolExecutor(1) as thread:  # a large state takes a while
+            found = await kernel.loop.run_in_executor(thread, stored_functions, snapshots.live_data(kernel))
+        return found | pickled.functions | {id.name for id in ids if not id.number}
+
+    def _outbox(self) -> Outbox | None:
+        actor = actor_of(self._rt.kernel)
+        return actor.outbox if isinstance(actor, ActorServer) else None
+
+    def _pickled_code(self) -> PickledCode:
+        outbox = self._outbox()
+        return PickledCode.of([]) if outbox is None else outbox.pickled_code()
 
     async def _get_json_state(self, target: Any, *, attributes: bool) -> JsonValue:
         def get_state(process: Any) -> JsonValue:
@@ -167,15 +184,18 @@ class CommandRunner:
         return isinstance(server, ClassHost) and server.cancel_call(ticket)
 
     def _has_calls_from(self, sender: str) -> bool:
-        actor = actor_of(self._rt.kernel)
-        return isinstance(actor, ActorServer) and actor.outbox.has_calls_from(sender)
+        outbox = self._outbox()
+        return outbox is not None and outbox.has_calls_from(sender)
 
-    async def _settle_call(self, id: str, *, retry: bool) -> bool:
-        async with (
-            self._reloading
-        ):  # a reload that fails restores the arguments in the table where it found them
-            actor = actor_of(self._rt.kernel)
-            return isinstance(actor, ActorServer) and actor.outbox.settle_failed(id, retry=retry)
+    def _return_calls_from(self, sender: str) -> None:
+        if (outbox := self._outbox()) is not None:
+            outbox.return_calls_from(sender)
+
+    async def _settle_calls(self, ids: list[str], *, retry: bool) -> list[str]:
+        # A reload that fails restores the arguments in the table where it found them.
+        async with self._reloading:
+            outbox = self._outbox()
+            return [] if outbox is None else outbox.settle_failed(ids, retry=retry)
 
     def _method(self, verb: str) -> Callable[..., Any]:
         own: dict[str, Callable[..., Any]] = {
@@ -184,12 +204,13 @@ class CommandRunner:
             "blocking_calls": self._blocking_calls,
             "cancel_call": self._cancel_call,
             "has_calls_from": self._has_calls_from,
-            "settle_call": self._settle_call,
+            "return_calls_from": self._return_calls_from,
+            "settle_calls": self._settle_calls,
             "class_ids": class_identity.known_ids,
             "stored_code": stored_code,
             "settled_code": self._settled_code,
             "outdated_modules": imported_code.outdated,
-            "stored_functions": self._stored_functions,
+            "stored_names": self._stored_names,
             "acknowledge": self._requests.evict,
         }
         if verb in own:

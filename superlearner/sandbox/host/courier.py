@@ -120,6 +120,14 @@ class Courier:
         self.recall()
         self._settle(self, [], None)
 
+    def ask_to_return(self, sender: str) -> asyncio.Future[None]:
+        """Have the receiver refuse the calls in its queue, so that they are sent again."""
+        request: asyncio.Future[None] = self._gateway.command(self.receiver, "return_calls_from", sender)
+        request.add_done_callback(
+            lambda _: request.cancelled() or request.exception()
+        )  # one that is down has none
+        return request
+
     def inquire_if_silent(self, sender: str) -> None:
         """Ask a silent receiver whether it has the calls; sending them again would lengthen a slow one's queue."""
         if self._inquiry is None and self.lane.is_silent(self._loop.time()):

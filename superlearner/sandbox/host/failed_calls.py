@@ -16,6 +16,7 @@ from superlearner.core.durability.failed_calls import (
     Page,
     PageRequest,
     Past,
+    next_position,
     shortened_traceback,
 )
 from superlearner.otp.lowlevel import DurableDict, peek
@@ -61,6 +62,8 @@ class FailedTable:
         self._traceback_size = 0
         #: The ids of the timers, oldest first.
         self._timers: OrderedDict[str, None] = OrderedDict()
+        #: The highest position so far, even if that call has left.
+        self._last_position = 0
         for id in table or ():
             self._note(self._get(id))
 
@@ -77,6 +80,7 @@ class FailedTable:
         return next(reversed(self.table), "") if self.table else ""
 
     def _note(self, record: FailedRecord) -> None:
+        self._last_position = record.position
         self._size += len(record.arguments)
         self._traceback_size += len(record.traceback)
         if Past(*record.past).is_timer:
@@ -90,7 +94,7 @@ class FailedTable:
             traceback = _NO_ROOM
         record = FailedRecord(
             id=uuid.uuid4().hex[-16:],
-            position=self._get(self.newest).position + 1 if self else 1,
+            position=next_position(self._last_position, at),
             sender=call.sender,
             receiver=call.receiver,
             method=call.method,
@@ -127,10 +131,15 @@ class FailedTable:
     def page(self, request: PageRequest) -> Page:
         """Return the requested calls. This only reads, as it may run in a signal handler."""
         ids = list(self.table or ())
-        first = bisect.bisect_right(ids, request.after, key=lambda one: self._get(one).position)
+        end = min(request.end, self._last_position)
+        first, stop = (
+            bisect.bisect_right(ids, position, key=lambda one: self._get(one).position)
+            for position in (request.after, end)
+        )
+        ids = ids[first:stop]
         records = []
         size = 0
-        for id in ids[first : first + request.limit]:
+        for id in ids[: request.limit]:
             record = self._get(id)
             if request.max_size is not None and len(record.arguments) > request.max_size:
                 record = record._replace(arguments=b"")
@@ -140,7 +149,7 @@ class FailedTable:
             size += len(record.arguments) + len(record.traceback)
             if size >= PAGE_BYTES:
                 break
-        return Page(records, len(ids) - first - len(records))
+        return Page(records, len(ids) - len(records), end)
 
     def arguments(self) -> dict[str, bytes]:
         """Return the arguments of each call, by id."""

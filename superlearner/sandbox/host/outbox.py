@@ -14,7 +14,7 @@ import time
 import traceback
 import uuid
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -24,20 +24,36 @@ from superlearner.core.durability.stored_calls import NO_CALL, SILENCE, Attempt,
 from superlearner.core.health.deliveries import OutboxStatus, count_calls
 from superlearner.core.retry import MAX_DEATHS
 from superlearner.errors import Overloaded, SuperlearnerError
-from superlearner.otp.lowlevel import CALL, Conversion, DurableDict, ServerProcess, peek, without_stamp
+from superlearner.otp.lowlevel import (
+    CALL,
+    Conversion,
+    DurableDict,
+    ReplacedClasses,
+    ServerProcess,
+    peek,
+    without_stamp,
+)
 from superlearner.otp.messages import one_line
-from superlearner.sandbox.host.actor_messages import Delivery, Invoke, MethodResult
+from superlearner.sandbox.host.actor_messages import Delivery, Invoke, MethodResult, is_stored
 from superlearner.sandbox.host.bursts import BURST, Bursts
 from superlearner.sandbox.host.courier import Courier
 from superlearner.sandbox.host.failed_calls import FailedTable, FailingCall, Table
 from superlearner.sandbox.host.held_actors import Reference, held_actors
-from superlearner.sandbox.host.stored_arguments import call_text, converted, converted_if_possible
+from superlearner.sandbox.host.stored_arguments import (
+    PickledCode,
+    call_text,
+    converted,
+    converted_if_possible,
+    serialize,
+)
 from superlearner.sandbox.pickling.error_chains import drop_tracebacks
 from superlearner.sandbox.pickling.parcel import LARGE, Parcel
 from superlearner.sandbox.pickling.payload import dumps_error, loads
 
 #: Seconds before a failed checkpoint is tried again.
 _STORE_AGAIN = 1.0
+#: Seconds that a reload waits for the receivers to return its queued calls.
+_RETURN_TIMEOUT = 2.0
 #: Maximum number of calls that are listed in the log when they are dropped together.
 _MAX_LOGGED = 100
 _NOT_STORED = "the sender's checkpoint cannot be stored"
@@ -99,6 +115,11 @@ class Outbox:
         self._received: DurableDict[str, Any]
         self.revived = 0
         self.failed = FailedTable()
+        self._replaced = ReplacedClasses()
+        #: The receivers of the pending calls that the latest reload has converted.
+        self._converted_for: set[str] = set()
+        #: The lines about converted arrivals that are in the log.
+        self._logged: set[str] = set()
         #: The calls that the table still lacks. A reference keeps an unnamed receiver alive.
         self._new: deque[tuple[Entry, Reference]] = deque()
         #: The receivers of the calls that wait for a timer, by the timer's key.
@@ -504,13 +525,36 @@ class Outbox:
         if call.sender == self._id:
             self.report_own(str(call.number), False)
 
+    def _queued(self) -> Iterator[tuple[int, Any, Delivery]]:
+        """Yield the position in the mailbox, the caller and the content of each stored call that waits here."""
+        for position, (kind, caller) in enumerate(map(without_stamp, self._process.mailbox)):
+            if kind == CALL and is_stored(caller.request):
+                yield position, caller, caller.request.arguments
+
     def has_calls_from(self, sender: str) -> bool:
         """Return whether a call of the sender with this id is running or queued here."""
-        entries = map(without_stamp, self._process.mailbox)
-        queued = (getattr(caller.request, "arguments", None) for kind, caller in entries if kind == CALL)
-        return self._running == sender or any(
-            type(one) is Delivery and one.sender == sender for one in queued
-        )
+        return self._running == sender or any(call.sender == sender for _, _, call in self._queued())
+
+    def return_calls_from(self, sender: str) -> None:
+        """Refuse the queued calls of the sender with this id, which then sends them again."""
+        for position, caller, call in reversed(list(self._queued())):
+            if call.sender == sender:
+                del self._process.mailbox[position]
+                self._process.kernel.reply(caller, refusal("the sender was reloaded"))
+
+    def with_current_classes(self, call: Delivery) -> Delivery:
+        """Convert a call that has classes which a reload here has replaced: its sender may be reloaded later."""
+        if not self._replaced or not (names := self._replaced.names_in(bytes(call.arguments))):
+            return call
+        try:
+            arguments = serialize(*self._replaced.convert(loads(call.arguments)))
+        except Exception:  # it does not load or fit, so it is handled as any call from other code
+            return call
+        line = f"Converting the stored calls from {call.source} that have an earlier version of {', '.join(names)}.\n"
+        if line not in self._logged:
+            self._logged.add(line)
+            sys.stderr.write(line)
+        return call._replace(arguments=arguments)
 
     # -- Failed calls
 
@@ -563,18 +607,21 @@ class Outbox:
             "of cluster.failed_calls().",
         )
 
-    def settle_failed(self, id: str, *, retry: bool) -> bool:
-        """Retry or discard a failed call; return False if it is not kept.
+    def settle_failed(self, ids: list[str], *, retry: bool) -> list[str]:
+        """Retry or discard failed calls, and return the ids of those that were kept.
 
         A retry leaves one table and enters the other in one step, so every checkpoint has the call exactly once.
         """
-        if (record := self.failed.take(id)) is None:
-            return False
+        records = [record for id in ids if (record := self.failed.take(id)) is not None]
         if retry:
-            self.add(record.receiver, record.method, record.arguments, source=record.sender, past=record.past)
-        self._take_new()
-        self.on_change()
-        return True
+            for record in records:
+                self.add(
+                    record.receiver, record.method, record.arguments, source=record.sender, past=record.past
+                )
+        if records:
+            self._take_new()
+            self.on_change()
+        return [record.id for record in records]
 
     # -- Checkpoints and reloads
 
@@ -596,13 +643,24 @@ class Outbox:
             self._enqueue(number, self._entry(number))
         return saved.object
 
+    def _pending_arguments(self) -> dict[int, bytes]:
+        return {number: self._entry(number).arguments for number in self._calls} if self._id else {}
+
+    def pickled_code(self) -> PickledCode:
+        """Return the code in the pending, queued and failed calls, which may exist nowhere else."""
+        queued = [bytes(call.arguments) for _, _, call in self._queued()]
+        return PickledCode.of(
+            [*self._pending_arguments().values(), *queued, *self.failed.arguments().values()]
+        )
+
     def convert(self, conversion: Conversion) -> None:
         """Convert the arguments of the pending and failed calls to the classes of a reload."""
         self._take_new()
-        if not self._id:
+        if not self.is_durable:
             return
-        pending = {number: self._entry(number).arguments for number in self._calls}
+        pending = self._pending_arguments()
         new = converted(pending, conversion)
+        self._converted_for = {self._entry(number).receiver for number in new}
         self._replace_arguments(new)
         conversion.on_undo.append(partial(self._replace_arguments, {key: pending[key] for key in new}))
 
@@ -610,6 +668,13 @@ class Outbox:
         fitting = converted_if_possible(failed, conversion)
         self.failed.replace_arguments(fitting)
         conversion.on_undo.append(partial(self.failed.replace_arguments, {id: failed[id] for id in fitting}))
+        self._replaced.note(conversion)
+
+    async def recall_converted(self) -> None:
+        """After a reload, have the receivers return the calls that wait there with their old arguments."""
+        couriers = [courier for name, courier in self._couriers.items() if name in self._converted_for]
+        if requests := [courier.ask_to_return(self._id) for courier in couriers]:
+            await asyncio.wait(requests, timeout=_RETURN_TIMEOUT)
 
     def _replace_arguments(self, pickles: dict[int, bytes]) -> None:
         for number, arguments in pickles.items():

@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import io
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from typing import Any, NamedTuple, TypeVar
 
@@ -13,15 +13,18 @@ import cloudpickle
 
 from superlearner.core.durability.stored_calls import MAX_BYTES
 from superlearner.errors import InvalidSpec, MessageTooLarge, NotSerializable
-from superlearner.otp.lowlevel import Conversion, public_repr
+from superlearner.otp.lowlevel import Conversion, Reload, Update, public_repr, stored_functions, unpickling
 from superlearner.sandbox.host.dask_client import PICKLED_FUTURE
 from superlearner.sandbox.host.held_actors import held_actors
+from superlearner.sandbox.pickling import by_value
 from superlearner.sandbox.pickling.parcel import Payload
 from superlearner.sandbox.pickling.payload import dumps, has_local_code, loads
 
 K = TypeVar("K")
 #: Occurs in every pickle that contains an actor proxy, whose signatures a reload clears.
 _PICKLED_PROXY = b"superlearner.cluster.client.actor"
+#: Occurs in every pickle with code. `has_local_code` is not enough: a sandbox knows no local module but the script.
+_PICKLED_CODE = by_value.__name__.encode()
 
 
 class ProxyMethod(NamedTuple):
@@ -89,11 +92,38 @@ def serialize(args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> bytes:
     return data
 
 
+def _has_code(data: bytes) -> bool:
+    return _PICKLED_CODE in data or has_local_code(data)
+
+
+class PickledCode(NamedTuple):
+    """The code in some arguments. The sandbox knows a class only while something refers to it, as this does."""
+
+    #: Each version of each class.
+    classes: list[Update]
+    #: The module and the name of each function.
+    functions: set[tuple[str, str]]
+
+    @classmethod
+    def of(cls, pickles: Iterable[bytes]) -> PickledCode:
+        """Load the arguments that have code, without changing a class that the sandbox already has."""
+        classes = {}
+        functions = set()
+        for data in filter(_has_code, pickles):
+            found = Reload()  # never applied
+            with suppress(Exception), unpickling(found):
+                functions |= stored_functions([loads(data)])
+            for update in found.updates:
+                one, _, values = update
+                classes[one, *(version for version, _ in values.values())] = update
+        return cls(list(classes.values()), functions)
+
+
 def converted(pickles: Mapping[K, bytes], conversion: Conversion) -> dict[K, bytes]:
     """Return the arguments that a reload may change, with its classes. Those that do not load are left out."""
     values = {}
     for key, data in pickles.items():
-        if _PICKLED_PROXY in data or has_local_code(data):
+        if _PICKLED_PROXY in data or _has_code(data):
             with suppress(NotSerializable):
                 values[key] = loads(data, "a stored call")
     return {key: serialize(*value) for key, value in conversion.convert(values).items()}

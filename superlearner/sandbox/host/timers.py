@@ -339,6 +339,7 @@ class Timers:
     def convert(self, conversion: Conversion) -> None:
         """Convert the timers' arguments to the classes of a reload."""
         self.updated_table()
+        conversion.on_undo.append(partial(setattr, self, "table", self.table))
         self.table = conversion.convert(self.table)
 
     def pause(self, paused: bool) -> None:

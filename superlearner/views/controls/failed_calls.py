@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from html import escape
 from typing import Any
 
-from superlearner.cluster.client.failed_calls import FailedCall, FailedCalls
-from superlearner.core.durability.failed_calls import Page
+from superlearner.cluster.client.failed_calls import FailedCall, FailedCalls, Retries, describe_skipped
+from superlearner.core.durability.failed_calls import FailedRecord, Page, Past
 from superlearner.sandbox.host.call_texts import stored_call_text
 from superlearner.views.text import numbers as fmt
 
@@ -15,38 +15,45 @@ from superlearner.views.text import numbers as fmt
 MAX_SHOWN = 50
 _CHANGES_STAY = "A retry runs the whole method again; what it changed before it raised has stayed."
 _MAY_HAVE_RUN = "It may have run: check the receiver before you retry it."
+_HAS_SET_TIMER = "It has set another timer: a retry would double a periodic job."
 
 
-def table(calls: FailedCalls) -> str:
+def table(calls: FailedCalls[Any]) -> str:
     """Return a listing as HTML."""
-    notes = [
-        f"{actor} could not be read, and may hold more: {why}." for actor, why in calls.unreadable.items()
-    ]
+    notes = _unreadable(calls.unreadable)
     if not calls:
         return _paragraphs(["No failed calls were found.", *notes])
     if len(calls) > MAX_SHOWN:
         notes.insert(0, f"These are the first {MAX_SHOWN} of {len(calls):,}.")
-    notes.append(f"Each call has retry() and discard(). {_CHANGES_STAY}")
-    head = _row("th", ("", "Failed at", "Sender", "Call", "Error"))
+    notes.append(f"Each call has retry() and discard(), and the list has retry(). {_CHANGES_STAY}")
+    head = _row("th", ("", "Failed at", "Sender", "Call", "Attempts", "Error"))
     body = "".join(_row("td", _cells(index, call)) for index, call in enumerate(calls[:MAX_SHOWN]))
     return f"<table><thead>{head}</thead><tbody>{body}</tbody></table>{_paragraphs(notes)}"
 
 
-def _cells(index: int, call: FailedCall[Any]) -> tuple[str, ...]:
+def _cells(index: int, call: FailedCall[Any]) -> list[str]:
     text = f"{call.receiver}.{call._text}"  # noqa: SLF001
-    return str(index), fmt.clock(call.at)[:8], call.sender, text, _error(call.error, call.may_have_run)
+    sender = _sender(call.sender, is_timer=call.is_timer)
+    error = escape(_error(call.error, may_have_run=call.may_have_run, has_set_timer=call.has_set_timer))
+    if call.traceback:
+        error = f"<details><summary>{error}</summary><pre>{escape(call.traceback)}</pre></details>"
+    return [*map(escape, (str(index), fmt.clock(call.at)[:8], sender, text, str(call.attempts))), error]
 
 
-def _error(error: str, may_have_run: bool) -> str:
-    return f"{error}. {_MAY_HAVE_RUN}" if may_have_run else error
+def _sender(name: str, *, is_timer: bool) -> str:
+    return "its timer" if is_timer else name
+
+
+def _error(error: str, *, may_have_run: bool, has_set_timer: bool) -> str:
+    if may_have_run:
+        return f"{error}. {_MAY_HAVE_RUN}"
+    return f"{error}. {_HAS_SET_TIMER}" if has_set_timer else error
 
 
 def _row(tag: str, cells: Iterable[str]) -> str:
-    return (
-        "<tr>"
-        + "".join(f'<{tag} style="text-align: left">{escape(cell)}</{tag}>' for cell in cells)
-        + "</tr>"
-    )
+    """Return a row of cells that are HTML already."""
+    style = "text-align: left; vertical-align: top"
+    return "<tr>" + "".join(f'<{tag} style="{style}">{cell}</{tag}>' for cell in cells) + "</tr>"
 
 
 def _paragraphs(texts: Iterable[str]) -> str:
@@ -55,15 +62,35 @@ def _paragraphs(texts: Iterable[str]) -> str:
 
 def panel_rows(page: Page) -> dict[str, Any]:
     """Return the first page of an actor's failed calls for its details."""
-    rows = [
-        {
-            "id": record.id,
-            "at": record.at,
-            "call": f"{record.receiver}.{stored_call_text(record.method, record.arguments)}",
-            "sender": record.sender,
-            "error": _error(record.error, record.may_have_run),
-        }
-        for record in page.records
-    ]
-    more = f"These are the oldest {len(rows)} of {len(rows) + page.remaining:,}. " if page.remaining else ""
-    return {"calls": rows, "note": more + _CHANGES_STAY if rows else "It holds no failed stored calls."}
+    rows = list(map(_panel_row, page.records))
+    total = len(rows) + page.remaining
+    more = f"These are the oldest {len(rows)} of {total:,}. " if page.remaining else ""
+    note = more + _CHANGES_STAY if rows else "It holds no failed stored calls."
+    return {"calls": rows, "total": total, "end": str(page.end), "note": note}
+
+
+def _panel_row(record: FailedRecord) -> dict[str, Any]:
+    past = Past(*record.past)
+    return {
+        "id": record.id,
+        "at": record.at,
+        "call": f"{record.receiver}.{stored_call_text(record.method, record.arguments)}",
+        "sender": _sender(record.sender, is_timer=past.is_timer),
+        "attempts": past.failures,
+        "error": _error(record.error, may_have_run=record.may_have_run, has_set_timer=past.has_set_timer),
+        "traceback": record.traceback,
+    }
+
+
+def retries_text(retries: Retries, unreadable: Mapping[str, str]) -> str:
+    """Describe what the panel's button has retried."""
+    sentences = [f"Retried {len(retries.retried):,} of the calls."]
+    if retries.retried:
+        sentences.append("Any that fail again return here.")
+    if retries.skipped:
+        sentences.append(f"Skipped {describe_skipped(retries.skipped)}")
+    return " ".join([*sentences, *_unreadable(unreadable)])
+
+
+def _unreadable(reasons: Mapping[str, str]) -> list[str]:
+    return [f"{actor} could not be read, and may hold more: {why}." for actor, why in reasons.items()]

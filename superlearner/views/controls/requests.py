@@ -17,6 +17,7 @@ from superlearner.errors import InvalidSpec
 from superlearner.examples import catalog
 from superlearner.views.controls.access import Access
 from superlearner.views.controls.details import SandboxDetails, node_details
+from superlearner.views.controls.failed_calls import retries_text
 from superlearner.views.text.error_text import explain
 from superlearner.views.threads import in_background
 
@@ -73,6 +74,10 @@ class PanelRequests:
                 operation = "retry_failed_call" if retry else "discard_failed_call"
                 with self._access.calling(operation, target=id, call=call):
                     return {"was_kept": cluster.sandbox(id)._settle_call(call, retry=retry)}  # noqa: SLF001
+            case {"ask": "retry", "sandbox": str(id), "end": str(end)} if end.isdecimal():
+                # Only the calls that the page has listed, so that a double click retries nothing twice.
+                with self._access.calling("retry_failed_calls", target=id):
+                    return {"text": retries_text(*cluster._retry_failed_calls(id, int(end)))}  # noqa: SLF001
             case {"ask": "examples"}:
                 return {"examples": catalog.EXAMPLES, "refusal": self._access.refusal("create_sandbox")}
             case {

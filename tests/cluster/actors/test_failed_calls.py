@@ -259,6 +259,149 @@ def test_the_work_of_a_listing_is_proportional_to_its_length(simulated, gateway)
     assert 5 < steps(9000, 10_000) / short < 12
 
 
+# -- Why and how often
+
+
+def test_a_failed_call_keeps_its_cause_and_counts_its_attempts(simulated, shop):
+    class Notifier:
+        async def charge(self, invoice):
+            async def send_mail():
+                raise ConnectionError(f"no mail for {invoice}")
+
+            async with asyncio.TaskGroup() as group:
+                group.create_task(send_mail())
+
+    shop.bill(simulated.actor(Notifier, name="notifier", durable=True, node="beta"), ["<tea>"])
+    for attempts in (1, 2, 3):
+        (call,) = failed(simulated)
+        assert call.attempts == attempts
+        call.retry()
+    failed(simulated)
+    simulated.chaos.kill_node("beta")
+    calls = failed(simulated)
+    assert "4 attempts: ExceptionGroup" in repr(calls[0])
+    assert "ConnectionError: no mail for <tea>" in calls[0].traceback
+    assert calls[0].traceback.count("in send_mail") == 1
+    assert "no mail for &lt;tea&gt;" in calls._repr_html_()
+
+
+def test_tracebacks_are_bounded_and_displace_no_call(simulated, shop, monkeypatch):
+    class Verbose:
+        def charge(self, _):
+            raise ValueError("\ud800" + "long " * 10_000)
+
+    monkeypatch.setattr("superlearner.sandbox.host.failed_calls.MAX_TRACEBACKS", 10_000)
+    verbose = simulated.actor(Verbose, name="verbose", durable=True)
+    shop.bill(verbose, range(3))
+    first, _, third = failed(simulated)
+    assert len(first.traceback.encode()) <= 8000
+    assert "ValueError: ?long" in first.traceback
+    assert "in charge" in first.traceback
+    assert "was not kept" in third.traceback
+    first.discard()
+    third.retry()
+    assert "in charge" in failed(simulated)[-1].traceback
+
+
+# -- Retrying a list
+
+
+def test_a_list_retries_each_call_once_and_names_those_that_it_skips(simulated, shop, gateway, caplog):
+    def tick(self):
+        sl.call_later(86_400, self.run, print)
+        raise ConnectionError
+
+    caplog.set_level(logging.INFO, "superlearner")
+    gone = simulated.actor(Gateway, name="gone", durable=True)
+    simulated.destroy_sandbox("gone")
+    shop.bill(gone, ["dropped"])
+    shop.bill(gateway, range(3))
+    gateway.run(lambda self: (sl.call_later(1, self.run, tick), sl.call_later(2, self.charge, "timed"))[:0])
+    calls = failed(simulated)
+    calls[0].discard()
+
+    retries = calls.retry()
+    assert [call.args for call in retries.retried] == [(1,), (2,), ("timed",)]
+    assert [call.method for call in retries.skipped] == ["run", "charge"]
+    assert "skipped gateway.run(" in caplog.text
+    assert "has set another timer; gone.charge('dropped'), as it may have run" in caplog.text
+    assert repr(calls.retry()) == "<Retries: 0 retried, 2 skipped>"
+    assert sorted(call.attempts for call in failed(simulated)) == [1, 1, 2, 2, 2]
+
+    gateway.set_outage(None).result()
+    result = simulated.ops.retry_failed_calls()
+    assert (result.retried, [row.holder for row in result.skipped]) == (3, ["gateway", "shop"])
+    assert len(failed(simulated)) == 2
+    assert gateway.charged == [1, 2, "timed"]
+
+
+def test_a_retried_timer_that_sets_another_is_skipped_from_then_on(simulated, gateway):
+    def tick(self):
+        self.attempts += 1
+        if self.attempts == 2:
+            sl.call_later(86_400, self.run, print)
+        raise ConnectionError
+
+    gateway.run(lambda self: sl.call_later(0, self.run, tick)).result()
+    simulated.sleep(1)
+    assert failed(simulated).retry().retried
+    for _ in range(2):
+        (call,) = failed(simulated).retry().skipped
+        call.retry()
+
+
+def test_a_holder_that_hangs_does_not_keep_a_list_from_retrying_the_others(simulated, shop, gateway):
+    shop.bill(gateway, [1])
+    gateway.bill(shop, [2])
+    calls = failed(simulated)
+    shop.set_outage(None).result()
+    gateway.wait(86_400)
+    simulated.sleep(1)
+    with pytest.raises(errors.CallTimeout, match="1 of the listed calls"):
+        calls.retry()
+    assert shop.charged == [2]
+
+
+def test_even_an_empty_list_is_retried_asynchronously(simulated):
+    async def retry():
+        return await (await simulated.awaited().failed_calls()).retry()
+
+    assert simulated.run(retry()).retried == []
+
+
+@pytest.mark.parametrize("skew", [0, 3600])
+def test_pages_end_with_the_calls_that_existed_at_first(simulated, shop, gateway, skew):
+    def set_clock(_):
+        outbox = timers_here().outbox
+        outbox._now = lambda now=outbox._now: now() + skew
+
+    shop.run(set_clock).result()
+    shop.bill(gateway, range(5))
+    gateway.bill(shop, range(5, 9))
+    failed(simulated)
+    visited = []
+    cursor = None
+    while len(visited) < 30:
+        page = simulated.ops.list_failed_calls(limit=2, cursor=cursor)
+        for row in page.calls:
+            visited.append(row.call)
+            simulated.ops.retry_failed_call(row.holder, call=row.id)
+        gateway.bill(shop, ["later"])
+        failed(simulated)
+        if (cursor := page.next) is None:
+            break
+    assert visited == [f"charge({number})" for number in range(9)]
+
+
+def test_a_later_holder_is_listed_from_its_first_call(simulated, shop, gateway):
+    gateway.bill(shop, ["older"])
+    failed(simulated)
+    shop.bill(gateway, ["newer"])
+    failed(simulated)
+    rest = simulated.ops.list_failed_calls(cursor=simulated.ops.list_failed_calls(limit=1).next)
+    assert [row.call for row in rest.calls] == ["charge('older')"]
+
+
 # -- Calls that hang
 
 

@@ -6,6 +6,7 @@ import pytest
 
 from superlearner.core.durability import stored_calls
 from superlearner.sandbox.host.outbox import Outbox
+from superlearner.sandbox.host.timers import TimerCall
 from tests.support.bank import run
 
 pytestmark = pytest.mark.timeout(600)
@@ -54,12 +55,18 @@ def test_it_notices_if_calls_leave_before_they_are_stored(monkeypatch):
 
 
 @pytest.mark.slow
+def test_it_notices_if_a_failed_timer_is_dropped(monkeypatch):
+    monkeypatch.setattr(TimerCall, "_to_keep", lambda _: None)
+    assert finds("lost")
+
+
+@pytest.mark.slow
 def test_it_notices_if_a_retry_is_not_atomic(monkeypatch):
-    def in_two_checkpoints(self, id, *, retry):
-        record = self.failed.take(id)
-        if record and retry:
-            self.store_then(lambda _: self.add(record.receiver, record.method, record.arguments))
-        return record is not None
+    def in_two_checkpoints(self, ids, *, retry):
+        records = list(filter(None, map(self.failed.take, ids)))
+        if retry:
+            self.store_then(lambda _: [self.add(one.receiver, one.method, one.arguments) for one in records])
+        return [record.id for record in records]
 
     monkeypatch.setattr(Outbox, "settle_failed", in_two_checkpoints)
     assert finds("lost")

@@ -61,7 +61,18 @@ def is_charged(world: World, result, given) -> None:
         world.cluster.sleep(0.02)
 
 
+def two_calls(world: World):
+    return {"actor": failed_calls(world, "tea", "cake")[0].holder}
+
+
+def are_charged(world: World, result, given) -> None:
+    assert (result["retried"], result["skipped"]) == (2, [])
+    while world.cluster.actor(given["actor"]).charged != ["tea", "cake"]:
+        world.cluster.sleep(0.02)
+
+
 EXAMPLES = {
+    "retry_failed_calls": Example(two_calls, are_charged),
     "list_failed_calls": Example(a_holder, lists_them_in_pages),
     "retry_failed_call": Example(a_call, is_charged),
     "discard_failed_call": Example(a_call, is_gone),

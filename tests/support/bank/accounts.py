@@ -6,6 +6,7 @@ import uuid
 from collections import Counter
 
 import superlearner as sl
+from superlearner.sandbox.host.timers import timers_here
 
 NAMES = ("ann", "bob", "cy")
 OPENING_BALANCE = 60
@@ -64,6 +65,16 @@ class Account:
         if token not in self.repaired:
             await asyncio.Event().wait()
 
+    def raise_in_timer(self, source, token, amount, returns):
+        sl.call_later(amount % 3 * self.work, self.deposit_or_raise, source, token, amount, returns)
+
+    def hang_in_timer(self, source, token, amount, returns):
+        sl.call_later(amount % 3 * self.work, self.deposit_or_hang, source, token, amount, returns)
+
+    @sl.read_only
+    async def has_timers(self):
+        return bool(timers_here().pending(1))
+
     def repair(self, token):
         self.repaired.add(token)
 
@@ -100,6 +111,7 @@ def violations(books, orders, failed, operator):
             "retried unasked": any(
                 books[to]["attempts"][token] > 1 + operator.retries[token] for token in sent
             ),
+            "miscounted": operator.miscounted.intersection(sent),
             "settled twice": operator.settled_twice.intersection(sent),
         }
         broken |= {rule: f"{source} to {to}" for rule, found in findings.items() if found}

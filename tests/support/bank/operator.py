@@ -22,14 +22,18 @@ class Operator:
         self.doubtful = set()
         #: The tokens for which a repeated request claimed to have had an effect.
         self.settled_twice = set()
+        #: The tokens that were listed with more attempts than it has asked for.
+        self.miscounted = set()
         self.skips = 0
+        #: How many of the failures were timers that raised, and timers that hung.
+        self.timers = Counter()
 
     async def work(self, trading):
         """Look after the accounts until `trading` is over and nothing is pending; some failed calls are left."""
         rescues = [asyncio.ensure_future(self._rescue(name)) for name in NAMES]
         try:
             while True:
-                is_quiet = trading.done() and await self._is_delivered()
+                is_quiet = trading.done() and await self._is_idle()
                 if not await self._settle_new() and is_quiet:
                     return
                 await asyncio.sleep(0.5 if trading.done() else 0.1 * self.bank.pace + 0.01 * len(self.seen))
@@ -38,10 +42,11 @@ class Operator:
                 rescue.cancel()
             await asyncio.wait(rescues)
 
-    async def _is_delivered(self):
-        with contextlib.suppress(sl.errors.CallTimeout):
+    async def _is_idle(self):
+        with contextlib.suppress(sl.SuperlearnerError):
             await self.bank.cluster.wait_for_deliveries(timeout=0)
-            return True
+            # Afterwards, as a delivery may set a timer. Its first run stores no call, since it always fails.
+            return not any(await asyncio.gather(*(one.has_timers() for one in self.bank.accounts.values())))
         return False
 
     async def _rescue(self, name):
@@ -66,6 +71,10 @@ class Operator:
     async def _settle(self, call):
         _, token, *_ = call.args
         self.failed.add(token)
+        if call.is_timer:
+            self.timers["hung_timers" if call.method == "deposit_or_hang" else "raised_timers"] += 1
+        if call.attempts > 1 + self.retries[token]:
+            self.miscounted.add(token)
         verb = self.chance.choice(("retry", "retry", "retry", "discard", "leave"))
         if verb == "leave":
             return

@@ -21,7 +21,9 @@ CRASHES = ("kill_sandbox", "kill_sandbox", "kill_process", "kill_node", "kill_no
 MESSAGE_FAULTS = ("lose_messages", "duplicate_messages")
 _ON_NODES = ("drain", "remove_node", "kill_node", "pause_node", "cut")
 #: How the reports of the troubled deposits begin, and the count that follows a burst of them.
-_EXPECTED = re.compile(r"a stored call of deposit_or_(raise|hang)\(\)|\d+ stored calls? raised within ")
+_EXPECTED = re.compile(
+    r"(a stored call of|its timer for) deposit_or_(raise|hang)\(\)|\d+ (stored call|timer)s? raised within "
+)
 #: Seconds that a fault lasts, which is longer than a lease.
 _FAULT_TIME = 7
 
@@ -49,8 +51,8 @@ class Bank:
         self.releases = itertools.count(1)
         self.reloading = asyncio.Lock()
         self.operator = Operator(self, random.Random(self.random.random()))
-        #: The order whose deposit hangs, if that number comes up.
-        self.hanging_order = self.random.randrange(40)
+        #: The orders whose deposits hang, if those numbers come up.
+        self.hanging = {self.random.randrange(40): method for method in ("deposit_or_hang", "hang_in_timer")}
 
     async def open_accounts(self, cluster):
         self.cluster = cluster
@@ -82,9 +84,8 @@ class Bank:
     async def _order(self, chance):
         calls = []
         for _ in range(12):
-            trouble = "deposit_or_raise" if chance.random() < 0.2 else None
-            if len(self.orders) == self.hanging_order:
-                trouble = "deposit_or_hang"
+            raising = chance.choice(("deposit_or_raise", "raise_in_timer")) if chance.random() < 0.3 else None
+            trouble = self.hanging.get(len(self.orders), raising)
             payment = *chance.sample(NAMES, 2), chance.randint(1, 20), chance.choice((0, 0, 3))
             calls.append(self.transfer(*payment, trouble))
             await asyncio.sleep(chance.choice((0, 0.01, 0.05)) * self.pace)
@@ -167,6 +168,7 @@ class Bank:
             retries=operator.retries.total(),
             discards=len(operator.discarded),
             skips=operator.skips,
+            **operator.timers,
         )
         return Result(broken, self.history, payments, operated)
 

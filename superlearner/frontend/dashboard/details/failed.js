@@ -1,4 +1,4 @@
-// The tab of an actor's failed stored calls, with Retry and Discard.
+// The tab of an actor's failed stored calls and timers, with Retry and Discard.
 import { button, html, setText } from "../../shared/elements.js";
 import { clock } from "../axis.js";
 import { refill } from "../refill.js";
@@ -19,6 +19,8 @@ export class FailedTab {
     this.refresh = refresh;
     /** The id of the call whose Discard awaits confirmation. */
     this.armed = "";
+    /** The ids of the calls whose traceback is unfolded. @type {Set<string>} */
+    this.unfolded = new Set();
     this.outcome = html("p", { role: "status" });
     this.list = html("div");
     this.element = html("div", { class: "failed-calls", hidden: true }, this.outcome, this.list);
@@ -29,21 +31,57 @@ export class FailedTab {
     refill(this.list, [failed, refusal, this.armed], () => {
       if (!failed) return [];
       const rows = failed.calls.map((call) => this.row(call, !refusal));
-      const why = refusal && rows.length ? `Arguments, Retry and Discard are hidden. ${refusal}` : "";
-      return [html("ul", {}, ...rows), note(failed.note), note(why)];
+      const why =
+        refusal && rows.length ? `Arguments, tracebacks, Retry and Discard are hidden. ${refusal}` : "";
+      const all = !refusal && failed.total > 1 ? this.retryAllButton(failed.total, failed.end) : "";
+      return [all, html("ul", {}, ...rows), note(failed.note), note(why)];
     });
+  }
+
+  /** @type {(total: number, end: string) => HTMLElement} */
+  retryAllButton(total, end) {
+    // The second click of a double click could meet the button of a list whose calls have just failed again.
+    const element = html(
+      "button",
+      { type: "button", "data-focus": "all" },
+      `Retry all ${total.toLocaleString("en")}`,
+    );
+    element.addEventListener("click", (event) => {
+      if (event.detail < 2) this.retryAll(end);
+    });
+    return html("div", { class: "row" }, element);
   }
 
   /** @type {(call: FailedCall, mayOperate: boolean) => HTMLElement} */
   row(call, mayOperate) {
+    const attempts = call.attempts > 1 ? `, after ${call.attempts} attempts` : "";
     return html(
       "li",
       {},
       html("code", {}, call.call),
-      html("div", { class: "soft" }, `from ${call.sender}, failed at ${clock(call.at)}`),
+      html("div", { class: "soft" }, `from ${call.sender}, failed at ${clock(call.at)}${attempts}`),
       html("div", { class: "bad" }, call.error),
+      call.traceback ? this.traceback(call) : "",
       mayOperate ? html("div", { class: "row" }, ...this.buttons(call)) : "",
     );
+  }
+
+  /** @param {FailedCall} call */
+  traceback({ id, call, traceback }) {
+    const element = html(
+      "details",
+      { open: this.unfolded.has(id) },
+      html("summary", { "data-focus": `summary ${id}` }, "Traceback"),
+      html(
+        "pre",
+        { tabindex: 0, role: "group", "aria-label": `Traceback of ${call}`, "data-focus": `traceback ${id}` },
+        traceback,
+      ),
+    );
+    element.addEventListener("toggle", () =>
+      element.open ? this.unfolded.add(id) : this.unfolded.delete(id),
+    );
+    return element;
   }
 
   /** @param {FailedCall} call */
@@ -67,6 +105,16 @@ export class FailedTab {
   arm(id) {
     this.armed = id;
     this.refresh();
+  }
+
+  /** @param {string} end */
+  async retryAll(end) {
+    this.outcome.className = "";
+    setText(this.outcome, "Retrying the calls …");
+    const { error, text } = await this.connection.ask("retry", { sandbox: this.sandbox, end });
+    this.outcome.className = error ? "bad" : "";
+    setText(this.outcome, error ?? text ?? "");
+    this.arm("");
   }
 
   /** @type {(call: FailedCall, retry: boolean) => Promise<void>} */

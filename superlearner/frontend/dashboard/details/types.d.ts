@@ -30,7 +30,9 @@ export interface FailedCall {
   at: number;
   call: string;
   sender: string;
+  attempts: number;
   error: string;
+  traceback: string;
 }
 
 export interface Details {
@@ -43,7 +45,8 @@ export interface Details {
   unavailable?: string;
   exception?: { at: number; text: string; where: string; traceback: string };
   has_failed?: boolean;
-  failed?: { calls: FailedCall[]; note: string };
+  /** `end` identifies the calls that existed when they were listed. */
+  failed?: { calls: FailedCall[]; total: number; end: string; note: string };
   log?: string;
   checkpoints?: { id: string; at: number; text: string }[];
   warnings?: string[];
@@ -58,6 +61,7 @@ export interface Answers {
   details: Details;
   send: { ok: boolean; text: string; seconds: number; python: string };
   settle: { was_kept: boolean };
+  retry: { text: string };
   examples: { examples: Record<string, string>; refusal: string };
   create: { created: string[] };
 }
