@@ -16,6 +16,7 @@ MODULES = [
     "cluster/actors/test_failed_calls.py",
     "cluster/actors/test_failed_timers.py",
     "cluster/actors/test_interrupted_deliveries.py",
+    "cluster/actors/test_stored_arguments.py",
     "cluster/actors/test_stored_calls.py",
     "cluster/actors/test_timer_checkpoints.py",
     "cluster/client/test_dual_manager.py",
