@@ -24,6 +24,7 @@ export async function patientCellsPlugin(module, explain) {
     const finished = isCode(cell) ? followExecution(cell.node) : undefined;
     if (isCode(cell) && sessionContext && !sessionContext.isReady) {
       cell.setPrompt("*");
+      sessionContext.initialize(); // starts the kernel of a lesson that has waited for its first run
       await sessionContext.ready;
       cell.setPrompt("");
     }

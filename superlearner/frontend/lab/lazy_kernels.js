@@ -1,0 +1,100 @@
+// A lesson starts its kernel at its first run, unless the URL names it. On the site, each kernel takes about 170 MB.
+//
+// JupyterLab's preference `shouldStart` is not enough: the session would become ready without a kernel, after which
+// ipywidgets never shows a widget in that notebook. So the session's initialisation waits instead.
+import { isOfCourse } from "./cell_parts.js";
+
+/** @type {Map<any, Promise<boolean>>} For each document context that has no kernel yet, whether it waits for a run. */
+const withoutKernel = new Map();
+
+/** @param {any} model A notebook's. @param {any} output */
+function contains({ cells }, output) {
+  return [...cells].some(({ outputs }) =>
+    Array.from({ length: outputs?.length ?? 0 }, (_, index) => outputs.get(index)).includes(output),
+  );
+}
+
+/**
+ * Return whether an output belongs to a notebook that has no kernel, and will have none until a cell is run.
+ * @param {any} output The output's model.
+ */
+export async function awaitsFirstRun(output) {
+  return [...withoutKernel].find(([context]) => contains(context.model, output))?.[1] ?? false;
+}
+
+/**
+ * Hold back a session until something needs its kernel.
+ * @param {any} context A document context that is still loading.
+ * @param {Promise<boolean>} isLazy
+ */
+function defer(context, isLazy) {
+  const { sessionContext } = context;
+  const { initialize, changeKernel } = sessionContext;
+  let need = () => {};
+  const needed = new Promise((resolve) => {
+    need = () => resolve(true);
+  });
+
+  const released = isLazy.then(async (waits) => {
+    if (waits) {
+      // Otherwise the status bar would say "Initializing" all the time.
+      const { shouldStart } = sessionContext.kernelPreference;
+      sessionContext.kernelPreference = { ...sessionContext.kernelPreference, shouldStart: false };
+      sessionContext.statusChanged.emit("unknown");
+      await needed;
+      sessionContext.kernelPreference = { ...sessionContext.kernelPreference, shouldStart };
+      // JupyterLab tells only a running session that its notebook was renamed or moved.
+      sessionContext._path = context.path;
+      sessionContext._name = context.path.split("/").at(-1);
+    }
+    withoutKernel.delete(context);
+  });
+  withoutKernel.set(context, isLazy);
+  context.disposed.connect(() => withoutKernel.delete(context));
+
+  // The context calls this once, when it has loaded. Any other caller needs the kernel: a cell, or Restart Kernel.
+  let calls = 0;
+  sessionContext.initialize = async () => {
+    if (++calls > 1) need();
+    await released;
+    return initialize.call(sessionContext);
+  };
+  sessionContext.changeKernel = (/** @type {any} */ options) => {
+    need();
+    return changeKernel.call(sessionContext, options);
+  };
+}
+
+/** @param {(name: string) => Promise<any>} module Loads one of JupyterLab's own modules. */
+export async function lazyKernelsPlugins(module) {
+  const { PageConfig } = await module("@jupyterlab/coreutils");
+  const { INotebookTracker } = await module("@jupyterlab/notebook");
+  if (PageConfig.getOption("notebookPage")) return []; // Notebook 7 opens only what its URL names
+  // Read now, because JupyterLab changes the URL with every tab. The site has the paths in its query.
+  const named = new Set([
+    PageConfig.getOption("treePath"),
+    ...new URLSearchParams(location.search).getAll("path"),
+  ]);
+
+  /** @param {any} app @param {any} notebooks */
+  function activate(app, notebooks) {
+    /** @param {any} panel */
+    async function isLazy({ context, content }) {
+      await context.ready;
+      if (named.delete(context.path) || !isOfCourse(content.widgets)) return false;
+      // A kernel that is still running has the learner's variables and live views.
+      return !(await app.serviceManager.sessions.findByPath(context.path));
+    }
+
+    notebooks?.widgetAdded.connect((/** @type {unknown} */ _, /** @type {any} */ panel) => {
+      const { context } = panel;
+      if (context.isReady || withoutKernel.has(context)) return; // a second view
+      defer(
+        context,
+        isLazy(panel).catch(() => false),
+      );
+    });
+  }
+
+  return [{ id: "superlearner:lazy-kernels", autoStart: true, optional: [INotebookTracker], activate }];
+}
