@@ -12,6 +12,7 @@ import subprocess
 import sys
 import tempfile
 from contextlib import suppress
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
@@ -22,7 +23,9 @@ from superlearner._util.simulated_mode import simulated_mode
 from superlearner.errors import SuperlearnerError
 from superlearner.teaching.definition.lesson import Lesson, all_lessons
 from superlearner.teaching.definition.progress_path import default_path
-from superlearner.teaching.site.outline import DASHBOARD, outline
+from superlearner.teaching.learner.notebook_copies import newer_version
+from superlearner.teaching.learner.saved_copies import DASHBOARD, saved_copies
+from superlearner.teaching.site.outline import outline
 
 #: Seconds in which the lessons must be read.
 PATIENCE = 120
@@ -57,17 +60,26 @@ def cached_outline(folder: Path) -> dict[str, Any]:
     return read
 
 
+def listed_copies(folder: Path) -> list[dict[str, Any]]:
+    """Return the copies of lessons in `folder`. Each has the path of its newer version as ``update``, or None."""
+    copies = [copy for copy in saved_copies(folder) if copy.lesson]
+    updates = (newer_version(folder, copy, copies) for copy in copies)
+    return [asdict(copy) | {"update": new and new.path} for copy, new in zip(copies, updates, strict=True)]
+
+
 def _lessons_in(folder: Path) -> list[Lesson]:
-    return [lesson for lesson in all_lessons(folder) if _has_notebook(folder, lesson.name)]
+    names = _names_in(folder)
+    return [lesson for lesson in all_lessons(folder) if lesson.name in names]
 
 
-def _has_notebook(folder: Path, name: str) -> bool:
-    return (folder / f"{name}.ipynb").is_file()
+def _names_in(folder: Path) -> set[str | None]:
+    """Return the lessons that have a copy, or a damaged file in its place."""
+    return {copy.lesson for copy in saved_copies(folder)} | {path.stem for path in folder.glob("*.ipynb")}
 
 
 def _digest(folder: Path, lessons: list[Lesson]) -> str:
     """Return a hash of everything that the outline depends on."""
-    setting = superlearner.__version__, simulated_mode(), _has_notebook(folder, DASHBOARD)
+    setting = superlearner.__version__, simulated_mode(), DASHBOARD in _names_in(folder)
     digest = hashlib.sha256(repr(setting).encode())
     for lesson in lessons:
         digest.update(bytes(lesson.folder))
@@ -91,9 +103,7 @@ def _read_in_subprocess(folder: Path) -> dict[str, Any]:
 
 
 def _write(folder: Path, result: Path) -> None:
-    read = outline(
-        _lessons_in(folder), simulated=simulated_mode(), dashboard=_has_notebook(folder, DASHBOARD)
-    )
+    read = outline(_lessons_in(folder), simulated=simulated_mode(), dashboard=DASHBOARD in _names_in(folder))
     result.write_text(json.dumps(read), "utf-8")
 
 

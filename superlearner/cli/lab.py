@@ -239,7 +239,7 @@ def first_page(root: Path) -> str:
     from superlearner.teaching.learner.notebook_copies import last_worked_on
 
     if notebook := last_worked_on(root):
-        return f"/lab/tree/{quote(notebook.name, errors='surrogateescape')}"
+        return f"/lab/tree/{quote(notebook.relative_to(root).as_posix(), errors='surrogateescape')}"
     # By the stem: a copy, "01_topic-Copy1.ipynb", comes after the lesson itself.
     lessons = sorted(path.stem for path in root.glob(_LESSONS))
     return f"/lab/tree/{lessons[0]}.ipynb" if lessons else "/lab"

@@ -76,6 +76,22 @@ class CourseHandler(WorkHandler):
         await self.finish(outline)
 
 
+class CopiesHandler(WorkHandler):
+    """Lists the copies of the lessons."""
+
+    def initialize(self, folder: Path) -> None:
+        """Take the learner's folder."""
+        self._folder = folder
+
+    @authenticated
+    @authorized
+    async def get(self) -> None:
+        """Send what the page needs to find each lesson's current copy."""
+        from superlearner.cli.course_outline import listed_copies
+
+        await self.finish({"copies": await asyncio.to_thread(listed_copies, self._folder)})
+
+
 class ProgressHandler(WorkHandler):
     """Reads and replaces the progress file."""
 
@@ -155,6 +171,7 @@ def _load_jupyter_server_extension(server: Any) -> None:
     routes = [
         (f"{base}/files", FilesHandler, {"root": root, "folder": folder}),
         (f"{base}/course", CourseHandler, {"folder": folder, "lock": asyncio.Lock()}),
+        (f"{base}/copies", CopiesHandler, {"folder": folder}),
         (f"{base}/progress", ProgressHandler),
         (f"{base}/code", CodeHandler),
     ]

@@ -3,7 +3,7 @@
 /** @typedef {{cells: {id?: string, source: string | string[], outputs?: object[]}[], metadata: {superlearner?: {checksum?: number}}}} Notebook */
 
 /**
- * Return the CRC-32 of a notebook's non-empty cells, as `superlearner.teaching.site.build` computes it.
+ * Return the CRC-32 of a notebook's non-empty cells, as `superlearner.teaching.definition.notebook` computes it.
  * @param {Notebook} notebook
  */
 function checksum({ cells }) {

@@ -11,8 +11,8 @@ from superlearner.core.spec import Checkpoint
 from superlearner.errors import NoSandbox, SuperlearnerError
 from superlearner.otp import child, supervisor
 from superlearner.teaching.content.shop import Hall
-from superlearner.teaching.grading.kernel_history import own_name
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
+from superlearner.teaching.learner.this_notebook import own_sandbox
 from superlearner.teaching.ui.choices import status_html, style_button
 from superlearner.views.text.numbers import seconds
 
@@ -49,7 +49,7 @@ class Tour:
         self._panel: Any = None
         restore_nodes(cluster)
         self._cluster = cluster
-        id = f"tour-{own_name()}"
+        id = own_sandbox("tour")
         with suppress(NoSandbox):
             cluster.destroy_sandbox(id)
         app = supervisor([child(Hall, id="hall", name="hall")])

@@ -42,9 +42,8 @@ from superlearner.teaching.definition.course import (
     LATER_PARTS,
     added_folder,
     course_folder,
-    number_of,
+    is_called,
     reading_order,
-    short_name,
 )
 from superlearner.teaching.definition.lesson_modules import NOT_IN_CODE_VIEW, importing_from
 from superlearner.teaching.definition.lesson_text import Cell, UnreadableOptions, prose, read_cells
@@ -365,9 +364,8 @@ def find_lesson(name: str, start: Path | None = None) -> Lesson:
     LessonNotFound
         If there is no such lesson; the message lists those there are.
     """
-    for lesson in sorted(_by_precedence(start), key=lambda lesson: lesson.part in (2, 3)):
-        same_number = str(name).isdecimal() and number_of(lesson.name) == int(name)
-        if same_number or name in (lesson.name, short_name(lesson.name)):
+    for lesson in in_search_order(start):
+        if is_called(lesson.name, str(name)):
             return lesson
     known = ", ".join(lesson.name for lesson in all_lessons(start))
     raise LessonNotFound(
@@ -385,6 +383,11 @@ def all_lessons(start: Path | None = None) -> list[Lesson]:
     """Return every lesson that `find_lesson` finds, in reading order."""
     found = {lesson.name: lesson for lesson in reversed(_by_precedence(start))}
     return [found[name] for name in sorted(found, key=reading_order)]
+
+
+def in_search_order(start: Path | None = None) -> list[Lesson]:
+    """Return the lessons in the order in which `find_lesson` tries them."""
+    return sorted(_by_precedence(start), key=lambda lesson: lesson.part in (2, 3))
 
 
 def _by_precedence(start: Path | None) -> list[Lesson]:

@@ -6,6 +6,7 @@ import hashlib
 import json
 import re
 import sys
+import zlib
 from collections import Counter
 from pathlib import Path
 from typing import Any
@@ -74,8 +75,14 @@ def notebook(
         if cell.kind == "code":
             plain |= {"execution_count": None, "outputs": []}
         cells.append(plain)
-    metadata = _METADATA | _IN_BROWSER if simulated else _METADATA
+    metadata = _METADATA | _IN_BROWSER | site_version(cells) if simulated else _METADATA
     return {"cells": cells, "metadata": metadata, "nbformat": 4, "nbformat_minor": 5}
+
+
+def site_version(cells: list[dict[str, Any]]) -> dict[str, Any]:
+    """Return the metadata with a checksum, by which ``frontend/site/versions.js`` detects edits and new versions."""
+    sources = filter(None, ("".join(cell["source"]) for cell in cells))
+    return {"superlearner": {"checksum": zlib.crc32("\0".join(sources).encode())}}
 
 
 def folded(text: str) -> str:

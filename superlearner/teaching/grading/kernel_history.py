@@ -6,9 +6,6 @@ the notebook's variables.
 
 from __future__ import annotations
 
-import hashlib
-import os
-import platform
 import re
 import traceback
 from collections import deque
@@ -30,8 +27,6 @@ from superlearner.views.display import ipython_shell
 CALLS = 10_000
 #: The names that a cell defines at its top level.
 _DEFINES = re.compile(r"^(?:async\s+def|def|class)\s+(\w+)|^(\w+)\s*=[^=]", re.MULTILINE)
-#: Identifies the learner: the JupyterHub user, or else the host name.
-_LEARNER = os.environ.get("JUPYTERHUB_USER") or platform.node()
 _IMPORTS = re.compile(r"^(?:from \S+ )?import (\w.*?)\s*$", re.MULTILINE)
 
 
@@ -240,16 +235,6 @@ def interruptible() -> Iterator[None]:
         yield
     except KeyboardInterrupt:
         raise CheckInterrupted from None
-
-
-def own_name(path: str | None = None) -> str:
-    """Return a short id that distinguishes this notebook, or the one at `path`, from its copies and other learners'.
-
-    Outside Jupyter the working directory stands in for the path. The path alone is not enough: in containers and on
-    classroom computers, all learners may have the same one.
-    """
-    place = path or os.environ.get("JPY_SESSION_NAME") or os.getcwd()  # noqa: PTH109 - only a string is needed
-    return hashlib.sha256(f"{_LEARNER}:{place}".encode()).hexdigest()[:6]
 
 
 def own_labels(options: Mapping[str, Any], own: str) -> dict[str, Any]:

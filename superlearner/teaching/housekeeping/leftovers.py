@@ -2,27 +2,29 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Iterable
-from pathlib import Path
 
-from superlearner.teaching.grading.kernel_history import own_name
-from superlearner.teaching.learner.notebook_copies import notebook_folder
+from superlearner.teaching.learner.saved_copies import saved_copies
+from superlearner.teaching.learner.this_notebook import (
+    last_own_name,
+    learner_folder,
+    notebook_folder,
+    notebook_path,
+    own_name,
+)
 
 #: The id of a sandbox that `q` has started, with the lesson and the notebook's own name.
 _LESSON_SANDBOX = re.compile(r"(?:lesson|check)-([^-]+)-([0-9a-f]{6})(?:-.*)?")
 
 
 def sibling_names() -> set[str]:
-    """Return the `own_name` of this notebook and of all others in its folder."""
-    session = os.environ.get("JPY_SESSION_NAME")
-    if not session:
+    """Return the `own_name` of each of the learner's notebooks, and the one that it had before it was renamed."""
+    if notebook_path() is None:
         return {own_name()}
-    return {
-        own_name(),
-        *(own_name(str(Path(session).with_name(f.name))) for f in notebook_folder().glob("*.ipynb")),
-    }
+    folder = learner_folder()
+    paths = {*notebook_folder().glob("*.ipynb"), *(folder / copy.path for copy in saved_copies(folder))}
+    return {own_name(), *(own_name(str(path)) for path in paths), *filter(None, map(last_own_name, paths))}
 
 
 def left_by_others(sandboxes: Iterable[str], names: set[str], own: str) -> dict[str, str]:

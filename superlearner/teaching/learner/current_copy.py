@@ -17,7 +17,7 @@ from typing import Any
 from superlearner._util.immutable import immutable
 from superlearner.teaching.definition.course import is_called
 
-#: The key in an output's metadata under which the kernel records ``judged_at``, a Unix time, and its ``own_name``.
+#: The key of `this_notebook.stamp` in an output's metadata.
 STAMP = "superlearner"
 
 _OPENS = re.compile(r"""^\w+ *= *(?:\w+\.)*lesson\(\s*["']([^"'\n]{1,80})["']""", re.MULTILINE | re.ASCII)

@@ -7,27 +7,32 @@ import errno
 import itertools
 import json
 import os
-from collections.abc import Iterable, Iterator, Mapping
+import posixpath
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from superlearner._util.new_files import create, create_numbered, replace
+from superlearner._util.new_files import create, replace
 from superlearner.errors import SuperlearnerError
 from superlearner.teaching.definition.course import added_folder, course_folder
-from superlearner.teaching.definition.lesson import Lesson, find_lessons
+from superlearner.teaching.definition.lesson import Lesson, all_lessons, find_lessons
 from superlearner.teaching.definition.lesson_files import notebook_files
 from superlearner.teaching.definition.notebook import render
 from superlearner.teaching.learner.copy_versions import (
     MANIFEST,
     RELEASED,
     fingerprint,
-    has_outputs,
     is_untouched,
     read_manifest,
 )
+from superlearner.teaching.learner.current_copy import Copy, copies_of
+from superlearner.teaching.learner.saved_copies import saved_copies
 
 #: How many files a message names.
 _MAX_LISTED = 3
+#: The end of each of `offer_names`.
+_OFFER = re.compile(r"_updated(_\d+)?\.ipynb$")
 
 
 class CopyFailed(SuperlearnerError):
@@ -78,16 +83,6 @@ def home_folder() -> Path:
     return folder.with_name("superlearner-notebooks") if is_clone else folder
 
 
-def notebook_folder() -> Path:
-    """Return the folder of the notebook that this kernel belongs to, else the working directory.
-
-    Jupyter's server names the notebook in ``JPY_SESSION_NAME`` when it starts the kernel; other programs that run
-    notebooks do not.
-    """
-    folder = Path(os.environ.get("JPY_SESSION_NAME", "")).parent
-    return folder if folder.is_absolute() and folder.is_dir() else Path.cwd()
-
-
 def holds_copies(folder: Path) -> bool:
     """Return whether `copy_notebooks` has filled `folder`, in this release or an earlier one."""
     if os.path.lexists(folder / MANIFEST):
@@ -97,22 +92,20 @@ def holds_copies(folder: Path) -> bool:
 
 
 def last_worked_on(folder: Path) -> Path | None:
-    """Return the notebook that was saved last, of those in `folder` that the learner has run or edited."""
-    delivered = read_manifest(folder)
-    saved = {}
-    for path in folder.glob("[!.]*.ipynb"):
-        with contextlib.suppress(OSError):
-            is_edited = path.name in delivered and not is_untouched(path, delivered[path.name])
-            if has_outputs(path.name, path.read_bytes()) or is_edited:
-                saved[path] = path.stat().st_mtime
-    return max(saved, key=saved.__getitem__, default=None)
+    """Return the notebook with work that was saved last, or the current copy of that notebook's lesson."""
+    copies = saved_copies(folder)
+    last = max((copy for copy in copies if copy.has_work), key=lambda copy: copy.modified, default=None)
+    if last is None:
+        return None
+    return folder / (copies_of(last.lesson, copies)[0] if last.lesson else last).path
 
 
 def copy_notebooks(folder: Path, only: Lesson | None = None) -> NotebookCopies:
     """Bring the copies in `folder` up to date: those of the course and the added lessons, or `only` one lesson's.
 
-    Missing files are created, and so is the folder. Untouched copies are replaced. Next to any other file each new
-    version is offered once, as ``01_topic_updated.ipynb``. After a failure no new file is left.
+    Missing files are created, and so is the folder; a notebook that was renamed or moved is not missing. Untouched
+    copies are replaced. If the current copy has work in it, each new version is offered once, next to it, as
+    ``01_topic_updated.ipynb``. After a failure no new file is left.
 
     Raises
     ------
@@ -123,7 +116,7 @@ def copy_notebooks(folder: Path, only: Lesson | None = None) -> NotebookCopies:
         # `lab` opens an existing folder without copies as it is, so a new one gets everything.
         files = _lesson_files([only]) if only and folder.exists() else _all_files()
         update = _Update(folder)
-        update.create(files)
+        update.create(files | update.files_for_moved_copies([only] if only else all_lessons(folder)))
     with _explained(folder, "Not every notebook was updated in"):
         update.finish()
     return update.copies
@@ -158,8 +151,19 @@ class _Update:
         self._folder = folder
         self._recorded = read_manifest(folder)
         self._versions = dict(self._recorded)
+        self._saved = saved_copies(folder)
         self._created: list[Path] = []
         self._replacements: dict[Path, bytes] = {}
+
+    def files_for_moved_copies(self, lessons: Iterable[Lesson]) -> dict[str, bytes]:
+        """Return the figures and modules that current copies in subfolders need next to them."""
+        files: dict[str, bytes] = {}
+        for lesson in lessons:
+            copies = copies_of(lesson.name, self._saved)
+            if copies and (subfolder := posixpath.dirname(copies[0].path)):
+                needed = notebook_files(lesson).items()
+                files |= {f"{subfolder}/{name}": path.read_bytes() for name, path in needed}
+        return files
 
     def create(self, files: Mapping[str, bytes]) -> None:
         """Create the missing files and the offers, all or none."""
@@ -184,26 +188,32 @@ class _Update:
             replace(self._folder / MANIFEST, json.dumps(self._versions, indent=1).encode())
 
     def _deliver(self, name: str, content: bytes) -> None:
-        copy = self._folder / name
-        current = fingerprint(name, content)
+        latest = fingerprint(name, content)
         delivered = self._recorded.get(name, [])
         known = [*RELEASED.get(name, ()), *delivered]
-        self._versions[name] = [*(version for version in delivered if version != current), current]
-        copy.parent.mkdir(parents=True, exist_ok=True)
-        if self._create(copy, content):
-            self.copies.new.append(copy)
-        elif copy.is_file() and fingerprint(name, copy.read_bytes()) == current:
+        self._versions[name] = [*(version for version in delivered if version != latest), latest]
+        found = copies_of(name.removesuffix(".ipynb"), self._saved)
+        copies = [self._folder / copy.path for copy in found] or [self._folder / name]
+        current = copies[0]
+        current.parent.mkdir(parents=True, exist_ok=True)
+        if self._create(current, content):
+            self.copies.new.append(current)
             return
-        elif is_untouched(copy, known):
-            self._replacements[copy] = content
-            self.copies.updated.append(copy)
-        elif set(delivered[-1:] or known) != {current}:  # the copy may stem from another version
-            self.copies.offered[copy] = self._offer(copy, content, [*known, current])
+        outdated = [
+            one for one in copies if not one.is_file() or fingerprint(name, one.read_bytes()) != latest
+        ]
+        untouched = [copy for copy in outdated if is_untouched(copy, known)]
+        is_news = set(delivered[-1:] or known) != {latest}  # the copy may stem from another version
+        if is_news and current in outdated and current not in untouched:
+            names = offer_names(current.with_name(Path(name).name))
+            self.copies.offered[current] = self._offer(names, content, [*known, latest])
+        for copy in untouched:
+            if copy not in self._replacements:  # an earlier offer
+                self._replacements[copy] = content
+                self.copies.updated.append(copy)
 
-    def _offer(self, copy: Path, content: bytes, known: list[str]) -> Path:
-        offer = next(
-            one for one in offer_names(copy) if is_untouched(one, known) or self._create(one, content)
-        )
+    def _offer(self, names: Iterator[Path], content: bytes, known: list[str]) -> Path:
+        offer = next(one for one in names if is_untouched(one, known) or self._create(one, content))
         if offer not in self._created:
             self._replacements[offer] = content
         return offer
@@ -214,18 +224,48 @@ class _Update:
         return created
 
 
-def fresh_copy(lesson: Lesson, folder: Path) -> Path:
+def newer_version(folder: Path, copy: Copy, copies: Iterable[Copy]) -> Copy | None:
+    """Return the untouched update that has been offered for a copy's lesson, unless the copy is of that version.
+
+    A cell's id is a hash of its original source, and stays when the learner edits it.
+    """
+    for offer in copies_of(copy.lesson, copies) if copy.lesson else ():
+        is_offer = not offer.has_work and _OFFER.search(offer.path)
+        if is_offer and not _cell_ids(folder / offer.path) <= _cell_ids(folder / copy.path):
+            return offer
+    return None
+
+
+def _cell_ids(path: Path) -> set[object]:
+    try:
+        return {cell.get("id") for cell in json.loads(path.read_bytes())["cells"]}
+    except (
+        OSError,
+        ValueError,
+        LookupError,
+        TypeError,
+        AttributeError,
+    ):  # it has changed since it was listed
+        return set()
+
+
+def fresh_copy(
+    lesson: Lesson, folder: Path, is_reserved: Callable[[Path], bool] = lambda _path: False
+) -> Path:
     """Write the untouched notebook of `lesson` into `folder` under the first free name, and return the new file.
 
-    The names are ``01_topic.ipynb``, ``01_topic_2.ipynb``, ``01_topic_3.ipynb`` and so on.
+    The names are ``01_topic.ipynb``, ``01_topic_2.ipynb``, ``01_topic_3.ipynb`` and so on, except reserved ones.
 
     Raises
     ------
     CopyFailed
         With the reason and what to do.
     """
+    suffixes = itertools.chain([""], (f"_{number}" for number in itertools.count(2)))
+    names = (folder / f"{lesson.name}{suffix}.ipynb" for suffix in suffixes)
     with _explained(folder):
-        return create_numbered(folder / f"{lesson.name}.ipynb", render(lesson).encode())
+        content = render(lesson).encode()
+        return next(path for path in names if not is_reserved(path) and create(path, content))
 
 
 @contextlib.contextmanager

@@ -10,8 +10,9 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import lru_cache
 from pathlib import Path
+from urllib.parse import quote
 
-from superlearner.teaching.definition.lesson import LessonNotFound, all_lessons
+from superlearner.teaching.definition.lesson import LessonNotFound, in_search_order
 from superlearner.teaching.learner.copy_versions import RELEASED, fingerprint, read_manifest
 from superlearner.teaching.learner.current_copy import Copy, copies_of, describe
 
@@ -47,10 +48,15 @@ def current_path(folder: Path, lesson: str) -> Path | None:
     return folder / copies[0].path if copies else None
 
 
+def link_to(path: Path, folder: Path) -> str:
+    """Return the relative URL of `path` for a notebook in `folder`."""
+    return quote(Path(os.path.relpath(path, folder)).as_posix(), errors="surrogateescape")
+
+
 def lesson_names(folder: Path | None = None) -> tuple[str, ...]:
     """Return the lessons that a notebook in `folder` can belong to, in the order that `lesson_of` needs."""
     try:
-        lessons = sorted(all_lessons(folder), key=lambda lesson: lesson.part in (2, 3))
+        lessons = in_search_order(folder)
     except LessonNotFound:
         return ()
     return (*(lesson.name for lesson in lessons), DASHBOARD)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from typing import Any
 from weakref import WeakKeyDictionary
 
@@ -11,8 +12,9 @@ from superlearner.teaching.definition.check import Exercise, Puzzle, Question
 from superlearner.teaching.definition.course import short_name
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.grading.attack_moves import refuse_in_attack
-from superlearner.teaching.grading.kernel_history import NOTEBOOK, own_name
+from superlearner.teaching.grading.kernel_history import NOTEBOOK
 from superlearner.teaching.learner.progress import Entry, Progress
+from superlearner.teaching.learner.this_notebook import last_own_name, notebook_path, own_name, own_sandbox
 from superlearner.teaching.ui.experiment import Experiment
 
 
@@ -41,11 +43,25 @@ class LessonContext:
         self.networks: WeakKeyDictionary[Any, tuple[Exercise, Any]] = WeakKeyDictionary()
         for question in self.questions.values():
             NOTEBOOK.words.update(() if isinstance(question, Exercise | Puzzle) else question.choices)
+        self._carry_predictions_over()
+
+    def _carry_predictions_over(self) -> None:
+        """If the notebook was last run under another path, save its predictions under this one."""
+        path = notebook_path()
+        former = last_own_name(path) if path else None
+        if former is None or former == own_name():
+            return
+        with suppress(OSError):  # a check reports the error
+            own = self.progress.predictions(self.lesson.name, own_name())
+            for about, saved in self.progress.predictions(self.lesson.name, former).items():
+                # A later choice was made under this path, but the notebook has not been saved since.
+                if _chosen_at(saved) >= _chosen_at(own.get(about, {})):
+                    self.save_prediction(about, **saved)
 
     @property
     def sandbox(self) -> str:
         """The id of the notebook's main sandbox."""
-        return f"{self.stem}-{own_name()}"
+        return own_sandbox(self.stem)
 
     def sandbox_for(self, question: Question) -> str:
         """Return the id of the main sandbox in a question's run. Each exercise has its own."""
@@ -102,3 +118,8 @@ class LessonContext:
     def save_prediction(self, about: str, **fields: Any) -> None:
         """Save a prediction, so that it survives a kernel restart."""
         self.save(self.progress.predicted, own_name(), about, **fields)
+
+
+def _chosen_at(prediction: Mapping[str, Any]) -> float:
+    at = prediction.get("at")
+    return at if isinstance(at, float) else 0.0

@@ -12,10 +12,14 @@ from superlearner.teaching.definition.check import Exercise, Verdict
 from superlearner.teaching.definition.exercise_script import worked_solution
 from superlearner.teaching.definition.lesson import Lesson, LessonNotFound, find_lesson
 from superlearner.teaching.definition.lesson_modules import NOT_IN_CODE_VIEW
+from superlearner.teaching.definition.notebook import render
 from superlearner.teaching.grading.failure_explanation import explained
 from superlearner.teaching.grading.kernel_history import interruptible
 from superlearner.teaching.grading.schedules import run_solution
-from superlearner.teaching.learner.notebook_copies import notebook_folder
+from superlearner.teaching.learner.copy_versions import fingerprint, read_manifest
+from superlearner.teaching.learner.current_copy import copies_of
+from superlearner.teaching.learner.saved_copies import saved_copies
+from superlearner.teaching.learner.this_notebook import learner_folder, notebook_folder
 from superlearner.teaching.loader.loading import Loader, NotLoaded
 from superlearner.teaching.loader.selection import select
 from superlearner.teaching.loader.source import Unreadable, read_cells, statements
@@ -61,6 +65,7 @@ def load(context: LessonContext, notebook: str | Path, given: type) -> type:
 def _own_class(context: LessonContext, foundation: Foundation, path: Path, given: type) -> tuple[type, str]:
     """Return the learner's class, and what to say about it; raise `NotLoaded` if it cannot be used."""
     earlier = find_lesson(foundation.lesson)
+    path = _copy_to_load(earlier, path)
     saved = _SavedNotebook(context, earlier, path)
     # The proof tests the saved code, so the stages that have passed before need no check of their own.
     has_proof = context.lesson.has_solutions
@@ -77,6 +82,25 @@ def _own_class(context: LessonContext, foundation: Foundation, path: Path, given
     if has_proof:
         report.append(_prove(context, foundation.proof, {given.__name__: fitted}))
     return fitted, " ".join(report)
+
+
+def _copy_to_load(lesson: Lesson, named: Path) -> Path:
+    """Return the named file if the learner has edited it, or else the lesson's copy with the most passes."""
+    folder = learner_folder()
+    name = f"{lesson.name}.ipynb"
+    versions = [*read_manifest(folder).get(name, ()), fingerprint(name, render(lesson).encode())]
+
+    def is_edited(path: Path) -> bool:
+        try:
+            return fingerprint(path.name, path.read_bytes()) not in versions
+        except OSError:
+            return False
+
+    if is_edited(named):
+        return named
+    # The sort is stable, so the current copy wins a tie.
+    copies = sorted(copies_of(lesson.name, saved_copies(folder)), key=lambda copy: -copy.passes)
+    return next(filter(is_edited, (folder / copy.path for copy in copies)), named)
 
 
 def _prove(context: LessonContext, about: str, classes: dict[str, type]) -> str:

@@ -36,9 +36,8 @@ def recall(context: LessonContext, about: str | None = None, choice: Any = ...) 
             from superlearner.teaching.ui.reset_button import ResetButton
 
             widgets.append(ResetButton(context.lesson))
-    return Shown(
-        "\n".join(one.text for one in shown), "".join(one.html for one in shown), widget=stacked(widgets)
-    )
+    text = "\n".join(one.text for one in shown)
+    return Shown(text, "".join(one.html for one in shown), widget=stacked(widgets), stamp=shown[0].stamp)
 
 
 def ask(context: LessonContext, about: str, choice: Any = ...) -> Shown:

@@ -6,7 +6,6 @@ import json
 import shutil
 import subprocess
 import sys
-import zlib
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from importlib import import_module
@@ -27,6 +26,7 @@ from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.definition.lesson_files import clashes, notebook_files
 from superlearner.teaching.definition.lesson_metadata import topics_and_minutes
 from superlearner.teaching.definition.notebook import notebook as to_notebook
+from superlearner.teaching.definition.notebook import site_version
 from superlearner.teaching.site.broken_references import broken_references
 from superlearner.teaching.site.outline import outline
 from superlearner.teaching.site.packages import (
@@ -174,14 +174,13 @@ def write_static(folder: Path) -> None:
 
 
 def published_notebook(lesson: Lesson, *, solution: bool = False) -> dict[str, Any]:
-    """Return a lesson's notebook with a checksum, by which ``site_plugins.js`` detects edits and new versions."""
+    """Return a lesson's notebook as the site has it."""
     notebook = to_notebook(lesson, solution=solution, simulated=True)
     if lesson.name in REAL_ONLY:  # the page stays, because other lessons link to it
         notice = [f"# {lesson.title}\n", "\n", needs_real_cluster(lesson.name)]
         notebook["cells"] = [{"cell_type": "markdown", "id": "real-only", "metadata": {}, "source": notice}]
-    sources = filter(None, ("".join(cell["source"]) for cell in notebook["cells"]))
-    version = {"checksum": zlib.crc32("\0".join(sources).encode())}
-    return notebook | {"metadata": notebook["metadata"] | {"superlearner": version}}
+        notebook["metadata"] |= site_version(notebook["cells"])
+    return notebook
 
 
 def _write_contents(lite: Path, notebooks: dict[str, Any], needed: dict[str, Path]) -> None:

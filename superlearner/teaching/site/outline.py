@@ -14,12 +14,11 @@ from superlearner.teaching.definition.lesson_text import prose
 from superlearner.teaching.definition.notebook import notebook
 from superlearner.teaching.definition.quiz_questions import ROUNDS, quiz_questions
 from superlearner.teaching.learner.progress import done_outcomes, is_required
+from superlearner.teaching.learner.saved_copies import DASHBOARD
 from superlearner.teaching.loader.asking import asked, skippable
 from superlearner.teaching.loader.source import Statement, statements
 from superlearner.teaching.site.syllabus import TOUR, by_part, duration, number
 
-#: The one notebook of the course that is not built from a lesson.
-DASHBOARD = "dashboard"
 #: What a step asks of the learner, by its first required question.
 _ACTIVITIES = {Exercise: "code", Prediction: "predict", Puzzle: "puzzle"}
 
@@ -38,7 +37,16 @@ def outline(lessons: list[Lesson], *, simulated: bool, dashboard: bool = False) 
             parts[title].append(_quiz(part, after=True))
     if dashboard:
         parts.setdefault(PART_TITLES[None], []).append(_entry(DASHBOARD, "The dashboard", "extra"))
-    return {"parts": [{"title": title, "notebooks": notebooks} for title, notebooks in parts.items()]}
+    return {
+        "parts": [{"title": title, "notebooks": notebooks} for title, notebooks in parts.items()],
+        "glossary": _glossary(),
+    }
+
+
+def _glossary() -> str:
+    """Return the manual's glossary without its links, because the other pages are not installed."""
+    text = (course_folder() / "docs" / "glossary.md").read_text("utf-8")
+    return re.sub(r"\[([^]]+)\]\([^)]+\)", r"\1", text)
 
 
 def _entry(name: str, title: str, role: str) -> dict[str, Any]:

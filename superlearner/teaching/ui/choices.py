@@ -136,7 +136,7 @@ def with_actions(
         return None
     if not actions and picture is None:
         return None
-    returned = output_widget(None if first is None else first._repr_mimebundle_())
+    returned = output_widget(None if first is None else first.bundle())
 
     def pressed(action: Callable[[], Any]) -> None:
         returned.outputs = ()

@@ -247,7 +247,7 @@ class Classroom:
 
             parts = [Chart([self._plot()], height=300), ipywidgets.HTML(shown.html)]
             shown = replace(shown, widget=replace_widget("classroom", ipywidgets.VBox(parts)))
-        return shown._repr_mimebundle_()
+        return shown.bundle()
 
 
 def _answer(question: Question | None, mistake: str) -> str:

@@ -196,7 +196,7 @@ class CourseMap:
             from superlearner.teaching.ui.progress_buttons import progress_buttons
 
             shown = replace(shown, widget=progress_buttons(self._repr_html_, self.to_csv, self.load))
-        return shown._repr_mimebundle_()
+        return shown.bundle()
 
 
 def _updated(entry: Entry, row: Row) -> Entry:

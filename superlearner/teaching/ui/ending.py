@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping
 from html import escape
-from urllib.parse import quote
+from pathlib import Path
 
 from superlearner._util.container import on_binder
 from superlearner.teaching.definition.challenge import Challenge
@@ -12,6 +13,8 @@ from superlearner.teaching.definition.check import ChartQuestion, Puzzle, Questi
 from superlearner.teaching.definition.lesson import InvalidLesson, Lesson, find_lessons
 from superlearner.teaching.learner.checked_code import CheckedCode
 from superlearner.teaching.learner.progress import DELETED_BY_BINDER, Entry, Progress, completion, is_done
+from superlearner.teaching.learner.saved_copies import current_path, link_to
+from superlearner.teaching.learner.this_notebook import learner_folder, notebook_folder
 from superlearner.teaching.ui.feedback import Shown, folded_html, inline_html, outcome_word, show_note
 from superlearner.views.text.numbers import count
 
@@ -48,9 +51,12 @@ def show_ending(
     text = show_note(lesson.title, f"{score}. {warning or kept} {advice}".rstrip(), items=items).text
     link = ""
     if following:
-        text += f"\n  Next lesson: {following.title} ({following.name}.ipynb)"
+        copy = _copy_of(following)
+        text += f"\n  Next lesson: {following.title} ({copy.name})"
+        # The Course panel looks the lesson up again at the click: its notebook may have been renamed since.
         link = (
-            f'<a href="{quote(following.name)}.ipynb"><b>Next lesson:</b> {escape(following.title)} '
+            f'<a href="{link_to(copy, notebook_folder())}" data-lesson="{escape(following.name)}">'
+            f"<b>Next lesson:</b> {escape(following.title)} "
             "<span aria-hidden='true'>→</span></a>"
         )
 
@@ -80,6 +86,14 @@ def next_lesson(lesson: Lesson) -> Lesson | None:
             continue
         return later
     return None
+
+
+def _copy_of(lesson: Lesson) -> Path:
+    """Return the current copy of a lesson, or else where a copy would be."""
+    folder = learner_folder()
+    # In a browser, the search would download every published notebook.
+    found = None if sys.platform == "emscripten" else current_path(folder, lesson.name)
+    return found or folder / f"{lesson.name}.ipynb"
 
 
 def _section(lesson: Lesson) -> int:

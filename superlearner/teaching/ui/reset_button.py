@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
-import os
 from html import escape
-from itertools import takewhile
 from pathlib import Path
 from typing import Any
-from urllib.parse import quote
 
 import ipywidgets
 
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.definition.notebook import render
-from superlearner.teaching.learner.notebook_copies import fresh_copy, notebook_folder, offer_names
+from superlearner.teaching.learner.notebook_copies import fresh_copy, newer_version
+from superlearner.teaching.learner.progress import Progress
+from superlearner.teaching.learner.saved_copies import link_to, saved_copies
+from superlearner.teaching.learner.this_notebook import (
+    learner_folder,
+    notebook_folder,
+    notebook_path,
+    own_name,
+)
 from superlearner.teaching.ui.choices import as_outputs, output_widget
 from superlearner.views.text.error_text import explain
 
@@ -25,18 +30,24 @@ def with_button(html: str, lesson: Lesson) -> ipywidgets.VBox:
     return ipywidgets.VBox([ipywidgets.HTML(html), ResetButton(lesson)])
 
 
-def _newer_version(lesson: Lesson) -> Path | None:
-    """Return the latest version that an update has put next to this notebook, if there is one."""
-    copy = notebook_folder() / f"{lesson.name}.ipynb"
-    if Path(os.environ.get("JPY_SESSION_NAME", "")).name != copy.name:
+def _newer_version() -> Path | None:
+    """Return the version that an update has offered in place of this notebook, if there is one."""
+    if notebook_path() is None:
         return None
-    offers = list(takewhile(Path.exists, offer_names(copy)))
-    return offers[-1] if offers else None
+    folder = learner_folder()
+    copies = saved_copies(folder)
+    own = next((copy for copy in copies if folder / copy.path == notebook_path()), None)
+    offer = newer_version(folder, own, copies) if own else None
+    return folder / offer.path if offer else None
 
 
 def _note(text: str, copy: Path | None = None) -> dict[str, str]:
     """Return `text`, with a link that JupyterLab resolves from the place of this notebook and opens in a tab."""
-    link = f' <a href="{quote(copy.name)}" target="_blank">{escape(copy.name)}</a>' if copy else ""
+    link = (
+        f' <a href="{link_to(copy, notebook_folder())}" target="_blank">{escape(copy.name)}</a>'
+        if copy
+        else ""
+    )
     return {
         "text/html": f'<span style="opacity:.85">{escape(text)}{link}</span>',
         "text/plain": f"{text} {copy}" if copy else text,
@@ -51,7 +62,7 @@ class ResetButton(ipywidgets.VBox):  # type: ignore[misc]
         self._copy: Path | None = None
         self.button = ipywidgets.Button(description=LABEL, icon="refresh", layout={"width": "auto"})
         self.button.on_click(self._press)
-        if offer := _newer_version(lesson):
+        if offer := _newer_version():
             note = _note("This lesson has been updated. Your work was kept, and the new version is in", offer)
         else:
             note = _note("The copy is saved next to this notebook, which is not changed.")
@@ -70,11 +81,15 @@ class ResetButton(ipywidgets.VBox):  # type: ignore[misc]
                 or not self._copy.exists()
                 or self._copy.read_text("utf-8") != render(self._lesson)
             ):
-                self._copy = fresh_copy(self._lesson, notebook_folder())
+                self._copy = fresh_copy(self._lesson, notebook_folder(), self._was_used)
         except Exception as error:  # a callback's exception would only reach the server's log
             self._show(explain(error))
             return
         self._show("Your fresh copy:", self._copy)
+
+    def _was_used(self, path: Path) -> bool:
+        """Return whether a renamed notebook had this path. A fresh copy there would get its predictions."""
+        return path == notebook_path() or bool(Progress().predictions(self._lesson.name, own_name(str(path))))
 
     def _show(self, text: str, copy: Path | None = None) -> None:
         self._outcome.outputs = as_outputs(_note(text, copy))

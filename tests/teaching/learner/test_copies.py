@@ -23,8 +23,8 @@ from superlearner.teaching.learner.notebook_copies import (
     fresh_copy,
     holds_copies,
     home_folder,
-    notebook_folder,
 )
+from superlearner.teaching.learner.this_notebook import notebook_folder
 
 ROOT = Path(__file__).parents[3]
 LESSON = Lesson(ROOT / "lessons" / "01_a_process_that_dies")

@@ -10,6 +10,7 @@ from superlearner.errors import Unsupported
 from superlearner.teaching import Progress, Questions
 from superlearner.teaching.definition.exercise_script import run_source, standalone, worked_solution
 from superlearner.teaching.definition.lesson import find_lesson
+from superlearner.teaching.definition.notebook import render
 from superlearner.teaching.grading.failure_explanation import explained
 from superlearner.teaching.grading.kernel_history import NOTEBOOK
 from superlearner.teaching.grading.schedules import run_solution
@@ -145,6 +146,29 @@ def test_the_given_raft_stands_in_with_a_reason(q, given, save, capsys, cell, pa
     said = capsys.readouterr().out
     assert "use the given Raft, not yours" in said
     assert reason in said
+
+
+def test_without_work_in_the_named_file_the_copy_with_the_most_passes_is_loaded(q, given, tmp_path, capsys):
+    def write(name, passes, judged_at):
+        cells = [{"cell_type": "code", "source": source} for source in code_of(LOG, backtrack=BROKEN)]
+        outputs = [{"text": f"[passed] Stage {number}\n"} for number in range(passes)]
+        cells[0]["outputs"] = [*outputs, {"metadata": {"superlearner": {"judged_at": judged_at}}}]
+        (tmp_path / name).write_text(json.dumps({"cells": cells}))
+
+    def loaded():
+        q.load(FILE, given)
+        return capsys.readouterr().out
+
+    for id in STAGES[:3]:
+        Progress().checked(LOG.name, id, "passed")
+    (tmp_path / "week 9").mkdir()
+    write("week 9/mine.ipynb", passes=3, judged_at=1)
+    write("again.ipynb", passes=1, judged_at=2)
+    assert "mine.ipynb" in loaded()
+    (tmp_path / FILE).write_text(render(LOG), "utf-8")
+    assert "mine.ipynb" in loaded()
+    write(FILE, passes=0, judged_at=0)
+    assert FILE in loaded()
 
 
 def test_a_missing_or_damaged_notebook_is_explained(q, given, tmp_path, capsys):

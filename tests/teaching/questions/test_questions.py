@@ -15,8 +15,8 @@ from superlearner.teaching import NoQuestion, Progress, Questions
 from superlearner.teaching.content.shop import Payments
 from superlearner.teaching.definition.check import Observation
 from superlearner.teaching.definition.lesson import Lesson, find_lesson
-from superlearner.teaching.grading import kernel_history as notebook
 from superlearner.teaching.grading.kernel_history import NOTEBOOK, Notebook, undefined
+from superlearner.teaching.learner import this_notebook
 from superlearner.teaching.questions import predictions
 from superlearner.testing import VirtualCluster
 
@@ -291,7 +291,7 @@ def test_confidence_does_not_carry_over(q):
     run()
     q.predict("next", "gone")
     assert "You were certain." not in run()
-    assert Progress().predictions("09_nine", notebook.own_name())["next"]["sure"] is None
+    assert Progress().predictions("09_nine", this_notebook.own_name())["next"]["sure"] is None
 
 
 def test_prediction_survives_kernel_restart_but_is_per_copy(q, monkeypatch):
@@ -309,7 +309,7 @@ def test_prediction_survives_kernel_restart_but_is_per_copy(q, monkeypatch):
 
 
 def test_obsolete_stored_prediction_is_ignored(q, monkeypatch):
-    Progress().predicted("09_nine", notebook.own_name(), "next", key="maybe", at=1.0, sure="perhaps")
+    Progress().predicted("09_nine", this_notebook.own_name(), "next", key="maybe", at=1.0, sure="perhaps")
     assert Questions(q.lesson, Progress()).check("next", events=[AGAIN]).outcome == "not tried"
 
 
@@ -513,7 +513,7 @@ def test_learners_on_one_cluster_are_isolated(tmp_path, monkeypatch):
     apart = {"labels": {"job": "pay"}, "anti_affinity": {"job": "pay"}}
     with VirtualCluster() as cluster:
         for learner in ("ann", "bob"):  # in containers of their own, where both notebooks have one path
-            monkeypatch.setattr(notebook, "_LEARNER", learner)
+            monkeypatch.setattr(this_notebook, "_LEARNER", learner)
             q = Questions(lesson, Progress(tmp_path / learner), cluster)
             places = {q.start(Payments, name, **apart).info().node for name in ("first", "second", "third")}
             assert len(places) == 3

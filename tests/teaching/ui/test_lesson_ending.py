@@ -40,7 +40,7 @@ def test_a_teachers_lessons_lead_to_each_other(tmp_path):
         (tmp_path / name / "lesson.md").write_bytes(text)
         (tmp_path / name / "check.py").write_text(CHECK)
     first = Questions(Lesson(tmp_path / "25_first"), Progress()).progress()
-    assert '<a href="27_last.ipynb"><b>Next lesson:</b> &lt;Last&gt;' in first.html
+    assert '<a href="27_last.ipynb" data-lesson="27_last"><b>Next lesson:</b> &lt;Last&gt;' in first.html
     assert "Next lesson: <Last> (27_last.ipynb)" in first.text
     assert "You have 1 step left." in first.html
 

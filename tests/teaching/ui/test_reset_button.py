@@ -10,6 +10,8 @@ pytest.importorskip("ipywidgets")
 
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.definition.notebook import render
+from superlearner.teaching.learner.progress import Progress
+from superlearner.teaching.learner.this_notebook import own_name
 from superlearner.teaching.ui.reset_button import ResetButton
 
 LESSON = Lesson(Path(__file__).parents[3] / "lessons" / "01_a_process_that_dies")
@@ -71,4 +73,15 @@ def test_error_appears_below_button(notebook, monkeypatch):
 def test_button_links_to_updated_version(notebook):
     offer = notebook.with_stem(f"{LESSON.name}_updated")
     offer.write_text(render(LESSON))
+    notebook.write_text(render(LESSON))
+    assert "new version" not in html(ResetButton(LESSON))
+    notebook.write_text(render(LESSON).replace('"id": "', '"id": "old'))
     assert f'the new version is in <a href="{offer.name}"' in html(ResetButton(LESSON))
+
+
+def test_a_fresh_copy_does_not_take_the_former_name_of_a_renamed_notebook(notebook):
+    second = notebook.with_stem(f"{LESSON.name}_2")
+    Progress().predicted(LESSON.name, own_name(str(second)), "process", key="fresh", at=1.0)
+    notebook.rename(notebook.with_stem("mine"))
+    ResetButton(LESSON).button.click()
+    assert {path.stem for path in notebook.parent.glob("*.ipynb")} == {"mine", f"{LESSON.name}_3"}

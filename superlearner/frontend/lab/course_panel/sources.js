@@ -1,12 +1,21 @@
-// Where the outline and the progress come from: a Jupyter server, or the static site and the browser's storage.
+// Where the outline, the progress and the copies come from: a Jupyter server, or the site and the browser's storage.
 import { workRequests } from "../../server_work/requests.js";
+import { fetchPublished, isOutdated, updatedCopy } from "../../site/published.js";
+import { storedCopies } from "../../site/stored_copies.js";
+import { isUntouched } from "../../site/versions.js";
 import { isProgress, PROGRESS } from "../../site/work/progress.js";
+
+/** @typedef {import("../../shared/current_copy.js").Copy & {update?: string}} SavedCopy Its paths start at the root. */
+
+/** @typedef {() => Promise<string>} Update Returns the path of a notebook with the new version. */
 
 /**
  * @typedef {object} Source
  * @property {string} prefix The folder of the notebooks with a slash; empty for the root.
  * @property {() => Promise<import("./types.js").Outline>} outline
  * @property {() => Promise<any>} progress
+ * @property {(lessons: string[]) => Promise<SavedCopy[]>} copies
+ * @property {(copy: SavedCopy, model: any) => Promise<Update | undefined>} update Finds one for an open notebook.
  */
 
 /**
@@ -16,8 +25,22 @@ import { isProgress, PROGRESS } from "../../site/work/progress.js";
  */
 export function serverSource(ServerConnection, prefix) {
   const request = workRequests(ServerConnection);
-  // The server has its own timeout for reading the lessons.
-  return { prefix, outline: () => request("course", { signal: null }), progress: () => request("progress") };
+  return {
+    prefix,
+    // The server has its own timeout for reading the lessons.
+    outline: () => request("course", { signal: null }),
+    progress: () => request("progress"),
+    async copies() {
+      /** @type {{copies: SavedCopy[]}} */
+      const { copies } = await request("copies");
+      return copies.map((copy) => ({
+        ...copy,
+        path: prefix + copy.path,
+        update: copy.update && prefix + copy.update,
+      }));
+    },
+    update: async ({ update }) => (update ? async () => update : undefined),
+  };
 }
 
 /**
@@ -39,6 +62,14 @@ export function siteSource(contents, baseUrl) {
       if (!url.startsWith("blob:")) return {};
       const progress = await (await fetch(url)).json().finally(() => URL.revokeObjectURL(url));
       return isProgress(progress) ? progress : {};
+    },
+    copies: storedCopies(contents),
+    async update({ path, lesson }, model) {
+      const copy = model.toJSON();
+      // The site replaces an untouched copy as it opens.
+      if (!lesson || isUntouched(copy)) return undefined;
+      const published = await fetchPublished(baseUrl, lesson);
+      return isOutdated(copy, published) ? () => updatedCopy(contents, path, lesson, published) : undefined;
     },
   };
 }

@@ -33,6 +33,8 @@ export interface Notebook {
 
 export interface Outline {
   parts: { title: string; notebooks: Notebook[] }[];
+  /** As Markdown. */
+  glossary: string;
 }
 
 export interface StepStanding extends Step {
@@ -47,6 +49,10 @@ export interface Standing extends Notebook {
   all: number;
   /** The Unix time of its latest pass, or 0. */
   passedAt: number;
+  /** The path of its current copy in the learner's folder, if it has several copies. */
+  file?: string;
+  /** Whether it is open, and there is a newer version. */
+  hasUpdate?: boolean;
 }
 
 export interface Part {

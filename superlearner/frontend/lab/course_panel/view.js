@@ -9,6 +9,8 @@ import { counted, isComplete } from "./standing.js";
  * @property {(notebook: Standing, step?: Step) => void} open
  * @property {(goal: Goal) => void} resume
  * @property {() => void} retry
+ * @property {() => void} openUpdate
+ * @property {() => void} openGlossary
  */
 
 const STATES = { done: "done", next: "next to do", open: "not done", reading: "reading" };
@@ -18,6 +20,9 @@ const span = (name, ...children) => html("span", { class: `sl-course-${name}` },
 
 /** Not a `header`, which axe takes for a second banner of the page. @param {Node[]} children */
 const topOfPanel = (...children) => html("div", { class: "sl-course-top" }, ...children);
+
+/** @param {string} path */
+const fileName = (path) => html("p", { class: "sl-course-file" }, `File: ${path}`);
 
 /** @type {(done: number, all: number) => string} */
 const share = (done, all) => `--share: ${all ? done / all : 0}`;
@@ -67,7 +72,13 @@ export class CourseView {
 
     const focused = this.node.querySelector(":focus")?.getAttribute("data-key");
     const scrolled = this.node.querySelector("nav")?.scrollTop ?? 0;
-    this.node.replaceChildren(this.#header(counted(parts.flatMap((part) => part.notebooks)), goal), list);
+    const header = this.#header(counted(parts.flatMap((part) => part.notebooks)), goal);
+    if (open?.hasUpdate) header.append(this.#update());
+    const glossary = button("Glossary", this.actions.openGlossary, {
+      class: "sl-course-glossary",
+      "data-key": "glossary",
+    });
+    this.node.replaceChildren(header, list, glossary);
     list.scrollTop = scrolled;
     if (hasMoved) this.reveal();
     const successor = focused && this.node.querySelector(`[data-key="${CSS.escape(focused)}"]`);
@@ -105,8 +116,22 @@ export class CourseView {
       const onclick = () => this.actions.resume(goal);
       const attributes = { class: "sl-course-continue", "data-key": "continue", onclick };
       header.append(html("button", attributes, label, " ", html("span", {}, place)));
+      // An open notebook's file is named in its row.
+      if (notebook.file && notebook.name !== this.#openName) header.append(fileName(notebook.file));
     }
     return header;
+  }
+
+  #update() {
+    return html(
+      "div",
+      { class: "sl-course-update", role: "status" },
+      html("p", {}, "This lesson has a new version. Your work stays in this copy."),
+      button("Open the new version", this.actions.openUpdate, {
+        class: "sl-course-open-update",
+        "data-key": "update",
+      }),
+    );
   }
 
   /**
@@ -154,6 +179,7 @@ export class CourseView {
     const aside = span("aside", done && !isDone ? progress : note);
     const row = html("li", {}, html("button", attributes, ring, span("title", title), aside));
     if (isOpen) row.className = "sl-course-current";
+    if (isOpen && notebook.file) row.append(fileName(notebook.file));
     if (isOpen && !notebook.quiz && notebook.steps.length) {
       row.append(html("ol", {}, ...notebook.steps.map((step) => this.#step(notebook, step))));
     }

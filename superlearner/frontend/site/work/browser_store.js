@@ -3,25 +3,31 @@ import { store } from "./files.js";
 import { PROGRESS } from "./progress.js";
 
 /** @param {string} path JupyterLite decodes every path that it is given. */
-const quoted = (path) => path.replaceAll("%", "%25");
+export const quoted = (path) => path.replaceAll("%", "%25");
 
 /**
- * Yield the path and content of each stored file. Files that only the site has are left out.
+ * Yield every file, stored or published, without its content.
  * @param {any} contents
- * @returns {AsyncGenerator<[string, Uint8Array]>}
+ * @returns {AsyncGenerator<{path: string, last_modified: string}>}
  */
-async function* storedFiles(contents, folder = "") {
-  for (const { path, type } of (await contents.get(quoted(folder), { content: true })).content) {
-    if (type === "directory") {
-      yield* storedFiles(contents, path);
-      continue;
-    }
-    const url = await contents.getDownloadUrl(quoted(path));
-    if (!url.startsWith("blob:")) continue;
-    const content = await (await fetch(url)).arrayBuffer();
-    URL.revokeObjectURL(url);
-    yield [path, new Uint8Array(content)];
+export async function* visibleFiles(contents, folder = "") {
+  for (const file of (await contents.get(quoted(folder), { content: true })).content) {
+    if (file.type === "directory") yield* visibleFiles(contents, file.path);
+    else yield file;
   }
+}
+
+/**
+ * Return the content of a stored file; undefined if only the site has it.
+ * @param {any} contents
+ * @param {string} path
+ */
+export async function storedBytes(contents, path) {
+  const url = await contents.getDownloadUrl(quoted(path));
+  if (!url.startsWith("blob:")) return undefined;
+  const content = await (await fetch(url)).arrayBuffer();
+  URL.revokeObjectURL(url);
+  return new Uint8Array(content);
 }
 
 /**
@@ -36,7 +42,10 @@ export function browserStore(contents) {
     remembered: () => new Map(),
     async read(open) {
       const files = new Map();
-      for await (const [path, content] of storedFiles(contents)) files.set(path, content);
+      for await (const { path } of visibleFiles(contents)) {
+        const content = await storedBytes(contents, path);
+        if (content) files.set(path, content);
+      }
       files.delete(`.${PROGRESS}.lock`);
       return {
         files,

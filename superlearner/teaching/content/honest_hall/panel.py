@@ -13,8 +13,8 @@ from superlearner.errors import SuperlearnerError
 from superlearner.teaching.content.honest_hall import words
 from superlearner.teaching.content.honest_hall.box_office import RATE, BoxOffice, Button
 from superlearner.teaching.content.honest_hall.show import SEATS, Fault
-from superlearner.teaching.grading.kernel_history import own_name
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
+from superlearner.teaching.learner.this_notebook import own_sandbox
 from superlearner.views.charts.chart import Chart
 from superlearner.views.charts.hall_plots import SeatPlot, WaitPlot
 from superlearner.views.live.board import refuse_async
@@ -45,7 +45,7 @@ class HonestHall(Panel):
     def __init__(self, cluster: Any) -> None:
         refuse_async(cluster, "The tour")
         self._cluster = cluster
-        self._id = f"tour-{own_name()}"
+        self._id = own_sandbox("tour")
         self._live = live(self._draw, self._on_error)
         self._office = BoxOffice(cluster.awaited(), self._id, self._live.draw)
         self._picture = LivePicture(cluster, layers=["checkpoints", "registry", "callers"])

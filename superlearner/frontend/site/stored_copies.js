@@ -1,0 +1,37 @@
+// The notebooks in the browser's storage, as the rule of `shared/current_copy.js` needs them.
+import { describe } from "../shared/current_copy.js";
+import { isUntouched } from "./versions.js";
+import { storedBytes, visibleFiles } from "./work/browser_store.js";
+import { asNotebook } from "./work/files.js";
+
+/** @import {Copy} from "../shared/current_copy.js" */
+
+/**
+ * Return the function that lists them. It reads a file only if that has changed, and downloads no published one.
+ * @param {any} contents JupyterLite's contents manager.
+ */
+export function storedCopies(contents) {
+  /** @type {Map<string, Copy | undefined>} */
+  let known = new Map();
+
+  /** @type {(path: string, modified: string, lessons: string[]) => Promise<Copy | undefined>} */
+  async function read(path, modified, lessons) {
+    const bytes = await storedBytes(contents, path);
+    const notebook = bytes && asNotebook(path, bytes);
+    if (!notebook) return undefined;
+    const file = { modified: Date.parse(modified) / 1000, isEdited: !isUntouched(notebook) };
+    return describe(path, notebook, lessons, file);
+  }
+
+  return async (/** @type {string[]} */ lessons) => {
+    /** @type {typeof known} */
+    const found = new Map();
+    for await (const { path, last_modified } of visibleFiles(contents)) {
+      if (!path.endsWith(".ipynb")) continue;
+      const key = JSON.stringify([path, last_modified, lessons]);
+      found.set(key, known.has(key) ? known.get(key) : await read(path, last_modified, lessons));
+    }
+    known = found;
+    return [...found.values()].filter((copy) => copy !== undefined);
+  };
+}
