@@ -9,8 +9,9 @@ from importlib.resources import files
 from string import Template
 
 from superlearner.teaching.definition.check import Outcome, Puzzle
-from superlearner.teaching.definition.course import RAFT_ROUTE, REAL_ONLY, TOUR
+from superlearner.teaching.definition.course import RAFT_ROUTE, REAL_ONLY, TOUR, number_of
 from superlearner.teaching.definition.lesson import Lesson
+from superlearner.teaching.definition.syllabus import NOT_ADDED, OTHER_LESSONS, QUIZZES, Listed, Syllabus
 from superlearner.teaching.definition.walkthroughs import walkthroughs_of
 from superlearner.teaching.learner.progress import done_outcomes, is_required
 from superlearner.teaching.questions.walkthroughs import show_walkthrough
@@ -31,11 +32,11 @@ _SHOWCASES = (
 )
 
 
-def welcome_page(lessons: list[Lesson], *, manual: bool = False) -> str:
+def welcome_page(lessons: list[Lesson], *, manual: bool = False, syllabus: Syllabus | None = None) -> str:
     """Return the page, with a link to the manual if the site has one."""
     by_name = {lesson.name: lesson for lesson in lessons}
     puzzles = {lesson: found for lesson in lessons if (found := _puzzles_of(lesson))}
-    has_route = by_name.keys() >= RAFT_ROUTE.keys()
+    has_route = syllabus is None and by_name.keys() >= RAFT_ROUTE.keys()
     navigation = {
         '<a href="#raft">Only Raft</a>': has_route,
         '<a href="#puzzles">Puzzles</a>': bool(puzzles),
@@ -51,7 +52,7 @@ def welcome_page(lessons: list[Lesson], *, manual: bool = False) -> str:
         buttons=" ".join(_buttons(lessons, puzzles)),
         tour=_tour(by_name),
         walkthrough=_walkthrough(by_name),
-        syllabus="\n".join(_syllabus(lessons)),
+        syllabus="\n".join(_weeks(syllabus, lessons) if syllabus else _parts(lessons)),
         route=_route(by_name) if has_route else "",
         puzzles="\n".join(_puzzles(puzzles)) if puzzles else "",
     )
@@ -92,11 +93,37 @@ def _walkthrough(by_name: dict[str, Lesson]) -> str:
     return ""
 
 
-def _syllabus(lessons: list[Lesson]) -> Iterator[str]:
+def _parts(lessons: list[Lesson]) -> Iterator[str]:
     for heading, members in by_part(lessons).items():
         yield f'<h3>{heading}</h3><ul class="lessons">'
         yield from (_item(lesson, lessons) for lesson in members)
         yield "</ul>"
+
+
+def _weeks(syllabus: Syllabus, lessons: list[Lesson]) -> Iterator[str]:
+    by_name = {lesson.name: lesson for members in by_part(lessons).values() for lesson in members}
+    syllabus = syllabus.among(by_name)
+    for week in syllabus.weeks:
+        date = f' <span class="soft">· {week.day}</span>' if week.day else ""
+        yield f"<h3>{escape(week.title)}{date}</h3>"
+        if week.note:
+            yield f"<p>{escape(week.note)}</p>"
+        yield '<ul class="lessons">'
+        for one in week.lessons:
+            yield _item(by_name[one.name], lessons) if one.name in by_name else _without_page(one)
+        yield "</ul>"
+    order = syllabus.order()
+    if others := "".join(_item(lesson, lessons) for name, lesson in by_name.items() if name not in order):
+        yield f'<details><summary>{OTHER_LESSONS}</summary><ul class="lessons">{others}</ul></details>'
+
+
+def _without_page(one: Listed) -> str:
+    where = "in the Course panel" if one.name in QUIZZES else NOT_ADDED
+    return (
+        f'<li><span class="number">{number_of(one.name) or ""}</span> '
+        f'<span class="title">{escape(QUIZZES.get(one.name, one.title))}</span> <p class="facts"></p> '
+        f'<span class="actions">{where}</span></li>'
+    )
 
 
 def _item(lesson: Lesson, course: list[Lesson]) -> str:
