@@ -75,11 +75,7 @@ async function start() {
     stderr: (line) => output.stderr(line),
     fsInit: async (FS, { sitePackages }) => unpack(FS, sitePackages, await packages),
   });
-  pyodide.runPython(`
-import first_imports, pyodide_kernel
-from superlearner.teaching.site.missing_names import explain_missing_names
-explain_missing_names(pyodide_kernel.ipython_shell)
-`);
+  pyodide.runPython("import first_imports, pyodide_kernel");
   return pyodide;
 }
 

@@ -20,7 +20,7 @@ pyodide.FS.mkdirTree("/site");
 pyodide.FS.mount(pyodide.FS.filesystems.NODEFS, { root: folder }, "/site");
 const run = (code) => pyodide.runPython(code, { globals: pyodide.toPy({ __name__: "__main__" }) });
 run(`
-import piplite.piplite, pyodide_kernel, superlearner.teaching.site.missing_names
+import piplite.piplite, pyodide_kernel
 pyodide_kernel.ipython_shell.send_comm = lambda *message: None
 `);
 run(readFileSync(cells, "utf-8"));

@@ -13,8 +13,9 @@ from nbclient import NotebookClient
 from superlearner.teaching.definition.course import REAL_ONLY
 from superlearner.teaching.definition.lesson import find_lessons
 from superlearner.teaching.definition.lesson_files import prepare_scratch
-from superlearner.teaching.definition.notebook import PROOF
+from superlearner.teaching.definition.notebook import PROOF, notebook
 from superlearner.teaching.loader.source import statements
+from superlearner.teaching.site.outline import outline
 from tests.support.pace import scaled
 from tests.support.plugins.nbval_plugin import private_cluster
 from tests.support.teaching.judge_solution import LESSONS
@@ -66,8 +67,8 @@ def sitting(lesson, instruction):
 def run_in_new_kernel(lesson, sources, work):
     """Run cells, and fail if one raises."""
     real = lesson.name in REAL_ONLY
-    notebook = nbformat.v4.new_notebook(cells=list(map(nbformat.v4.new_code_cell, sources)))
-    client = NotebookClient(notebook, timeout=round(scaled(120)), kernel_name="python3")
+    cells = nbformat.v4.new_notebook(cells=list(map(nbformat.v4.new_code_cell, sources)))
+    client = NotebookClient(cells, timeout=round(scaled(120)), kernel_name="python3")
     with private_cluster() if real else nullcontext():
         asyncio.run(client.async_execute(cwd=str(work), env=prepare_scratch(lesson, work, real=real)))
 
@@ -127,3 +128,15 @@ def test_a_later_sitting_works_in_a_new_kernel(lesson, instruction, tmp_path):
     sources = [lesson.cut(cell, solution=True) for cell in repeated + new]
     asserted = [re.sub(r"(?m)^q\.check\(.*\)$", r"\g<0>.assert_passed()", source) for source in sources]
     run_in_new_kernel(lesson, asserted, tmp_path / "work")
+
+
+@pytest.mark.full
+@pytest.mark.timeout(600)
+@each_lesson
+def test_what_the_last_step_needs_runs_in_an_untouched_notebook(lesson, tmp_path):
+    """What any other step needs is a prefix of these cells."""
+    [part] = outline([lesson], simulated=False)["parts"]
+    skipped = next(one["skippable"] for one in part["notebooks"] if one["name"] == lesson.name)
+    cells = [cell for cell in notebook(lesson)["cells"] if cell["cell_type"] == "code"]
+    sources = ["".join(cell["source"]) for cell in cells if cell["id"] not in skipped]
+    run_in_new_kernel(lesson, sources, tmp_path / "work")

@@ -3,6 +3,9 @@ import { countDone } from "../../site/work/progress.js";
 
 /** @import {Goal, Notebook, Outline, Part, Standing, Step, StepStanding} from "./types.js" */
 
+/** Whether a step is a lesson's opening, and asks only about earlier lessons. @param {Step} step */
+const isWarmUp = ({ heading, activity }) => !heading && !activity;
+
 /**
  * @param {Notebook} notebook
  * @param {Record<string, any>} entries Its entries in the progress file.
@@ -11,7 +14,11 @@ import { countDone } from "../../site/work/progress.js";
 function standing(notebook, entries) {
   const isDone = (/** @type {Step["required"]} */ questions) =>
     countDone(questions, entries) === Object.keys(questions).length;
-  const next = notebook.steps.find((step) => !isDone(step.required));
+  const isTried = (/** @type {Step} */ step) =>
+    Object.keys({ ...step.required, ...step.optional }).some((id) => id in entries);
+  // A learner who has gone on without the warm-up has skipped it.
+  const isPastWarmUp = notebook.steps.some((step) => !isWarmUp(step) && isTried(step));
+  const next = notebook.steps.find((step) => !isDone(step.required) && !(isPastWarmUp && isWarmUp(step)));
   /** @type {(step: Step) => StepStanding["state"]} */
   const state = (step) => {
     if (step === next) return "next";
@@ -44,6 +51,9 @@ export function withProgress(outline, progress) {
 /** @param {Standing} notebook */
 export const isComplete = ({ done, all }) => all > 0 && done === all;
 
+/** @param {Standing} notebook */
+const nextStep = (notebook) => notebook.steps.find((step) => step.state === "next");
+
 /** Return the notebooks that count: the lessons, or the extras where there is no lesson. @param {Standing[]} notebooks */
 export function counted(notebooks) {
   const graded = (/** @type {string} */ role) => notebooks.filter((one) => one.role === role && one.all);
@@ -66,7 +76,11 @@ export function goalOf(notebooks, open, hasRun) {
   const isAnchor = open?.all && open.role !== "quiz";
   const anchor = isAnchor ? open : started.toSorted((a, b) => b.passedAt - a.passedAt)[0];
   const onwards = lessons.slice(Math.max(0, lessons.indexOf(anchor)));
-  const notebook = [anchor, ...onwards, ...lessons].find((one) => one && !isComplete(one));
+  const unfinished = [anchor, ...onwards, ...lessons].filter((one) => one && !isComplete(one));
+  // Skipped warm-ups come last.
+  const notebook = unfinished.find((one) => one && nextStep(one)) ?? unfinished[0];
   if (!notebook) return undefined;
-  return { notebook, step: notebook.done ? notebook.steps.find((step) => step.state === "next") : undefined };
+  const step = nextStep(notebook);
+  const hasSkipped = notebook.steps.some((one) => isWarmUp(one) && one.state === "open");
+  return { notebook, step: notebook.done || hasSkipped ? step : undefined };
 }
