@@ -21,11 +21,14 @@ from superlearner._util.os_compat.process_trees import module_arguments
 from superlearner._util.paths import write_private
 from superlearner._util.simulated_mode import simulated_mode
 from superlearner.errors import SuperlearnerError
+from superlearner.teaching.definition.course import DASHBOARD
 from superlearner.teaching.definition.lesson import Lesson, all_lessons
 from superlearner.teaching.definition.progress_path import default_path
+from superlearner.teaching.definition.syllabus_file import installed
 from superlearner.teaching.learner.notebook_copies import newer_version
-from superlearner.teaching.learner.saved_copies import DASHBOARD, saved_copies
+from superlearner.teaching.learner.saved_copies import saved_copies
 from superlearner.teaching.site.outline import outline
+from superlearner.teaching.site.weekly_outline import by_week
 
 #: Seconds in which the lessons must be read.
 PATIENCE = 120
@@ -39,13 +42,19 @@ class NoOutline(SuperlearnerError):
 
 
 def cached_outline(folder: Path) -> dict[str, Any]:
-    """Return the outline of the lessons that have their notebooks in `folder`.
+    """Return the outline of the lessons that have their notebooks in `folder`, by week if there is a syllabus.
 
     Raises
     ------
     NoOutline
         If reading them crashes Python, or takes too long.
     """
+    syllabus, notice = installed()
+    course = by_week(_by_part(folder), syllabus)
+    return course | {"notice": notice} if notice else course
+
+
+def _by_part(folder: Path) -> dict[str, Any]:
     lessons = _lessons_in(folder)
     if not lessons:
         return {"parts": []}

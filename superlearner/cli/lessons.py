@@ -282,6 +282,11 @@ def _add_syllabus(file: Path, *, as_json: bool) -> None:
     default=True,
     help="Run each lesson, to show its experiments and charts on its readable page. This takes minutes.",
 )
+@click.option(
+    "--syllabus",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="A YAML file that arranges the lessons by week.",
+)
 @_without_solutions
 @json_option
 def build_site(
@@ -290,15 +295,20 @@ def build_site(
     manual: Path | None,
     *,
     record: bool,
+    syllabus: Path | None,
     without_solutions: bool,
     as_json: bool,
 ) -> None:
     """Write a static web site with the course and your own lessons: pages to read, and notebooks that run there."""
+    from superlearner.teaching.authoring.syllabus_check import check_syllabus
     from superlearner.teaching.definition.lesson import all_lessons
     from superlearner.teaching.site import build as site
 
     local_path(folder, "FOLDER")
     progress = partial(echo, err=True)
+    checked = check_syllabus(syllabus, all_lessons()) if syllabus else None
+    for warning in checked.warnings if checked else ():
+        progress(warning)
     with stops_cleanly():
         warnings = site.build_site(
             folder,
@@ -307,6 +317,7 @@ def build_site(
             manual,
             record=record,
             solutions=not without_solutions,
+            syllabus=checked,
             progress=progress,
         )
     if warnings:

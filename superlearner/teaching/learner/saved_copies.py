@@ -12,12 +12,11 @@ from functools import lru_cache
 from pathlib import Path
 from urllib.parse import quote
 
+from superlearner.teaching.definition.course import DASHBOARD
 from superlearner.teaching.definition.lesson import LessonNotFound, in_search_order
 from superlearner.teaching.learner.copy_versions import RELEASED, fingerprint, read_manifest
 from superlearner.teaching.learner.current_copy import Copy, copies_of, describe
 
-#: The one notebook of the course that is not built from a lesson.
-DASHBOARD = "dashboard"
 #: How many folders are searched, nearest first. JupyterLab may be serving a whole home folder.
 MAX_FOLDERS = 1000
 

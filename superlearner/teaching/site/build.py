@@ -20,6 +20,7 @@ from superlearner._util.install_command import install_command
 from superlearner.teaching.authoring.assignment import without_solutions, without_written_solutions
 from superlearner.teaching.authoring.figures import outdated_figures
 from superlearner.teaching.authoring.spoilers import give_aways
+from superlearner.teaching.authoring.syllabus_check import CheckedSyllabus
 from superlearner.teaching.authoring.withheld_predictions import remaining_answers
 from superlearner.teaching.definition.course import REAL_ONLY, course_folder, needs_real_cluster
 from superlearner.teaching.definition.lesson import Lesson
@@ -41,6 +42,7 @@ from superlearner.teaching.site.preload import start_early
 from superlearner.teaching.site.reading.edition import write_edition
 from superlearner.teaching.site.reading.recording import record_all
 from superlearner.teaching.site.tour_recording import ANIMATION, STILL
+from superlearner.teaching.site.weekly_outline import by_week
 from superlearner.teaching.site.welcome import welcome_page
 
 #: The extensions of JupyterLab that the lessons need.
@@ -64,6 +66,7 @@ def build_site(
     *,
     record: bool = True,
     solutions: bool = True,
+    syllabus: CheckedSyllabus | None = None,
     progress: Callable[[str], None] = lambda _stage: None,
 ) -> str:
     """Write the site into a new or empty `folder`; return its warnings, one per line.
@@ -71,7 +74,7 @@ def build_site(
     `runtime` is Pyodide's npm package as an archive or a folder, by default downloaded with npm. `manual` is a folder
     with the manual as HTML, to publish with the lessons. Without `record`, no lesson is run, and the readable pages
     have no outputs of cells. Without `solutions`, the browser gets the lessons without them; the pages never show one.
-    `progress` is given a line for each stage.
+    A `syllabus` arranges the lessons by week. `progress` is given a line for each stage.
 
     Raises
     ------
@@ -128,7 +131,9 @@ def build_site(
         progress("Getting Python and its packages for the browser")
         unpack_runtime(place, runtime, PYODIDE_VERSION)
         kernel = (extensions[0] / "static" / "pypi").glob("*.whl")
-        names = add_packages(place, kernel, [lesson.folder for lesson in shared])
+        names = add_packages(
+            place, kernel, [lesson.folder for lesson in shared], syllabus.content if syllabus else None
+        )
         paths = {*notebooks, *needed}
         modules = installed_modules(place)
         warnings += [warning for lesson in lessons for warning in broken_references(lesson, paths, modules)]
@@ -144,8 +149,9 @@ def build_site(
         warnings += [warning for name in sorted(recordings) for warning in recordings[name].warnings]
         progress("Writing the readable pages")
         write_edition(Path(work) / "read", lessons, recordings, needed, solutions=solutions)
-        welcome = welcome_page(lessons, manual=manual is not None)
-        course = outline(lessons, simulated=True)
+        weeks = syllabus.syllabus if syllabus else None
+        welcome = welcome_page(lessons, manual=manual is not None, syllabus=weeks)
+        course = by_week(outline(lessons, simulated=True), weeks)
         progress("Building JupyterLite")
         _write(lite / "jupyter-lite.json", _settings(names, list(notebooks)))
         _write(lite / "overrides.json", _OVERRIDES)

@@ -7,17 +7,16 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from superlearner.teaching.definition.check import Exercise, Prediction, Puzzle, Question
-from superlearner.teaching.definition.course import PART_TITLES, REAL_ONLY, course_folder
+from superlearner.teaching.definition.course import DASHBOARD, PART_TITLES, REAL_ONLY, TOUR, course_folder
 from superlearner.teaching.definition.lesson import InvalidLesson, Lesson
 from superlearner.teaching.definition.lesson_metadata import topics_and_minutes
 from superlearner.teaching.definition.lesson_text import prose
 from superlearner.teaching.definition.notebook import notebook
 from superlearner.teaching.definition.quiz_questions import ROUNDS, quiz_questions
 from superlearner.teaching.learner.progress import done_outcomes, is_required
-from superlearner.teaching.learner.saved_copies import DASHBOARD
 from superlearner.teaching.loader.asking import asked, skippable
 from superlearner.teaching.loader.source import Statement, statements
-from superlearner.teaching.site.syllabus import TOUR, by_part, duration, number
+from superlearner.teaching.site.syllabus import by_part, duration, number
 
 #: What a step asks of the learner, by its first required question.
 _ACTIVITIES = {Exercise: "code", Prediction: "predict", Puzzle: "puzzle"}
@@ -36,7 +35,7 @@ def outline(lessons: list[Lesson], *, simulated: bool, dashboard: bool = False) 
             parts[title].insert(1 if members[0].name == TOUR else 0, _quiz(part, after=False))
             parts[title].append(_quiz(part, after=True))
     if dashboard:
-        parts.setdefault(PART_TITLES[None], []).append(_entry(DASHBOARD, "The dashboard", "extra"))
+        parts.setdefault(PART_TITLES[None], []).append(plain_entry(DASHBOARD, "The dashboard", "extra"))
     return {
         "parts": [{"title": title, "notebooks": notebooks} for title, notebooks in parts.items()],
         "glossary": _glossary(),
@@ -49,7 +48,8 @@ def _glossary() -> str:
     return re.sub(r"\[([^]]+)\]\([^)]+\)", r"\1", text)
 
 
-def _entry(name: str, title: str, role: str) -> dict[str, Any]:
+def plain_entry(name: str, title: str, role: str) -> dict[str, Any]:
+    """Return the entry of a notebook without steps."""
     return {
         "name": name,
         "title": title,
@@ -63,7 +63,7 @@ def _entry(name: str, title: str, role: str) -> dict[str, Any]:
 
 
 def _lesson(lesson: Lesson, *, simulated: bool) -> dict[str, Any]:
-    entry = _entry(lesson.name, lesson.name, _role(lesson)) | {"number": number(lesson)}
+    entry = plain_entry(lesson.name, lesson.name, _role(lesson)) | {"number": number(lesson)}
     try:
         entry["title"] = lesson.title
         if simulated and lesson.name in REAL_ONLY:
@@ -126,7 +126,7 @@ def _quiz(part: int, *, after: bool) -> dict[str, Any]:
     """Return a quiz. It has no notebook until the panel writes one, with the cell `source`."""
     when = "after" if after else "before"
     source = f"from superlearner.teaching.ui.quiz import Quiz\n\nQuiz(part={part}, after={after})"
-    return _entry(f"quiz_{when}_part_{part}", f"Quiz {when} this part", "quiz") | {
+    return plain_entry(f"quiz_{when}_part_{part}", f"Quiz {when} this part", "quiz") | {
         "progressKey": ROUNDS[after],
         "note": "optional",
         "steps": [_step("", quiz_questions(after=after, part=part))],

@@ -24,6 +24,7 @@ import superlearner
 from superlearner._util.assets import asset
 from superlearner.errors import SuperlearnerError
 from superlearner.teaching.authoring import wheels
+from superlearner.teaching.definition import syllabus_file
 from superlearner.teaching.site.content_names import digest
 
 #: Pyodide's index of packages, which names each wheel with its hash.
@@ -108,16 +109,19 @@ def _files_of(package: Path) -> Iterator[tuple[str, bytes]]:
         raise SiteNotBuilt(f"{package} cannot be unpacked: {error}.") from None
 
 
-def add_packages(runtime: Path, more: Iterable[Path], lessons: Iterable[Path]) -> list[str]:
+def add_packages(
+    runtime: Path, more: Iterable[Path], lessons: Iterable[Path], syllabus: bytes | None = None
+) -> list[str]:
     """Put all packages beside Pyodide's runtime, and write the index; return their names.
 
     `more`: further wheels, such as those of the kernel. `lessons`: the folders of the site's lessons.
+    `syllabus`: the content of its syllabus.
     """
     index = json.loads((runtime / INDEX).read_text("utf-8"))
     newest = {wheel.name.partition("-")[0]: wheel for wheel in sorted(more)}
     for wheel in newest.values():
         shutil.copy(wheel, runtime)
-    _write_own_wheel(runtime, lessons)
+    _write_own_wheel(runtime, lessons, syllabus)
     for name in WITHOUT_C:
         _write_pure_wheel(runtime, distribution(name))
     have = {_package_of(wheel) for wheel in runtime.glob("*.whl")}
@@ -265,7 +269,7 @@ def _write_pure_wheel(target: Path, package: Distribution) -> None:
     _write_wheel(target, package, [(name, path.read_bytes()) for name, path in sorted(found)])
 
 
-def _write_own_wheel(target: Path, lessons: Iterable[Path]) -> None:
+def _write_own_wheel(target: Path, lessons: Iterable[Path], syllabus: bytes | None = None) -> None:
     """Write a wheel with these lessons and the parts of superlearner that a browser can use."""
     from superlearner.views.charts.chart import PREBUILT, prebuilt_figures
 
@@ -278,4 +282,6 @@ def _write_own_wheel(target: Path, lessons: Iterable[Path]) -> None:
         files |= wheels.files_below(lesson, f"superlearner/teaching/lessons/{lesson.name}")
     contents = [(name, path.read_bytes()) for name, path in sorted(files.items())]
     contents.append((f"superlearner/views/static/{PREBUILT}", prebuilt_figures()))
+    if syllabus is not None:
+        contents.append((f"superlearner/teaching/{syllabus_file.FILE_NAME}", syllabus))
     _write_wheel(target, distribution("superlearner"), contents)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import csv
 import io
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import astuple, fields, replace
 from html import escape
@@ -13,11 +13,22 @@ from pathlib import Path
 from typing import Any, cast
 
 from superlearner._util.container import on_binder
+from superlearner._util.immutable import immutable
 from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import Outcome, Prediction
-from superlearner.teaching.definition.course import BUILDS_ON, PART_TITLES, RAFT_ROUTE, number_of, short_name
-from superlearner.teaching.definition.lesson import Lesson, all_lessons, find_lessons
+from superlearner.teaching.definition.course import (
+    BUILDS_ON,
+    DASHBOARD,
+    PART_TITLES,
+    RAFT_ROUTE,
+    TOUR,
+    number_of,
+    short_name,
+)
+from superlearner.teaching.definition.lesson import InvalidLesson, Lesson, all_lessons, find_lessons
 from superlearner.teaching.definition.quiz_questions import ROUNDS
+from superlearner.teaching.definition.syllabus import NOT_ADDED, OTHER_LESSONS, QUIZZES, Listed, Syllabus
+from superlearner.teaching.definition.syllabus_file import installed
 from superlearner.teaching.export.parsing import FILE_LIMIT, InvalidProgress, parse
 from superlearner.teaching.export.rows import Row, load_course, merge, to_rows
 from superlearner.teaching.learner.progress import (
@@ -32,21 +43,41 @@ from superlearner.teaching.ui.feedback import Shown
 from superlearner.teaching.ui.quiz import Quiz
 
 _STARS = "☆ is an optional challenge, and ★ one that you have solved. A lesson is complete without it."
+#: A lesson's name and title, how many of how many questions are done, and what was predicted correctly.
+_Summary = tuple[str, str, int, int, str]
+
+
+@immutable
+class _Section:
+    heading: str
+    #: A string stands for something that has no progress to show.
+    rows: Sequence[_Summary | str]
+    note: str = ""
+    is_closed: bool = False
 
 
 def progress(lessons: Path | None = None) -> CourseMap:
     """Return the learner's progress in all lessons, or in those of the folder `lessons`.
 
+    Without `lessons`, it follows the teacher's syllabus, if one was added.
     In a notebook it has buttons to download and import progress. `CourseMap.to_csv` exports it for a teacher.
     """
-    return CourseMap(find_lessons(lessons) if lessons else all_lessons(), Progress())
+    if lessons:
+        return CourseMap(find_lessons(lessons), Progress())
+    syllabus, notice = installed()
+    return CourseMap(all_lessons(), Progress(), syllabus=syllabus, notice=notice)
 
 
 class CourseMap:
     """Shows how much of each lesson is done. `rows` has the same as a table."""
 
-    def __init__(self, lessons: list[Lesson], progress: Progress) -> None:
+    def __init__(
+        self, lessons: list[Lesson], progress: Progress, *, syllabus: Syllabus | None = None, notice: str = ""
+    ) -> None:
         self._progress = progress
+        self._by_name = {lesson.name: lesson for lesson in lessons}
+        self._syllabus = syllabus.among(self._by_name) if syllabus else None
+        self._notices = list(filter(None, [DELETED_BY_BINDER if on_binder() else "", notice]))
         self._course = load_course(lessons)
         self._has_playground = any(lesson.name == "playground" for lesson in lessons)
         self._lessons = [(one, questions) for one in lessons if (questions := self._course.get(one.name))]
@@ -94,34 +125,53 @@ class CourseMap:
         self._progress.restore({key: entry for key, entry in entries.items() if entry != Entry()}, learner)
         return sum(row.done for row in merge(imported).values())
 
-    def _sections(self) -> Iterator[tuple[str, list[tuple[str, str, int, int, str]]]]:
-        """Yield the heading and the summaries of each part of the course. A single part gets no heading."""
+    def _sections(self) -> Iterator[_Section]:
+        """Yield each week of the syllabus, or else each part of the course. A single part gets no heading."""
+        if self._syllabus is not None:
+            yield from self._weeks(self._syllabus)
+            return
         parts = {lesson.part for lesson, _ in self._lessons}
         for part, heading in PART_TITLES.items():
             if part in parts:
-                yield heading if len(parts) > 1 else "", list(self._summaries(part))
+                rows = [self._summary(lesson) for lesson, _ in self._lessons if lesson.part == part]
+                yield _Section(heading if len(parts) > 1 else "", rows)
 
-    def _summaries(self, part: int | None) -> Iterator[tuple[str, str, int, int, str]]:
-        """Yield each lesson's name, title, how much of it is done, and what was predicted correctly."""
-        for lesson, questions in self._lessons:
-            if lesson.part != part:
-                continue
-            entries = self._progress.entries(lesson.name)
-            predicted = [
-                entries[id].first
-                for id, question in questions.items()
-                if isinstance(question, Prediction)
-                and id in entries
-                and entries[id].first in ("passed", "wrong")
-            ]
-            right = (
-                f"{predicted.count('passed')} of {len(predicted)} predicted correctly" if predicted else ""
-            )
-            yield lesson.name, lesson.title, *completion(questions, entries), right
+    def _weeks(self, syllabus: Syllabus) -> Iterator[_Section]:
+        for week in syllabus.weeks:
+            rows = [self._listed(one) for one in week.lessons if one.name != TOUR]
+            yield _Section(" · ".join(filter(None, (week.title, week.day))), rows, week.note)
+        order = syllabus.order()
+        others = [lesson for lesson, _ in self._lessons if lesson.name not in order]
+        others.sort(key=lambda lesson: list(PART_TITLES).index(lesson.part))
+        if others:
+            yield _Section(OTHER_LESSONS, list(map(self._summary, others)), is_closed=True)
+
+    def _listed(self, one: Listed) -> _Summary | str:
+        if one.name in QUIZZES:
+            return f"{QUIZZES[one.name]} (in the Course panel)"
+        if one.name == DASHBOARD:
+            return "The dashboard"
+        if one.name not in self._by_name:
+            return f"{one.title} ({NOT_ADDED})"
+        try:
+            return self._summary(self._by_name[one.name])
+        except InvalidLesson:
+            return f"{one.title} (cannot be read)"
+
+    def _summary(self, lesson: Lesson) -> _Summary:
+        questions = self._course.get(lesson.name, {})
+        entries = self._progress.entries(lesson.name)
+        predicted = [
+            entries[id].first
+            for id, question in questions.items()
+            if isinstance(question, Prediction) and id in entries and entries[id].first in ("passed", "wrong")
+        ]
+        right = f"{predicted.count('passed')} of {len(predicted)} predicted correctly" if predicted else ""
+        return lesson.name, lesson.title, *completion(questions, entries), right
 
     def _stars(self, lesson: str) -> str:
         """Return a star for each challenge of a lesson, which is filled once it is solved."""
-        challenges = [one for one in self._course[lesson].values() if isinstance(one, Challenge)]
+        challenges = [one for one in self._course.get(lesson, {}).values() if isinstance(one, Challenge)]
         return "".join(
             "★" if is_done(one, self._progress.entry(lesson, one.id)) else "☆" for one in challenges
         )
@@ -136,6 +186,8 @@ class CourseMap:
 
     def _route(self, shown: Callable[[str], str]) -> str:
         """Return the short route to Raft, with each lesson as `shown`; empty if the map lacks one of them."""
+        if self._syllabus is not None:  # the teacher has chosen the route
+            return ""
         if not RAFT_ROUTE.keys() <= {lesson.name for lesson, _ in self._lessons}:
             return ""
         route = " → ".join(map(shown, RAFT_ROUTE))
@@ -151,16 +203,30 @@ class CourseMap:
         )
         return f"Try your own ideas in the {shown('playground')}{dashboard}."
 
+    def _text_row(self, row: _Summary | str) -> str:
+        if isinstance(row, str):
+            return f"      {row}"
+        name, title, done, all_, right = row
+        mark = "✓" if all_ and done == all_ else "·"
+        about = f"{self._stars(name)} {_after(name)}".strip()
+        return f"{mark} {_number(name):2}  {title:<28} {done} of {all_}  {about:<16} {right}".rstrip()
+
+    def _html_row(self, row: _Summary | str) -> str:
+        if isinstance(row, str):
+            return f'<tr><td></td><td colspan="4" style="text-align:left">{escape(row)}</td></tr>'
+        name, title, done, all_, right = row
+        return (
+            f"<tr><td>{'✓' if all_ and done == all_ else ''}</td>"
+            f'<td style="text-align:left"><a href="{escape(name)}.ipynb">{escape(_numbered(name, title))}</a></td>'
+            f'<td><progress max="{all_ or 1}" value="{done}"></progress> {done} of {all_}</td>'
+            f"<td>{_labelled(self._stars(name))}{_after(name)}</td><td>{escape(right)}</td></tr>"
+        )
+
     def __repr__(self) -> str:
-        lines = [DELETED_BY_BINDER, ""] if on_binder() else []
-        for heading, summaries in self._sections():
-            lines += [heading] if heading else []
-            for name, title, done, all_, right in summaries:
-                mark = "✓" if all_ and done == all_ else "·"
-                about = f"{self._stars(name)} {_after(name)}".strip()
-                lines.append(
-                    f"{mark} {_number(name):2}  {title:<28} {done} of {all_}  {about:<16} {right}".rstrip()
-                )
+        lines = [*self._notices, ""] if self._notices else []
+        for section in self._sections():
+            lines += filter(None, (section.heading, section.note))
+            lines += map(self._text_row, section.rows)
         if self._has_challenges():
             lines += ["", _STARS]
         if explore := self._explore(str):
@@ -172,21 +238,23 @@ class CourseMap:
 
     def _repr_html_(self) -> str:
         rows = ""
-        for heading, summaries in self._sections():
-            rows += f'<tr><th colspan="5" style="text-align:left">{heading}</th></tr>' if heading else ""
-            rows += "".join(
-                f"<tr><td>{'✓' if all_ and done == all_ else ''}</td>"
-                f'<td style="text-align:left"><a href="{escape(name)}.ipynb">{escape(_numbered(name, title))}</a></td>'
-                f'<td><progress max="{all_ or 1}" value="{done}"></progress> {done} of {all_}</td>'
-                f"<td>{_labelled(self._stars(name))}{_after(name)}</td><td>{escape(right)}</td></tr>"
-                for name, title, done, all_, right in summaries
+        closed = ""
+        for section in self._sections():
+            heading = escape(section.heading)
+            body = "".join(
+                map(self._html_row, [section.note, *section.rows] if section.note else section.rows)
             )
+            if section.is_closed:
+                closed += f"<details><summary>{heading}</summary><table>{body}</table></details>"
+            else:
+                rows += f'<tr><th colspan="5" style="text-align:left">{heading}</th></tr>' if heading else ""
+                rows += body
         gains = self._gains()
         route = self._route(lambda name: f'<a href="{name}.ipynb">{_number(name)}</a>')
         explore = self._explore(lambda name: f'<a href="{name}.ipynb">{name}</a>')
         legend = f"<p>{_STARS}</p>" if self._has_challenges() else ""
-        warning = f"<p>{escape(DELETED_BY_BINDER)}</p>" if on_binder() else ""
-        table = f"{warning}<table>{rows}</table>"
+        notices = "".join(f"<p>{escape(notice)}</p>" for notice in self._notices)
+        table = f"{notices}<table>{rows}</table>{closed}"
         pointers = "".join(f"<p>{text}</p>" for text in (explore, route) if text)
         return f"{table}{legend}{pointers}{gains.html if gains else ''}"
 

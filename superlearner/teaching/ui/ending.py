@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from html import escape
 from pathlib import Path
 
 from superlearner._util.container import on_binder
 from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import ChartQuestion, Puzzle, Question, title_of
-from superlearner.teaching.definition.lesson import InvalidLesson, Lesson, find_lessons
+from superlearner.teaching.definition.course import DASHBOARD
+from superlearner.teaching.definition.lesson import InvalidLesson, Lesson, all_lessons, find_lessons
+from superlearner.teaching.definition.syllabus import NOT_ADDED, QUIZZES, Listed
+from superlearner.teaching.definition.syllabus_file import installed
 from superlearner.teaching.learner.checked_code import CheckedCode
 from superlearner.teaching.learner.progress import DELETED_BY_BINDER, Entry, Progress, completion, is_done
 from superlearner.teaching.learner.saved_copies import current_path, link_to
@@ -39,13 +42,15 @@ def show_ending(
         f"Your progress is saved in {progress.path}, and the code that you have checked in the folder "
         f"{CheckedCode(progress).folder.name} beside it. You can delete both at any time."
     )
-    following = next_lesson(lesson)
+    awaited, following = _way_on(lesson)
     if done < required:
         closing = f"You have {count(required - done, 'step')} left."
         advice = "To retry a step, run it again from its first cell."
     else:
         closing = "You have finished this lesson."
-        advice = "" if following else "It is the last one."
+        advice = "" if following or awaited else "It is the last one."
+    if awaited:
+        advice = f"{advice} Next in your syllabus: {awaited.title} ({NOT_ADDED}).".lstrip()
 
     items = [f"{state}: {title}" for title, state, _ in steps]
     text = show_note(lesson.title, f"{score}. {warning or kept} {advice}".rstrip(), items=items).text
@@ -68,9 +73,24 @@ def show_ending(
     about = f"<p>{inline_html(warning)}</p>" if warning else folded_html("About your progress", escape(kept))
     html = (
         f"<div class='sl-note sl-ending'><b>{escape(lesson.title)}</b> <span>{score}</span><ul>{rows}</ul>{about}"
-        f"<div class='sl-onward'><p><b>{closing}</b> {advice}</p>{link}</div></div>"
+        f"<div class='sl-onward'><p><b>{closing}</b> {escape(advice)}</p>{link}</div></div>"
     )
     return Shown(text, html)
+
+
+def _way_on(lesson: Lesson) -> tuple[Listed | None, Lesson | None]:
+    """Return what the syllabus lists next if that has not been added yet, and the next lesson that can be opened."""
+    syllabus, _ = installed()
+    if syllabus is None:
+        return None, next_lesson(lesson)
+    lessons = {one.name: one for one in (*all_lessons(), lesson)}
+    order = syllabus.among(lessons).order()
+    if lesson.name not in order:
+        return None, next_lesson(lesson)
+    names = [name for name in order if name not in (*QUIZZES, DASHBOARD)]
+    later = names[names.index(lesson.name) + 1 :]
+    awaited = order[later[0]] if later and later[0] not in lessons else None
+    return awaited, _first_readable(lessons[name] for name in later if name in lessons)
 
 
 def next_lesson(lesson: Lesson) -> Lesson | None:
@@ -79,7 +99,11 @@ def next_lesson(lesson: Lesson) -> Lesson | None:
     The parts of the course follow each other, and so do a teacher's numbered lessons. The extras come last.
     """
     lessons = sorted(find_lessons(lesson.folder.parent), key=_section)
-    for later in lessons[lessons.index(lesson) + 1 :] if lesson in lessons else ():
+    return _first_readable(lessons[lessons.index(lesson) + 1 :] if lesson in lessons else ())
+
+
+def _first_readable(lessons: Iterable[Lesson]) -> Lesson | None:
+    for later in lessons:
         try:
             later.text()
         except (InvalidLesson, OSError):  # a teacher may still be writing it

@@ -1,0 +1,49 @@
+"""Rearranges the outline of the course into the weeks of a syllabus."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from superlearner.teaching.definition.course import number_of
+from superlearner.teaching.definition.syllabus import NOT_ADDED, OTHER_LESSONS, QUIZZES, Listed, Syllabus
+from superlearner.teaching.site.outline import plain_entry
+
+
+def by_week(outline: dict[str, Any], syllabus: Syllabus | None) -> dict[str, Any]:
+    """Return an outline with a part for each week, and one for the rest. Only the listed lessons count."""
+    if syllabus is None or not outline["parts"]:
+        return outline
+    entries = {
+        entry["name"]: entry | {"title": QUIZZES.get(entry["name"], entry["title"])}
+        for part in outline["parts"]
+        for entry in part["notebooks"]
+    }
+    syllabus = syllabus.among(entries)
+
+    def listed(one: Listed) -> dict[str, Any]:
+        if one.name not in entries:
+            return plain_entry(one.name, one.title, "missing") | {
+                "number": number_of(one.name),
+                "note": NOT_ADDED,
+            }
+        return _with_role(entries[one.name], "extra", "lesson")
+
+    parts = [
+        {
+            "title": week.title,
+            "date": week.day,
+            "note": week.note,
+            "notebooks": list(map(listed, week.lessons)),
+        }
+        for week in syllabus.weeks
+    ]
+    order = syllabus.order()
+    if others := [
+        _with_role(entry, "lesson", "extra") for name, entry in entries.items() if name not in order
+    ]:
+        parts.append({"title": OTHER_LESSONS, "notebooks": others})
+    return outline | {"parts": parts}
+
+
+def _with_role(entry: dict[str, Any], old: str, new: str) -> dict[str, Any]:
+    return entry | {"role": new} if entry["role"] == old else entry
