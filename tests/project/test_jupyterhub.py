@@ -1,45 +1,30 @@
-"""The manual's recipe on a real JupyterHub. It creates two accounts, who must be able to run this Python."""
+"""The guide to JupyterHub on a real hub, from installing to marking. Every account must be able to run this Python."""
 
 from __future__ import annotations
 
+import csv
 import json
-import os
-import re
-import secrets
-import socket
-import subprocess
-import sys
-import tempfile
-import time
-import urllib.request
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import ExitStack
 from pathlib import Path
 
-import psutil
 import pytest
-import websocket
 
 from tests.support.pace import scaled
+from tests.support.project import guided_hub
+from tests.support.project.guided_hub import FOLDERS, blocks, eventually, processes_of, running_hub, shell
 from tests.support.teaching.solved_lessons import solutions
+from tests.support.views import lab
 
-pytestmark = [pytest.mark.network, pytest.mark.timeout(900)]
+pytestmark = [
+    pytest.mark.network,
+    pytest.mark.timeout(1500),
+    # Playwright closes its event loop after its own threads have ended.
+    pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning"),
+]
 
-PAGE = Path(__file__).parents[2] / "docs/jupyterhub.md"
 LESSON = "01_a_process_that_dies"
 NOTEBOOK = f"superlearner/{LESSON}.ipynb"
-LOOPBACK = """
-c.JupyterHub.bind_url = "http://127.0.0.1:{0}"
-c.JupyterHub.hub_bind_url = "http://127.0.0.1:{1}"
-c.ConfigurableHTTPProxy.api_url = "http://127.0.0.1:{2}"
-c.Spawner.ip = "127.0.0.1"
-c.JupyterHub.authenticator_class = "null"
-c.Authenticator.allowed_users = {users}
-c.JupyterHub.allow_named_servers = True
-c.JupyterHub.services.append(dict(name="test", api_token="{token}"))
-c.JupyterHub.load_roles.append(
-    dict(name="test", services=["test"], scopes=["admin:users", "admin:servers", "access:servers"])
-)
-"""
+OWN_NOTEBOOK = "superlearner/50_a_full_queue.ipynb"
 CONNECT = "import superlearner as sl\ncluster = sl.connect()\n"
 SELL = """
 class Tickets:
@@ -51,114 +36,45 @@ class Tickets:
 
 cluster.actor(Tickets, name="tickets").sell().result()
 """
+SMALL_HALL = """
+class SmallHall(GenServer):
+    def init(self):
+        return 0
+
+    def handle_call(self, request, sender, sold):
+        return Reply("sold out", sold) if sold == {seats} else Reply(sold + 1, sold + 1)
+"""
 
 
-def eventually(condition, seconds=120):
-    deadline = time.monotonic() + scaled(seconds)
-    while time.monotonic() < deadline:
-        with suppress(OSError):  # the hub is still starting
-            if condition():
-                return
-        time.sleep(0.5)
-    assert condition()
-
-
-def processes_of(user):
-    found = psutil.process_iter(["username", "status"])
-    return [
-        one for one in found if one.info["username"] == user and one.info["status"] != psutil.STATUS_ZOMBIE
-    ]
-
-
-class Hub:
-    def __init__(self, port, token):
-        self.address = f"127.0.0.1:{port}"
-        self.headers = {"Authorization": f"token {token}"}
-
-    def request(self, method, path, body=None):
-        data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(f"http://{self.address}/{path}", data, self.headers, method=method)
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
-            request, timeout=120
-        ) as response:
-            return json.loads(response.read() or "null")
-
-    def servers(self, user):
-        return self.request("GET", f"hub/api/users/{user}")["servers"]
-
-    def start(self, user, server=""):
-        self.request("POST", f"hub/api/users/{user}/servers/{server}", {})
-        eventually(lambda: self.servers(user)[server]["ready"])
-
-    def stop(self, user, server=""):
-        self.request("DELETE", f"hub/api/users/{user}/servers/{server}")
-        eventually(lambda: server not in self.servers(user))
-
-    def run(self, server, code):
-        """Run code in a new kernel, which is then shut down. Return what it prints, or its error."""
-        kernels = f"user/{server}/api/kernels"
-        kernel = f"{kernels}/{self.request('POST', kernels, {})['id']}"
-        header = {"msg_id": "cell", "msg_type": "execute_request", "session": "test", "version": "5.3"}
-        request = {"header": header, "parent_header": {}, "metadata": {}, "channel": "shell"}
-        channel = websocket.create_connection(
-            f"ws://{self.address}/{kernel}/channels", scaled(180), header=self.headers, http_no_proxy=["*"]
-        )
-        output = ""
-        with closing(channel):
-            channel.send(json.dumps(request | {"content": {"code": code, "silent": False}}))
-            for message in (json.loads(frame) for frame in channel if isinstance(frame, str)):
-                content = message["content"]
-                if message["parent_header"].get("msg_id") != "cell":
-                    continue
-                if content.get("execution_state") == "idle":
-                    break
-                if message["msg_type"] == "error":
-                    output += f"{content['ename']}: {content['evalue']}"
-                elif content.get("name") == "stdout":
-                    output += content["text"]
-        self.request("DELETE", kernel)
-        return output.strip()
+@pytest.fixture(scope="module")
+def installation():
+    with guided_hub.installed():
+        yield
 
 
 @pytest.fixture
-def students():
-    def remove(name):
-        for process in processes_of(name):
-            with suppress(psutil.NoSuchProcess):
-                process.kill()
-        subprocess.run(["userdel", "--force", name], check=True)
-
-    names = [f"sl-{name}-{secrets.token_hex(3)}" for name in ("ann", "bob")]
-    with tempfile.TemporaryDirectory(dir="/tmp") as homes, ExitStack() as accounts:
-        Path(homes).chmod(0o755)
-        for name in names:
-            subprocess.run(["useradd", "--create-home", "--base-dir", homes, name], check=True)
-            accounts.callback(remove, name)
-            Path(homes, name).chmod(0o755)  # the keys must be private even if the home is not
-        yield names
+def students(installation):
+    with guided_hub.accounts_and_folders():
+        yield ["ann", "bob"]
 
 
-@contextmanager
-def running_hub(folder, users, idle_timeout=3600):
-    with ExitStack() as held:
-        ports = [
-            held.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(3)
-        ]
-    token = secrets.token_hex(16)
-    (recipe,) = re.findall(r"```python\n(.*?)```", PAGE.read_text("utf-8"), re.DOTALL)
-    config = recipe.replace("3600", str(idle_timeout)) + LOOPBACK.format(
-        *ports, users=set(users), token=token
-    )
-    (folder / "jupyterhub_config.py").write_text(config)
-    env = os.environ | {"PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
-    with subprocess.Popen([sys.executable, "-m", "jupyterhub"], cwd=folder, env=env) as process:
-        try:
-            hub = Hub(ports[0], token)
-            eventually(lambda: socket.create_connection(("127.0.0.1", ports[1])).close() is None)
-            eventually(lambda: hub.request("GET", "hub/api/users"))
-            yield hub
-        finally:
-            process.terminate()
+@pytest.fixture
+def log_in():
+    """Return a function that logs a user in, in a browser profile of their own, and returns their page."""
+
+    def log_in(hub, user):
+        context = profiles.enter_context(first.context.browser.new_context(viewport=first.viewport_size))
+        page = context.new_page()
+        page.set_default_timeout(scaled(120_000))
+        page.goto(f"http://{hub.address}/")
+        page.get_by_label("Username").fill(user)
+        page.get_by_label("Password").fill(guided_hub.PASSWORD)
+        page.get_by_label("Password").press("Enter")
+        page.locator(".jp-NotebookPanel .jp-Cell").first.wait_for()
+        return page
+
+    with lab.browser_page(1366, 650) as first, ExitStack() as profiles:
+        yield log_in
 
 
 def solve_and_save(hub, student):
@@ -175,11 +91,12 @@ def solve_and_save(hub, student):
     return hub.request("GET", path)["content"]
 
 
-def test_students_work_apart_leave_no_process_and_find_their_work_again(students, tmp_path):
+def test_students_work_apart_leave_no_process_and_find_their_work_again(students):
     ann, bob = students
-    with running_hub(tmp_path, students) as hub:
+    with running_hub() as hub:
         work = {}
         for student in students:
+            Path("/home", student).chmod(0o755)  # the keys must be private even if the home is not
             hub.start(student)
             work[student] = solve_and_save(hub, student)
             assert hub.run(student, CONNECT + SELL) == ""
@@ -209,9 +126,141 @@ def test_students_work_apart_leave_no_process_and_find_their_work_again(students
     eventually(lambda: not processes_of(ann) and not processes_of(bob))
 
 
-def test_a_culled_server_leaves_no_process(students, tmp_path):
+def test_a_culled_server_leaves_no_process(students):
     ann, _ = students
-    with running_hub(tmp_path, students, idle_timeout=round(scaled(40))) as hub:
+    with running_hub(idle_timeout=round(scaled(40))) as hub:
         hub.start(ann)
         assert hub.run(ann, CONNECT + "print(len(cluster.nodes()))") == "3"
         eventually(lambda: not processes_of(ann), seconds=240)
+
+
+def run_cell(page, text, source=None):
+    """Run the visible notebook's cell that contains `text`, after replacing its code by `source` if there is one."""
+    editor = page.locator(".jp-NotebookPanel:visible .jp-CodeCell .cm-content", has_text=text)
+    editor.click()
+    if source:
+        page.keyboard.press("Control+a")
+        page.keyboard.insert_text(source)
+    page.keyboard.press("Control+Enter")
+
+
+def open_new_notebook(hub, page, user, *cells):
+    path = Path("/home", user, "new.ipynb")
+    lab.write_notebook(path, *cells)
+    shell(f"chown {user}: {path}")
+    page.goto(f"http://{hub.address}/user/{user}/lab/tree/{path.name}?reset")
+    return path
+
+
+def begin_own_lesson(page):
+    """Open the teacher's lesson from the syllabus in the Course panel, and run it up to its prediction."""
+    panel = page.get_by_role("region", name="Course", exact=True)
+    panel.get_by_text("Processes and queues").first.wait_for()
+    panel.get_by_text("Your teacher sees your progress").wait_for()
+    panel.get_by_role("button", name="A full queue").first.click()
+    run_cell(page, 'sl.lesson("50_a_full_queue"')
+    run_cell(page, 'q.predict("killed")')
+
+
+def check_hall(page, seats, outcome):
+    run_cell(page, "class SmallHall", SMALL_HALL.format(seats=seats))
+    run_cell(page, 'q.check("hall"')
+    page.locator(f".sl-check .sl-verdict.sl-{outcome}").wait_for()
+
+
+def tries(student):
+    progress = json.loads(Path("/home", student, ".local/share/superlearner/progress.json").read_bytes())
+    return progress.get("lessons", {}).get("50_a_full_queue", {}).get("hall", {}).get("tries")
+
+
+def test_a_teacher_hands_out_a_lesson_watches_the_votes_collects_and_marks(students, log_in):
+    with running_hub() as hub:
+        teacher = log_in(hub, "teacher")
+        create, syllabus, hand_out = blocks("Hand out a syllabus and your own lessons")
+        shell(create, "teacher")
+        shell("cat > syllabus.yaml", "teacher", typed=syllabus)
+        for _ in range(2):  # "Repeat that after each change."
+            shell(hand_out, "teacher")
+        open_new_notebook(hub, teacher, "teacher", *blocks("Watch the class"))
+        run_cell(teacher, "Classroom.watch()")
+        teacher.get_by_label("Lesson", exact=True).select_option("50_a_full_queue")
+        teacher.get_by_text("Nobody has saved progress").wait_for()
+
+        ann, bob = (log_in(hub, student) for student in students)
+        for page in (ann, bob):
+            begin_own_lesson(page)
+            page.get_by_role("radio", name="Seat 2.").click()
+        teacher.get_by_role("row", name="Seat 2. 2").wait_for()
+        teacher.get_by_role("button", name="Vote again").click()
+        teacher.get_by_role("columnheader", name="Vote 2").wait_for()
+        ann.get_by_role("radio", name="Seat 1 again.").click()
+        teacher.get_by_role("row", name="Seat 2. 2 1").wait_for()
+        teacher.get_by_role("button", name="Reveal the answer").click()
+        teacher.get_by_role("row", name="Seat 1 again. (the right answer) 0 1").wait_for()
+
+        check_hall(ann, 3, "passed")
+        for attempt in (1, 2, 3):
+            check_hall(bob, 3 + attempt, "wrong")
+            eventually(lambda attempt=attempt: tries("bob") == attempt)
+        teacher.get_by_label("Show", exact=True).select_option("Where the class is")
+        teacher.get_by_text("1 learner failed “A hall with three seats” at least 3 times.").wait_for()
+        teacher.get_by_label("Show names").check()
+        teacher.get_by_text("at least 3 times: bob.").wait_for()
+        eventually(lambda: "sold == 3" in Path("/home/ann", OWN_NOTEBOOK).read_text("utf-8"))
+        eventually(lambda: "sold == 6" in Path("/home/bob", OWN_NOTEBOOK).read_text("utf-8"))
+
+    shell(f"ln -s ../../ann/{OWN_NOTEBOOK} superlearner/50_a_full_queue-Copy1.ipynb", "bob")
+    collect, mark, fetch = blocks("Collect and mark")
+    for _ in range(2):  # as for late work
+        shell(collect)
+        shell(mark)
+        shell(fetch, "teacher")
+    with Path("/home/teacher/marks-50.csv").open(encoding="utf-8-sig") as table:
+        assert {row["student"]: row["total"] for row in csv.DictReader(table)} == {"ann": "1", "bob": "0"}
+    assert len(list(Path("/home/teacher/feedback-50").glob("*.html"))) >= 2
+    marking = list((FOLDERS / "marking").rglob("*"))
+    assert {path.owner() for path in marking} == {"marker", "teacher"}
+    assert [path for path in marking if path.is_symlink() or path.name == "cluster.json"] == []
+
+
+def test_students_reach_only_their_own_copy_even_with_a_classmates_id(students):
+    folder = FOLDERS / "class"
+    save = "from superlearner.teaching import Progress; Progress().restore({}, 'id-shared')"
+    for student in students:
+        shell(f'SUPERLEARNER_CLASS_DIR={folder} /opt/superlearner/bin/python -c "{save}"', student)
+    copies = {copy.owner(): copy for copy in folder.iterdir()}
+    assert sorted(copies) == students
+    assert shell(f"cat {folder}/*", "teacher").count("id-shared") == 2
+    for user, command in [
+        ("bob", f"ls {folder}"),
+        ("bob", f"cat {copies['ann']}"),
+        ("bob", f"rm -f {copies['ann']}"),
+        ("bob", f"touch {FOLDERS}/handouts/new.zip"),
+        ("bob", f"ls {FOLDERS}/marking"),
+        ("marker", f"touch {FOLDERS}/handouts/new.zip"),
+    ]:
+        shell(f"if {command}; then exit 1; fi", user)
+
+
+def test_the_remedy_for_jupyter_collaboration_restores_the_notice_about_unrun_edits(students, log_in):
+    pip = "/opt/superlearner/bin/pip"
+    before = shell(f"{pip} freeze").splitlines()
+    shell(f"{pip} install jupyter-collaboration")
+    try:
+        assert "turned off by jupyter-collaboration" in shell("superlearner doctor || true", "teacher")
+        shell(*blocks("With jupyter-collaboration"))
+        assert "works beside jupyter-collaboration" in shell("superlearner doctor || true", "teacher")
+        with running_hub() as hub:
+            page = log_in(hub, "ann")
+            page.goto(f"http://{hub.address}/user/ann/lab/tree/{NOTEBOOK}?reset")
+            run_cell(page, "sl.lesson(")
+            run_cell(page, "class Counter")
+            page.keyboard.press("Enter")
+            page.keyboard.insert_text("# an edit\n")
+            run_cell(page, 'q.check("counter"')
+            page.get_by_text("your latest edits have not been run").wait_for()
+    finally:
+        added = [
+            line.partition("==")[0] for line in shell(f"{pip} freeze").splitlines() if line not in before
+        ]
+        shell(f"{pip} uninstall --yes {' '.join(added)}")
