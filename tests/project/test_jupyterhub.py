@@ -100,6 +100,7 @@ def test_students_work_apart_leave_no_process_and_find_their_work_again(students
             hub.start(student)
             work[student] = solve_and_save(hub, student)
             assert hub.run(student, CONNECT + SELL) == ""
+            assert "curve_publickey" in hub.run(student, "%connect_info")
 
         files = {
             name: Path(f"~{name}/.local/state/superlearner/run/cluster.json").expanduser()
@@ -216,7 +217,8 @@ def test_a_teacher_hands_out_a_lesson_watches_the_votes_collects_and_marks(stude
         shell(mark)
         shell(fetch, "teacher")
     with Path("/home/teacher/marks-50.csv").open(encoding="utf-8-sig") as table:
-        assert {row["student"]: row["total"] for row in csv.DictReader(table)} == {"ann": "1", "bob": "0"}
+        marks = {row["student"]: row["total (of 1)"] for row in csv.DictReader(table)}
+    assert marks == {"ann": "1", "bob": "0"}
     assert len(list(Path("/home/teacher/feedback-50").glob("*.html"))) >= 2
     marking = list((FOLDERS / "marking").rglob("*"))
     assert {path.owner() for path in marking} == {"marker", "teacher"}
