@@ -28,7 +28,7 @@ const FAILED = "This cell failed or was interrupted. Once it runs, press “Run 
  * @param {any} Widget
  * @param {(panel: any) => Notebook | undefined} lessonIn
  */
-export function resumption(NotebookActions, Widget, lessonIn = () => undefined) {
+export function resumption(NotebookActions, Widget, lessonIn) {
   /** @type {WeakMap<object, State>} By the notebook's panel. */
   const states = new WeakMap();
 
