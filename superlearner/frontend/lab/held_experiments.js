@@ -1,7 +1,7 @@
 // The kernel holds an experiment until it is predicted; see teaching/questions/holding.py. The selection then returns
 // to that cell, so that further presses of Shift+Enter do not run past it.
 import { closest } from "../shared/elements.js";
-import { USER_INPUT } from "../shared/keep_in_view.js";
+import { stopFollowing, USER_INPUT } from "../shared/keep_in_view.js";
 
 /** Whether a cell's error is that of a held experiment. Pyodide reports the whole class as the name. @param {any} error */
 export const isHeld = (error) => /\bPredictionNeeded\b/.test(error?.errorName ?? "");
@@ -15,6 +15,11 @@ export const isHeld = (error) => /\bPredictionNeeded\b/.test(error?.errorName ??
 async function returnTo(notebook, cell) {
   const index = notebook.widgets.indexOf(cell);
   const hadFocus = notebook.node.contains(document.activeElement);
+  /** @type {Element[]} The question's cell and this one. Following either would scroll the card out of view. */
+  const nodes = notebook.widgets
+    .slice(Math.max(index - 1, 0), index + 1)
+    .map((/** @type {any} */ one) => one.node);
+  nodes.forEach(stopFollowing);
   notebook.deselectAll();
   notebook.activeCellIndex = index;
   await notebook.scrollToItem(index, "end").catch(() => {}); // rejected if another scroll replaces it
@@ -24,7 +29,7 @@ async function returnTo(notebook, cell) {
     if (notebook.activeCell !== cell) return observer.disconnect();
     scroller.scrollTop += cell.node.getBoundingClientRect().bottom - scroller.getBoundingClientRect().bottom;
   });
-  observer.observe(cell.node);
+  for (const node of nodes) observer.observe(node);
   for (const type of USER_INPUT)
     window.addEventListener(type, () => observer.disconnect(), { capture: true, once: true, passive: true });
 }

@@ -113,6 +113,7 @@ def test_shift_enter_reveals_nothing_and_loses_nothing(page, tmp_path):
     assert not other.is_checked()
 
 
+@pytest.mark.full
 def test_run_all_stops_at_an_experiment_until_a_button_runs_it(page, tmp_path):
     lab.start_all(page)
     held = page.locator(".sl-held")
