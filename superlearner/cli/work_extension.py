@@ -72,7 +72,7 @@ class CourseHandler(WorkHandler):
             async with self._lock:
                 outline = await asyncio.to_thread(cached_outline, self._folder)
         except SuperlearnerError as error:
-            raise HTTPError(500, "%s", str(error)) from error
+            raise HTTPError(500, str(error)) from error
         await self.finish(outline)
 
 
