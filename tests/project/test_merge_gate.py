@@ -33,6 +33,7 @@ MODULES = [
     "sandbox/test_request_queue.py",
     "sandbox/test_state_files.py",
     "sandbox/test_state_losses.py",
+    "teaching/learner/test_learner_ledger.py",
     "teaching/marking/test_challenge_marks.py",
     "teaching/questions/test_my_code.py",
     "teaching/submissions/test_class_grading.py",

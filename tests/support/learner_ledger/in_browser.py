@@ -1,0 +1,251 @@
+"""Places in Chromium: `superlearner lab`, and the static site. Nothing is saved except as a learner would save it."""
+
+from __future__ import annotations
+
+import json
+import time
+from contextlib import ExitStack, contextmanager
+from pathlib import Path, PurePosixPath
+from urllib.parse import unquote, urlsplit
+
+from superlearner.teaching.site.build import build_site, published_notebook
+from tests.support.learner_ledger import course, machine
+from tests.support.pace import scaled
+from tests.support.teaching import work_archives
+from tests.support.teaching.course_lab import running_lab
+from tests.support.views.lab import browser_page
+from tests.support.views.static import served
+
+#: Seconds after which an edit must be on the disk. JupyterLab's own autosave takes 120.
+SAVED_WITHIN = 10
+#: Milliseconds for any step, such as starting Python.
+PATIENCE = 120_000
+
+PANEL = "jupyterapp.shell.currentWidget"
+SELECT = f"""text => {{
+    const notebook = {PANEL}.content;
+    const index = notebook.widgets.findIndex(cell => cell.model.sharedModel.getSource().includes(text));
+    if (index >= 0) notebook.activeCellIndex = index;
+    return index >= 0;
+}}"""
+CLOSE_ALL = """async keep => {
+    for (const panel of [...jupyterapp.shell.widgets("main")]) {
+        if (!panel.context || panel.context.path === keep) continue;
+        await panel.context.ready;
+        if (panel.context.model.dirty) await panel.context.save();
+        if (panel.sessionContext.session) await panel.sessionContext.shutdown();
+        panel.dispose();
+    }
+}"""
+RENAME = """async ([path, target, folders]) => {
+    const { contents } = jupyterapp.serviceManager;
+    for (const folder of folders) {
+        await contents.get(folder).catch(() => contents.save(folder, { type: "directory", format: "json" }));
+    }
+    await contents.rename(path, target);
+}"""
+DUPLICATE = """async ([path, target]) => {
+    const { contents } = jupyterapp.serviceManager;
+    await contents.rename((await contents.copy(path, "")).path, target);
+}"""
+WATCH_OPENING = """() => {
+    window.lastOpened = undefined;
+    jupyterapp.commands.commandExecuted.connect(function opened(commands, { id, args }) {
+        if (id !== "docmanager:open") return;
+        commands.commandExecuted.disconnect(opened);
+        window.lastOpened = args.path;
+    });
+}"""
+READ_TEXT = (
+    """async path => (await fetch(await jupyterapp.serviceManager.contents.getDownloadUrl(path))).text()"""
+)
+READ_NOTEBOOKS = """async () => {
+    const { contents } = jupyterapp.serviceManager;
+    const files = {};
+    const read = async folder => {
+        for (const { path, type } of (await contents.get(folder, { content: true })).content) {
+            if (type === "directory") await read(path);
+            else if (path.endsWith(".ipynb")) files[path] = (await contents.get(path, { content: true })).content;
+        }
+    };
+    await read("");
+    return files;
+}"""
+
+
+@contextmanager
+def lab(home: Path):
+    with machine.environment(home), browser_page() as page:
+        yield Lab(home, page.context.browser)
+
+
+@contextmanager
+def site(home: Path):
+    build_site(home / "site", [course.write_lesson(home / "lessons", 0)], record=False)
+    with served(home) as server, browser_page() as page:
+        yield Site(home, page.context.browser, f"http://127.0.0.1:{server.server_port}/site/")
+
+
+class Page:
+    """The part of a `Place` that is the same in every JupyterLab."""
+
+    page = None
+    _open: str | None = None
+
+    def open(self, path: str) -> None:
+        self._command("docmanager:open", path=path, factory="Notebook")
+        self._wait_for(path)
+        self._open = path
+
+    def close(self) -> None:
+        self.page.evaluate(CLOSE_ALL, None)
+        self._open = None
+
+    def write(self, cell: str, source: str, *, above: str) -> None:
+        if not self.page.evaluate(SELECT, cell):
+            self.page.evaluate(SELECT, above)
+            self._command("notebook:insert-cell-above")
+        self.page.locator(".jp-Cell.jp-mod-active .cm-content").click()
+        self.page.keyboard.press("Control+a")
+        self.page.keyboard.insert_text(source)
+        self.page.keyboard.press("Escape")
+
+    def delete(self, cell: str) -> None:
+        assert self.page.evaluate(SELECT, cell)
+        self._command("notebook:delete-cell")
+
+    def run(self, cell: str) -> str:
+        assert self.page.evaluate(SELECT, cell)
+        self._command("notebook:run-cell")
+        outputs = self.page.evaluate(f"{PANEL}.content.activeCell.model.outputs.toJSON()")
+        return "\n".join(
+            "".join(one.get("text") or one.get("data", {}).get("text/plain", "")) for one in outputs
+        )
+
+    def take_fresh_copy(self) -> None:
+        before = self.notebooks()
+        self.page.get_by_role("button", name="Get a fresh copy of this lesson").click()
+        self.page.locator(".sl-reset", has_text="Your fresh copy").get_by_role("link").click()
+        [made] = self.notebooks().keys() - before.keys()
+        self._wait_for(made)
+        self.page.evaluate(CLOSE_ALL, self._open)
+
+    def rename(self, path: str, new: str) -> None:
+        folders = [str(folder) for folder in reversed(PurePosixPath(new).parents[:-1])]
+        self.page.evaluate(RENAME, [path, new, folders])
+        if self._open == path:
+            self._open = new
+
+    def duplicate(self, path: str, new: str) -> None:
+        self.page.evaluate(DUPLICATE, [path, new])
+
+    def download(self) -> dict[str, bytes]:
+        return work_archives.download_work(self.page)
+
+    def import_(self, files: dict[str, bytes]) -> str:
+        return work_archives.import_work(self.page, work_archives.zipped(files))
+
+    def continued(self) -> str:
+        button = self.page.locator(".sl-course-continue[data-key=continue]", has_text="lesson 50")
+        self.page.evaluate(WATCH_OPENING)
+        button.click()
+        path = self.page.wait_for_function("window.lastOpened").json_value()
+        self._wait_for(path)
+        self.page.evaluate(CLOSE_ALL, self._open)
+        return path
+
+    def _command(self, id: str, **arguments) -> None:
+        self.page.evaluate(
+            "async ([id, args]) => { await jupyterapp.commands.execute(id, args); }", [id, arguments]
+        )
+
+    def _wait_for(self, path: str) -> None:
+        is_shown = f"path => {PANEL}?.context?.path === path && {PANEL}.isRevealed"
+        self.page.wait_for_function(is_shown, arg=path)
+
+    def _load(self, context, url: str) -> None:
+        context.set_default_timeout(scaled(PATIENCE))
+        self.page = context.new_page()
+        self.page.goto(url)
+        self.page.locator(".sl-course-continue[data-key=continue]").wait_for()
+
+    def _leave(self) -> None:
+        """Close the tab when the open notebook is stored, or when it should have been."""
+        if self.page is None:
+            return
+        deadline = time.monotonic() + scaled(SAVED_WITHIN)
+        while self._open and not self._is_stored() and time.monotonic() < deadline:
+            self.page.wait_for_timeout(200)
+        self.page.close()
+        self.page = None
+        self._open = None
+
+    def _is_stored(self) -> bool:
+        shown = self.page.evaluate(f"{PANEL}.context.model.toJSON()")
+        return course.cells_of(shown) == course.cells_of(self.notebooks()[self._open])
+
+
+class Lab(Page, machine.Machine):
+    """See `Place`."""
+
+    def __init__(self, home: Path, browser) -> None:
+        super().__init__(home)
+        self._browser = browser
+        self._running = ExitStack()
+
+    def start(self) -> str:
+        url, _ = self._running.enter_context(running_lab(self.home))
+        context = self._running.enter_context(
+            self._browser.new_context(viewport={"width": 1366, "height": 650})
+        )
+        self._load(context, url)
+        first = unquote(urlsplit(url).path).removeprefix("/lab/tree/")
+        self._wait_for(first)
+        self.close()
+        return first
+
+    def stop(self) -> None:
+        with self._running:
+            self._leave()
+
+
+class Site(Page):
+    """See `Place`."""
+
+    def __init__(self, home: Path, browser, url: str) -> None:
+        self.home = home
+        self.lesson = course.write_lesson(home / "lessons", 0)
+        self._browser = browser
+        self._url = url
+        self._context = None
+        config = home / "site/jupyter-lite.json"
+        settings = json.loads(config.read_bytes())
+        settings["jupyter-config-data"]["exposeAppInBrowser"] = True
+        config.write_text(json.dumps(settings), "utf-8")
+
+    def erase(self) -> None:
+        if self._context:
+            self._context.close()
+        self._context = self._browser.new_context(viewport={"width": 1366, "height": 650})
+
+    def publish(self, edition: int) -> None:
+        notebook = published_notebook(course.write_lesson(self.home / "lessons", edition))
+        (self.home / "site/files" / course.NOTEBOOK).write_text(json.dumps(notebook), "utf-8")
+
+    def start(self) -> None:
+        self._load(self._context, f"{self._url}lab/index.html")
+        self.close()
+
+    def stop(self) -> None:
+        self._leave()
+
+    def notebooks(self):
+        return self.page.evaluate(READ_NOTEBOOKS)
+
+    def my_code(self, stage: str) -> str:
+        """Read the browser's file in this process. Starting another Python in the browser would take many seconds."""
+        name = f"progress_code/{course.NAME}.txt"
+        path = self.home / "from_browser" / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(self.page.evaluate(READ_TEXT, name), "utf-8")
+        return machine.my_code(self.lesson, self.home / "from_browser/progress.json", stage)
