@@ -166,6 +166,7 @@ def _load_jupyter_server_extension(server: Any) -> None:
         "prefix": "".join(f"{part}/" for part in folder.relative_to(root).parts),
         "binder": on_binder(),
         "idleSeconds": server.kernel_manager.cull_idle_timeout,
+        "watched": bool(os.environ.get("SUPERLEARNER_CLASS_DIR")),
     }
     base = url_path_join(settings["base_url"], "superlearner-work")
     routes = [
