@@ -13,6 +13,7 @@ from typing import Any, Literal, TypeVar, cast
 from superlearner import setting
 from superlearner._util.interrupts import raise_if_interrupt, suppress_errors
 from superlearner.cluster.client.differences import Differences
+from superlearner.cluster.client.hanging_calls import Hanging, HangingCalls
 from superlearner.cluster.client.sandbox_handle import SandboxHandle
 from superlearner.cluster.client.sandbox_options import IfExists
 from superlearner.cluster.client.session import Session, Steps
@@ -68,8 +69,7 @@ class Declaration:
             created = yield self._replace(create)
             return created
         if self.if_exists == "reload":
-            while not (yield from self._reload()):
-                pass  # another program has reloaded it meanwhile, perhaps with the same code
+            yield from self._reload_even_if_hanging()
         else:
             # It only warns, so it must not fail: not on an earlier release's cluster, nor in an argument's own code.
             with suppress_errors(Exception):
@@ -135,21 +135,40 @@ class Declaration:
         self.session.state_warnings.warn_of_edits(self.spec.id, found.code.edited)
         self._warn_of_ignored(found)
 
-    def _reload(self) -> Steps[bool]:
+    def _reload_even_if_hanging(self) -> Steps[None]:
+        hanging = HangingCalls(self.session, self.spec.id)
+        with suppress(Hanging):
+            yield from hanging.watched(self._reload_current(hanging))
+            return
+        self._warn(
+            f"was still in a stored call or timer after {setting.get('move-timeout'):g} s, so it is restarted to "
+            "reload it. That call then runs again."
+        )
+        yield from hanging.after_restart(self._reload_current(hanging))
+
+    def _reload_current(self, hanging: HangingCalls) -> Steps[None]:
+        while not (yield from self._reload(hanging)):
+            pass  # another program has reloaded it meanwhile, perhaps with the same code
+
+    def _reload(self, hanging: HangingCalls) -> Steps[bool]:
         """Reload what differs; return False if the version with which it was compared no longer runs."""
         id = self.spec.id
         stored = yield self.session.transport.ask("spec", sandbox=id)
         old = _loaded(stored)
         self._check_reloadable(stored, old)
         found = self._compare(stored, old)
+        actor = setup_of(self.application)
+        is_durable = actor is not None and actor.durable
+        # Before the actor is asked: it does not respond if its call blocks the event loop.
+        hanging.blocks_a_fix = is_durable and bool(found.code.edited)
         try:
             yield from self._compare_running(stored, found, _RELOAD_TIMEOUT)
         except SandboxFailed:
             yield self._restart_failed()
             self._warn("had failed, and was restarted to reload it.")
             yield from self._compare_running(stored, found, _RELOAD_TIMEOUT)
-        actor = setup_of(self.application)
         if found.code.edited or old is None:
+            hanging.blocks_a_fix = is_durable
             # An actor keeps its stored arguments, and the id of its process even if the class was renamed.
             new = self.application
             if actor is not None and old is not None:

@@ -58,6 +58,7 @@ from superlearner.sandbox.host.actor_messages import PROCESS, Invoke
 from superlearner.sandbox.host.ticketed import Ticketed, with_ticket
 from superlearner.sandbox.pickling import payload
 from superlearner.sandbox.pickling.changed_classes import warn_once
+from superlearner.sandbox.pickling.sent_sources import warn_of_changed_modules
 from superlearner.sandbox.protocol.responses import unpack
 from superlearner.sandbox.protocol.statuses import was_executed
 
@@ -723,6 +724,9 @@ class SandboxHandle(HasMode[Mode]):
         Calls that do not finish in time raise `ProcessDied`. A ``messages_dropped`` event counts the casts and sends
         that the new checkpoint lacks.
 
+        A restart imports installed packages again, but keeps the code that was pickled by value. It warns if the file
+        of such a module has changed; use `reload` for that.
+
         Parameters
         ----------
         skip_call
@@ -735,9 +739,7 @@ class SandboxHandle(HasMode[Mode]):
         >>> shop.restart().status                                               # doctest: +SKIP
         'running'
         """
-        if skip_call:
-            return self._session.run(self._restart_without_call())
-        return self._session.ask("restart", sandbox=self.id)
+        return self._session.run(self._restart(skip_call=skip_call))
 
     @awaitable_if_async
     def reset(self) -> SandboxInfo:
@@ -830,10 +832,16 @@ class SandboxHandle(HasMode[Mode]):
         )
         raise error
 
-    async def _restart_without_call(self) -> Any:
-        with contextlib.suppress(SandboxDown, SandboxFailed):  # no call is running
-            await self._request("instance", "skip_call", ((), {}), INSPECT_TIMEOUT, idempotent=True)
-        return await self._session.transport.ask("restart", sandbox=self.id)
+    async def _restart(self, *, skip_call: bool) -> Any:
+        if skip_call:
+            with contextlib.suppress(SandboxDown, SandboxFailed):  # no call is running
+                await self._request("instance", "skip_call", ((), {}), INSPECT_TIMEOUT, idempotent=True)
+        info = await self._session.transport.ask("restart", sandbox=self.id)
+        if self.real:  # a simulated run must not depend on files
+            with contextlib.suppress(SuperlearnerError):  # the restart has succeeded
+                application = await self._session.transport.ask("application", sandbox=self.id)
+                warn_of_changed_modules(self.id, application)
+        return info
 
     def _failed_page(self, request: PageRequest) -> Any:
         return self._session.run(self._read_failed(request))

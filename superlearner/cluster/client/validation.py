@@ -11,6 +11,7 @@ from superlearner.errors import InvalidSpec, MessageTooLarge
 from superlearner.sandbox.pickling import payload
 from superlearner.sandbox.pickling.local_modules import local_modules
 from superlearner.sandbox.pickling.parcel import Payload
+from superlearner.sandbox.pickling.sent_sources import with_sources
 from superlearner.sandbox.protocol.frames import MAX_FRAME
 
 #: Maximum bytes of an application, which the scheduler and the nodes handle in one piece.
@@ -31,7 +32,7 @@ def serialized_application(value: Any) -> bytes:
     """Serialise an application for the control plane; raise as `serialized_message` does."""
     local_modules.add_importers()
     # The control plane recognises an earlier version by its bytes, which the pickle cache would change.
-    data = payload.dumps(value, "the application", cached=False)
+    data = with_sources(payload.dumps(value, "the application", cached=False))
     # A message limit that one frame can carry also applies to applications.
     limit = message_limit()
     if limit > MAX_FRAME:

@@ -237,6 +237,8 @@ class Host:
         self._leaving = False
         #: The background work in the restored checkpoint; None once this host knows that it is the owner.
         self._expected: list[str] | None = []
+        #: Whether its instance owns the sandbox, and passes on requests.
+        self._is_serving = False
 
     async def run(self, sock: socket.socket) -> int:
         """Serve until the application exits; return the exit code."""
@@ -398,7 +400,12 @@ class Host:
         match frame:
             case actors.PauseTimers():
                 if self._expected is None and isinstance(actor := actor_of(self._kernel), ActorServer):
-                    actor.timers.pause(frame.paused)
+                    self._is_serving = not frame.paused
+                    self._update_timers(actor)
+            case actors.PauseStoredCalls():
+                if isinstance(actor := actor_of(self._kernel), ActorServer):
+                    actor.outbox.awaits_reload = frame.paused
+                    self._update_timers(actor)
             case actors.SaveAnswers():
                 if isinstance(actor := actor_of(self._kernel), ActorServer):
                     actor.outbox.save_answers()
@@ -414,7 +421,11 @@ class Host:
         actor = actor_of(self._kernel)
         if isinstance(actor, ActorServer):
             actor.activate(expected, lambda pending: self.write(stopping.StopHook(pending=pending)))
-            actor.timers.pause(False)
+            self._is_serving = True
+            self._update_timers(actor)
+
+    def _update_timers(self, actor: ActorServer) -> None:
+        actor.timers.pause(not self._is_serving or actor.outbox.awaits_reload)
 
     def inspect(
         self, frame: inspection.Inspect, interrupted: FrameType | None = None

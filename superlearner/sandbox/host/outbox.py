@@ -142,6 +142,10 @@ class Outbox:
         self.is_full = False
         #: Whether the actor's object exists, and its creation can no longer fail.
         self.is_created = False
+        #: Whether it refuses stored calls, so that a reload precedes them.
+        self.awaits_reload = False
+        #: By sender: the arguments of the call that was refused for that, whose classes the reload must replace too.
+        self._refused: dict[str, bytes] = {}
         self._paused = True
         self._next_check: asyncio.TimerHandle | None = None
         self._reported: OutboxStatus | None = None
@@ -446,6 +450,11 @@ class Outbox:
         """Return the reply to a call that must not run; otherwise `finish` must follow."""
         if not self.is_durable:
             return refusal("the receiver is not durable")
+        if self.awaits_reload:
+            self._refused[call.sender] = bytes(call.arguments)
+            return refusal("the receiver is about to be reloaded")
+        if self._refused:
+            self._refused.pop(call.sender, None)
         self._begin_use()
         match stored_calls.classify(call.number, call.after, self._received.get(call.sender, NO_CALL)):
             case "duplicate":
@@ -648,7 +657,7 @@ class Outbox:
 
     def pickled_code(self) -> PickledCode:
         """Return the code in the pending, queued and failed calls, which may exist nowhere else."""
-        queued = [bytes(call.arguments) for _, _, call in self._queued()]
+        queued = [*self._refused.values(), *(bytes(call.arguments) for _, _, call in self._queued())]
         return PickledCode.of(
             [*self._pending_arguments().values(), *queued, *self.failed.arguments().values()]
         )

@@ -167,6 +167,7 @@ class HostConnection:
         self._delayed = False
         #: None unless its actor has used stored calls.
         self.outbox: OutboxStatus | None = None
+        self.runs_stored_call = False
         self.stop_hook_pending = False
         #: Whether a server of its application has a ``terminate`` that runs when it stops.
         self.has_terminate = False
@@ -581,6 +582,7 @@ class HostConnection:
                 self._on_outbox(frame.status)
             case actors.StoredCallRunning():
                 self._requests.stored_call = frame.call
+                self.runs_stored_call = frame.call is not None
             case actors.TimerRunning():
                 self._requests.note_timer(frame.id, running=frame.running)
             case actors.Raised():

@@ -126,6 +126,8 @@ class Instance:
         #: The stored calls that its next hosts must not run. Earlier ones stay, because the next call may hang before
         #: a checkpoint has recorded their skip.
         self._skipped_calls: list[actors.StoredCallId] = []
+        #: Ends the pause of `pause_stored_calls`; None if there is none.
+        self._pause_expiry: asyncio.TimerHandle | None = None
 
     @property
     def status(self) -> str:
@@ -201,6 +203,21 @@ class Instance:
         self._requests.skip_timers()
         if (call := self._requests.stored_call) is not None and call not in self._skipped_calls:
             self._skipped_calls.append(call)
+
+    async def is_in_stored_call(self) -> bool:
+        """Return whether the actor is running a stored call or a timer."""
+        return self._host is not None and (self._host.runs_stored_call or self._requests.runs_timer)
+
+    async def pause_stored_calls(self, seconds: float) -> None:
+        """Have the hosts that start within `seconds` run no stored call or timer until then; 0 ends the pause."""
+        if self._pause_expiry is not None:
+            self._pause_expiry.cancel()
+        self._pause_expiry = asyncio.get_running_loop().call_later(seconds, self._resume_stored_calls)
+
+    def _resume_stored_calls(self) -> None:
+        self._pause_expiry = None
+        if self._host is not None and not self._host.ended.done():
+            self._host.write(actors.PauseStoredCalls(paused=False))
 
     async def restore(self, epoch: int, seq: int) -> dict[str, Any]:
         """Roll back to an existing checkpoint, see `InstanceState.restore`; return the same as `checkpoint`."""
@@ -447,6 +464,8 @@ class Instance:
         policy = self.spec.checkpoint
         states = self._services.states
         segments = {} if version is None else version.contents()
+        if self._pause_expiry is not None:
+            self._requests.timer_deaths.clear()  # the restart for a reload must not make a timer fail
         start = starting.Start(
             sandbox=self.spec.id,
             node=self.node,
@@ -505,6 +524,8 @@ class Instance:
             await host.kill("it was stopped meanwhile")
         started = await host.started(self.spec.start_timeout)
         self._send_trace()  # a host ignores requests during its start
+        if self._pause_expiry is not None:  # before its timers start, with the next frame
+            host.write(actors.PauseStoredCalls(paused=True))
         if not self._checkpoints.tentative:
             host.confirm_owner()
         if version is None:

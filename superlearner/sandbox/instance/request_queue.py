@@ -196,6 +196,11 @@ class RequestQueue:
             self.timer_deaths.pop(id, None)
             self.skipped_timers.discard(id)
 
+    @property
+    def runs_timer(self) -> bool:
+        """Whether the host is in a timer."""
+        return bool(self._timers)
+
     def skip_timers(self) -> None:
         """Add the running timers to `skipped_timers`."""
         self.skipped_timers |= self._timers

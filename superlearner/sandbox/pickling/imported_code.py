@@ -29,14 +29,14 @@ def note_executed(code: object) -> None:
     if isinstance(code, CodeType) and code.co_name == "<module>":
         file = code.co_filename
         if file.endswith(".py") and not is_runtime_file(file):
-            _imported[file] = _checksum(file)
+            _imported[file] = file_checksum(file)
 
 
 def checksums(application: Any) -> dict[str, int | None]:
     """In a client, return the checksums of the imported modules in the packages of an application's children."""
     packages = packages_of(application)
     files = ((name, file) for name, file in _module_files() if _package(name) in packages)
-    return {name: _checksum(file) for name, file in files if not is_runtime_file(file)}
+    return {name: file_checksum(file) for name, file in files if not is_runtime_file(file)}
 
 
 def packages_of(application: Any) -> set[str]:
@@ -54,7 +54,7 @@ def outdated(packages: Container[str], in_client: Mapping[str, int | None]) -> l
         for name, file in _module_files()
         if _package(name) in packages
         and _imported.get(file) is not None
-        and {_checksum(file), in_client.get(name)} - {None, _imported[file]}
+        and {file_checksum(file), in_client.get(name)} - {None, _imported[file]}
     ]
 
 
@@ -63,7 +63,7 @@ def check_reload(
 ) -> list[str]:
     """Raise `ReloadFailed` if a child from a `running` module would keep outdated code; warn of other such code."""
     files = {name: file for name, file in _module_files() if _imported.get(file) is not None}
-    changed = [name for name, file in files.items() if _checksum(file) not in (None, _imported[file])]
+    changed = [name for name, file in files.items() if file_checksum(file) not in (None, _imported[file])]
     remedy = (
         f"Install the new version on every node, and call cluster.sandbox({sandbox!r}).restart(), which runs it from "
         "a checkpoint."
@@ -109,7 +109,8 @@ def _package(module: str) -> str:
     return module.partition(".")[0]
 
 
-def _checksum(file: str) -> int | None:
+def file_checksum(file: str) -> int | None:
+    """Return the checksum of a source file; None if it cannot be read."""
     try:
         # A client on Windows may have checked out the same code with other line endings.
         return zlib.crc32(Path(file).read_bytes().replace(b"\r\n", b"\n"))

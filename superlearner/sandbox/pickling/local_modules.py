@@ -45,6 +45,11 @@ class LocalModules:
             self._search()
         return self._pattern
 
+    def named_in(self, data: bytes) -> frozenset[str]:
+        """Return those that a pickle names."""
+        # A match begins with an opcode and a length.
+        return self.names() & {match[2:].decode() for match in self.pattern().findall(data)}
+
     def pattern_with_generators(self) -> re.Pattern[bytes]:
         """Return a `pattern` that also matches random generators, so that a message is searched only once."""
         if len(sys.modules) != self._module_count:

@@ -28,6 +28,13 @@ class PauseTimers(Frame):
 
 
 @immutable_kw_only
+class PauseStoredCalls(Frame):
+    """Refuse stored calls and run no timers, so that a reload precedes them; or resume."""
+
+    paused: bool
+
+
+@immutable_kw_only
 class SaveAnswers(Frame):
     """Take a checkpoint without the stored calls that were answered."""
 
@@ -62,5 +69,5 @@ class OutboxChanged(Frame):
     status: OutboxStatus
 
 
-ToHost: TypeAlias = PauseTimers | SaveAnswers
+ToHost: TypeAlias = PauseTimers | PauseStoredCalls | SaveAnswers
 ToNode: TypeAlias = Raised | TimerRunning | StoredCallRunning | OutboxChanged

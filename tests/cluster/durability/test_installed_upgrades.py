@@ -62,6 +62,52 @@ with sl.Cluster(nodes=1) as cluster:
 """
 
 
+BY_VALUE = """
+import importlib, pathlib, pickle, subprocess, sys, warnings
+import pytest
+import superlearner as sl
+
+def write(price):
+    pathlib.Path("src/shop.py").write_text(f"class Prices:\\n    def quote(self):\\n        return {price}\\n")
+
+write(1)
+import shop
+
+RESTART = '''
+import pickle, sys, superlearner as sl
+address, security = pickle.load(sys.stdin.buffer)
+sl.connect(address, security=security).sandbox("prices").restart()
+'''
+warnings.simplefilter("error", UserWarning)
+with sl.Cluster(nodes=1) as cluster:
+    prices = cluster.actor(shop.Prices, name="prices")
+    sandbox = cluster.sandbox("prices")
+    sandbox.restart()
+
+    write(200)
+    with pytest.warns(UserWarning, match="shop has changed.*reload"):
+        sandbox.restart()
+    keys = pickle.dumps((cluster.address, cluster.security))
+    without_the_import = subprocess.run([sys.executable, "-c", RESTART], input=keys, capture_output=True, check=True)
+    assert b"shop has changed" in without_the_import.stderr
+    sandbox.reload(shop.Prices)  # still the code that was imported
+    with pytest.warns(UserWarning, match="shop has changed"):
+        sandbox.restart(skip_call=True)
+    assert prices.quote().result() == 1
+
+    sandbox.reload(importlib.reload(shop).Prices)
+    sandbox.restart()
+    assert prices.quote().result() == 200
+"""
+
+
+def test_a_restart_warns_that_it_keeps_the_old_code_of_a_package_below_the_script(tmp_path):
+    (tmp_path / "src").mkdir()
+    path = os.pathsep.join(filter(None, [str(tmp_path / "src"), os.environ.get("PYTHONPATH")]))
+    env = os.environ | {"PYTHONPATH": path, "PYTHONDONTWRITEBYTECODE": "1"}
+    subprocess.run([sys.executable, "-c", BY_VALUE], cwd=tmp_path, env=env, timeout=180, check=True)
+
+
 def test_a_changed_package_is_refused_until_a_restart_runs_it(tmp_path):
     library = tmp_path / "site-packages"
     project = tmp_path / "project"

@@ -1,0 +1,5 @@
+"""A developer runs a script on a ``state_dir``, presses Ctrl-C at a random moment, edits a class, and runs it again.
+
+`script` is that program, `developer` plays a seed on a real cluster, and `rules` judges what the runs have printed.
+``python -m tests.support.reruns 1-4 --rounds 5 --on subprocess`` plays more rounds than the tests do.
+"""
