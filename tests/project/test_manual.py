@@ -275,6 +275,7 @@ LIMITS = {
     "after 5 minutes": "core.scheduling.lease:MAX_SUSPENSION",
     "15 s of saving": "cluster.control.job_stops:SAVE_TIMEOUT",
     "7 s if the program exits": "cluster.control.job_stops:SAVE_TIMEOUT_AT_EXIT",
+    "the pause expires after 20 s": "cluster.client.hanging_calls:PAUSE_LEASE",
     "five minutes to become a node": "core.scheduling.demand:START_TIMEOUT",
     "no worker after 30 s": "core.health.alert_rules:REPLACED_WITHIN",
     "10,000 samples": "core.health.samples:KEPT",
