@@ -42,10 +42,14 @@ function standing(notebook, entries) {
  * @returns {Part[]}
  */
 export function withProgress(outline, progress) {
-  return outline.parts.map(({ title, notebooks }) => ({
-    title,
-    notebooks: notebooks.map((one) => standing(one, progress.lessons?.[one.progressKey] ?? {})),
-  }));
+  /** @type {Map<string, Standing>} Weeks that share a notebook get the same object. */
+  const byName = new Map();
+  const standingOf = (/** @type {Notebook} */ one) => {
+    const found = byName.get(one.name) ?? standing(one, progress.lessons?.[one.progressKey] ?? {});
+    byName.set(one.name, found);
+    return found;
+  };
+  return outline.parts.map((part) => ({ ...part, notebooks: part.notebooks.map(standingOf) }));
 }
 
 /** @param {Standing} notebook */
@@ -56,7 +60,8 @@ const nextStep = (notebook) => notebook.steps.find((step) => step.state === "nex
 
 /** Return the notebooks that count: the lessons, or the extras where there is no lesson. @param {Standing[]} notebooks */
 export function counted(notebooks) {
-  const graded = (/** @type {string} */ role) => notebooks.filter((one) => one.role === role && one.all);
+  const graded = (/** @type {string} */ role) =>
+    [...new Set(notebooks)].filter((one) => one.role === role && one.all);
   return graded("lesson").length ? graded("lesson") : graded("extra");
 }
 
@@ -83,4 +88,15 @@ export function goalOf(notebooks, open, hasRun) {
   const step = nextStep(notebook);
   const hasSkipped = notebook.steps.some((one) => isWarmUp(one) && one.state === "open");
   return { notebook, step: notebook.done || hasSkipped ? step : undefined };
+}
+
+/**
+ * Return the first lesson of the syllabus that Continue passes over, because it has not been added yet.
+ * @param {Standing[]} notebooks
+ * @param {Goal | undefined} goal
+ */
+export function passedOver(notebooks, goal) {
+  if (goal && goal.notebook.role !== "lesson") return undefined;
+  const earlier = goal ? notebooks.slice(0, notebooks.indexOf(goal.notebook)) : notebooks;
+  return earlier.find((one) => one.role === "missing");
 }

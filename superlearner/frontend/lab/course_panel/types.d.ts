@@ -17,8 +17,8 @@ export interface Notebook {
   /** The file's name without `.ipynb`. */
   name: string;
   title: string;
-  /** Only lessons count towards the course. */
-  role: "tour" | "lesson" | "quiz" | "extra";
+  /** Only lessons count towards the course. A missing one is in the syllabus, but has not been added yet. */
+  role: "tour" | "lesson" | "quiz" | "extra" | "missing";
   /** Its key in the progress file. */
   progressKey: string;
   number: number | null;
@@ -31,8 +31,19 @@ export interface Notebook {
   quiz?: { heading: string; source: string };
 }
 
+/** A part of the course, or a week of a syllabus. Weeks may share a notebook. */
+export interface Group<Member> {
+  title: string;
+  /** In words. */
+  date?: string;
+  note?: string;
+  notebooks: Member[];
+}
+
 export interface Outline {
-  parts: { title: string; notebooks: Notebook[] }[];
+  parts: Group<Notebook>[];
+  /** Why the syllabus is not followed. */
+  notice?: string;
   /** As Markdown. */
   glossary: string;
 }
@@ -55,10 +66,7 @@ export interface Standing extends Notebook {
   hasUpdate?: boolean;
 }
 
-export interface Part {
-  title: string;
-  notebooks: Standing[];
-}
+export type Part = Group<Standing>;
 
 /** Where the Continue button leads. Without a step, that is the notebook's top. */
 export interface Goal {

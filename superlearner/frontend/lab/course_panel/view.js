@@ -1,6 +1,6 @@
 // Draws the Course panel.
 import { button, html, isOutdated } from "../../shared/elements.js";
-import { counted, isComplete } from "./standing.js";
+import { counted, isComplete, passedOver } from "./standing.js";
 
 /** @import {Goal, Part, Standing, Step, StepStanding} from "./types.js" */
 
@@ -24,6 +24,20 @@ const topOfPanel = (...children) => html("div", { class: "sl-course-top" }, ...c
 /** @param {string} path */
 const fileName = (path) => html("p", { class: "sl-course-file" }, `File: ${path}`);
 
+/** @param {string} text */
+const remark = (text) => html("p", { class: "sl-course-remark" }, text);
+
+/** Return a function that numbers the repetitions of a name: weeks may share a title, or a lesson. */
+function keyMaker() {
+  /** @type {Map<string, number>} */
+  const uses = new Map();
+  return (/** @type {string} */ name) => {
+    const count = (uses.get(name) ?? 0) + 1;
+    uses.set(name, count);
+    return count > 1 ? `${name} #${count}` : name;
+  };
+}
+
 /** @type {(done: number, all: number) => string} */
 const share = (done, all) => `--share: ${all ? done / all : 0}`;
 
@@ -31,7 +45,7 @@ const share = (done, all) => `--share: ${all ? done / all : 0}`;
 const completed = (lessons) => `${lessons.filter(isComplete).length} of ${lessons.length}`;
 
 export class CourseView {
-  /** @type {Map<string, boolean>} By title, the parts that the learner has opened or closed. */
+  /** @type {Map<string, boolean>} By key, the parts that the learner has opened or closed. */
   #unfolded = new Map();
   /** @type {string | undefined} */
   #openName;
@@ -57,22 +71,37 @@ export class CourseView {
    * @param {Part[]} parts
    * @param {Standing | undefined} open
    * @param {Goal | undefined} goal
+   * @param {string} [notice]
    */
-  draw(parts, open, goal) {
-    if (!isOutdated(this.node, [parts, open?.name, goal?.notebook.name])) return;
+  draw(parts, open, goal, notice) {
+    if (!isOutdated(this.node, [parts, open?.name, goal?.notebook.name, notice])) return;
     const hasMoved = open?.name !== this.#openName;
     this.#openName = open?.name;
     const shown = open ?? goal?.notebook ?? parts[0].notebooks[0];
     const list = html("nav", { "aria-label": "Lessons" });
-    for (const part of parts) {
-      const hasShown = part.notebooks.includes(shown);
-      if (hasShown && hasMoved) this.#unfolded.delete(part.title);
-      list.append(this.#part(part, open, this.#unfolded.get(part.title) ?? hasShown));
+    const partKey = keyMaker();
+    const notebookKey = keyMaker();
+    const keyed = parts.map((part) => ({ part, key: partKey(part.title) }));
+    // Of the weeks that share the notebook, prefer one that the learner has opened.
+    const holders = keyed.filter(({ part }) => part.notebooks.includes(shown));
+    const holder = holders.find(({ key }) => this.#unfolded.get(key)) ?? holders[0];
+    // The first one unfolds by default. A later one is the holder only while that choice is remembered.
+    if (holder && hasMoved && holder === holders[0]) this.#unfolded.delete(holder.key);
+    for (const { part, key } of keyed) {
+      const hasShown = part === holder?.part;
+      const rows = part.notebooks.map((one) =>
+        this.#notebook(one, notebookKey(one.name), hasShown && one === open),
+      );
+      list.append(this.#part(part, key, rows, this.#unfolded.get(key) ?? hasShown));
     }
 
     const focused = this.node.querySelector(":focus")?.getAttribute("data-key");
     const scrolled = this.node.querySelector("nav")?.scrollTop ?? 0;
-    const header = this.#header(counted(parts.flatMap((part) => part.notebooks)), goal);
+    const notebooks = parts.flatMap((part) => part.notebooks);
+    const header = this.#header(counted(notebooks), goal);
+    const missing = passedOver(notebooks, goal);
+    if (missing) header.append(remark(`${missing.title} is in your syllabus, but has not been added yet.`));
+    if (notice) header.append(remark(notice));
     if (open?.hasUpdate) header.append(this.#update());
     const glossary = button("Glossary", this.actions.openGlossary, {
       class: "sl-course-glossary",
@@ -136,31 +165,36 @@ export class CourseView {
 
   /**
    * @param {Part} part
-   * @param {Standing | undefined} open
+   * @param {string} key
+   * @param {HTMLElement[]} rows
    * @param {boolean} isUnfolded
    */
-  #part({ title, notebooks }, open, isUnfolded) {
+  #part({ title, date, note, notebooks }, key, rows, isUnfolded) {
     const [label, name] = title.split(/: (.*)/);
-    const words = name ? [html("small", {}, label), " ", name[0].toUpperCase() + name.slice(1)] : [label];
+    const above = [name && label, date].filter(Boolean).join(" · ");
+    const heading = name ? name[0].toUpperCase() + name.slice(1) : label;
+    const words = above ? [html("small", {}, above), " ", heading] : [heading];
     const lessons = counted(notebooks);
     const summary = html(
       "summary",
-      { "data-key": title, onclick: () => this.#unfolded.set(title, !details.open) },
+      { "data-key": key, onclick: () => this.#unfolded.set(key, !details.open) },
       span("title", ...words),
       span("aside", lessons[0]?.role === "lesson" ? completed(lessons) : ""),
     );
-    const rows = notebooks.map((notebook) => this.#notebook(notebook, notebook === open));
     const details = html("details", { open: isUnfolded }, summary, html("ol", {}, ...rows));
+    if (note) summary.after(remark(note));
     return details;
   }
 
   /**
    * @param {Standing} notebook
+   * @param {string} key
    * @param {boolean} isOpen
    */
-  #notebook(notebook, isOpen) {
-    const { name, title, number, note, done, all } = notebook;
+  #notebook(notebook, key, isOpen) {
+    const { title, number, note, done, all } = notebook;
     const isDone = isComplete(notebook);
+    const isMissing = notebook.role === "missing";
     const sign = notebook.role === "quiz" ? "?" : `${number ?? ""}`;
     const ring = html(
       "span",
@@ -171,10 +205,11 @@ export class CourseView {
     const spoken = [number ? `${number}. ${title}` : title, note, all ? `${progress} done` : ""];
     const attributes = {
       class: "sl-course-notebook",
-      "data-key": name,
+      "data-key": key,
       "aria-current": isOpen ? "page" : undefined,
       "aria-label": spoken.filter(Boolean).join(", "),
-      onclick: () => this.actions.open(notebook),
+      "aria-disabled": isMissing ? "true" : undefined,
+      onclick: () => isMissing || this.actions.open(notebook),
     };
     const aside = span("aside", done && !isDone ? progress : note);
     const row = html("li", {}, html("button", attributes, ring, span("title", title), aside));

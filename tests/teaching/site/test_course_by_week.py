@@ -1,0 +1,212 @@
+"""With a syllabus, the Course panel, Continue, Next lesson, the course map and the site follow its weeks."""
+
+from __future__ import annotations
+
+import re
+import shutil
+
+import pytest
+from click.testing import CliRunner
+
+import superlearner as sl
+from superlearner.cli import course_outline
+from superlearner.cli.app import main
+from superlearner.teaching import Progress
+from superlearner.teaching.authoring.new_lesson import create_lesson
+from superlearner.teaching.definition.lesson import all_lessons, find_lesson
+from superlearner.teaching.definition.progress_path import PROGRESS_VARIABLE
+from superlearner.teaching.definition.syllabus_file import installed_path, parse
+from superlearner.teaching.site.outline import outline
+from superlearner.teaching.site.weekly_outline import by_week
+from superlearner.teaching.site.welcome import welcome_page
+from superlearner.teaching.ui.ending import show_ending
+from tests.support.pace import scaled
+from tests.support.views import lab
+from tests.support.views.accessibility import violations
+
+FIRST, SECOND, THIRD = "01_a_process_that_dies", "02_someone_is_watching", "03_back_to_life"
+NOTEBOOKS = ("00_start_here", FIRST, SECOND, THIRD, "museum")
+SYLLABUS = """\
+weeks:
+  - title: "Week 1: <b>Crashes</b>"
+    date: 2099-02-01
+    lessons: [quiz_before_part_1, 1, 50_full_queues, 3]
+    note: Bring <i>a laptop</i>.
+  - title: Lab
+    lessons: []
+  - title: Lab
+    lessons: [3, museum]
+"""
+
+
+@pytest.fixture(autouse=True)
+def home(tmp_path, monkeypatch):
+    """Return a server's root, whose folder ``notebooks`` has a few lessons."""
+    (tmp_path / "notebooks").mkdir()
+    for name in NOTEBOOKS:
+        shutil.copy(lab.ROOT / "notebooks" / f"{name}.ipynb", tmp_path / "notebooks")
+    monkeypatch.chdir(tmp_path / "notebooks")
+    monkeypatch.setenv("SUPERLEARNER_WORK_DIR", "notebooks")
+    monkeypatch.setenv("SUPERLEARNER_SIMULATED", "1")
+    monkeypatch.setenv(PROGRESS_VARIABLE, str(tmp_path / ".data/progress.json"))
+    return tmp_path
+
+
+def install(text: str = SYLLABUS) -> None:
+    installed_path().parent.mkdir(exist_ok=True)
+    installed_path().write_text(text, "utf-8")
+
+
+def add_own_lesson(home) -> None:
+    folder = create_lesson("Full queues", home / ".teacher")
+    result = CliRunner().invoke(main, ["lessons", "add", str(folder), "--into", str(home / "notebooks")])
+    assert result.exit_code == 0, result.output
+
+
+def ending(name: str) -> str:
+    return show_ending(find_lesson(name), {}, {}, Progress()).text
+
+
+def finish(name: str) -> None:
+    for id in find_lesson(name).questions():
+        Progress().checked(name, id, "passed")
+
+
+def test_the_outline_has_the_weeks_and_counts_only_their_lessons():
+    course = outline([find_lesson(name) for name in NOTEBOOKS], simulated=True)
+    assert by_week(course, None) == course
+    parts = by_week(course, parse(SYLLABUS.encode(), ""))["parts"]
+    assert [[(one["name"], one["role"]) for one in part["notebooks"]] for part in parts] == [
+        [
+            ("00_start_here", "tour"),
+            ("quiz_before_part_1", "quiz"),
+            (FIRST, "lesson"),
+            ("50_full_queues", "missing"),
+            (THIRD, "lesson"),
+        ],
+        [],
+        [(THIRD, "lesson"), ("museum", "lesson")],
+        [(SECOND, "extra"), ("quiz_after_part_1", "quiz")],
+    ]
+
+
+def test_next_lesson_follows_the_syllabus_and_names_a_lesson_that_is_not_added(home):
+    install()
+    assert f"({FIRST}.ipynb)" in ending("00")
+    assert "Next in your syllabus: Full queues (not added yet)." in ending(FIRST)
+    assert f"({THIRD}.ipynb)" in ending(FIRST)
+    assert "(museum.ipynb)" in ending(THIRD)
+    assert "It is the last one." in ending("museum")
+    assert "(05_storm_and_alarm.ipynb)" in ending("04")
+    add_own_lesson(home)
+    assert "not added" not in ending(FIRST)
+    assert "Next lesson: Full queues (50_full_queues.ipynb)" in ending(FIRST)
+    assert f"({THIRD}.ipynb)" in ending("50")
+
+
+@pytest.mark.slow
+def test_the_course_map_has_the_weeks_and_exports_the_same_rows():
+    questions = [(row.lesson, row.question) for row in sl.progress().rows()]
+    install()
+    course_map = sl.progress()
+    weeks, _, others = repr(course_map).partition("Other lessons")
+    assert weeks.startswith("Week 1: <b>Crashes</b> · 1 Feb 2099\nBring <i>a laptop</i>.\n")
+    assert re.findall(r"^· (\d\d)|(Full queues \(not added yet\))", weeks, re.MULTILINE) == [
+        ("01", ""),
+        ("", "Full queues (not added yet)"),
+        ("03", ""),
+        ("03", ""),
+    ]
+    assert "· 02" in others
+    shown, _, closed = course_map._repr_html_().partition("<details><summary>Other lessons")
+    assert f"{SECOND}.ipynb" in closed
+    assert not re.search(f"<b>|<i>|{SECOND}", shown)
+    assert [(row.lesson, row.question) for row in course_map.rows()] == questions
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("damage", ["weeks: [", None])
+@pytest.mark.full_after(1)
+def test_a_broken_syllabus_leaves_the_whole_course_with_a_notice(home, damage):
+    course = course_outline.cached_outline(home / "notebooks")
+    course_map = repr(sl.progress())
+    if damage:
+        install(damage)
+    else:
+        installed_path().mkdir()
+    broken = course_outline.cached_outline(home / "notebooks")
+    notice = broken.pop("notice")
+    assert broken == course
+    assert notice.startswith("Your syllabus cannot be read")
+    assert repr(sl.progress()) == f"{notice}\n\n{course_map}"
+    assert f"({SECOND}.ipynb)" in ending(FIRST)
+
+
+def test_the_landing_page_lists_the_weeks():
+    lessons = [lesson for lesson in all_lessons() if lesson.name in NOTEBOOKS]
+    weeks, _, closed = welcome_page(lessons, syllabus=parse(SYLLABUS.encode(), "")).partition("Other lessons")
+    assert re.findall(r'<li data-lesson="(\w+)"', weeks) == ["00_start_here", FIRST, THIRD, THIRD, "museum"]
+    assert re.findall(r'<li data-lesson="(\w+)"', closed) == [SECOND]
+    for text in ("&lt;b&gt;Crashes", "1 Feb 2099", "Bring &lt;i&gt;", "not added yet"):
+        assert text in weeks
+
+
+def test_a_site_is_not_built_with_a_mistaken_syllabus(home):
+    (home / "term.yaml").write_text(SYLLABUS.replace("museum", "musem"), "utf-8")
+    result = CliRunner().invoke(main, ["lessons", "site", "site", "--syllabus", str(home / "term.yaml")])
+    assert result.exit_code == 1
+    assert "term.yaml:9: there is no lesson 'musem'" in result.stderr
+    assert not (home / "notebooks/site").exists()
+
+
+def in_browser(test):
+    for mark in lab.marks():
+        test = mark(test)
+    return test
+
+
+@in_browser
+def test_the_panel_and_continue_follow_the_syllabus(home):
+    install()
+    finish(FIRST)
+    with lab.jupyterlab(home) as url, lab.browser_page(1366, 650) as page:
+        page.set_default_timeout(scaled(60_000))
+        page.goto(f"{url}/lab?token={lab.TOKEN}")
+        panel = page.get_by_role("region", name="Course", exact=True)
+        panel.get_by_role("button", name=re.compile("Continue · lesson 3")).wait_for()
+        assert panel.locator("details").evaluate_all("all => all.map(one => one.open)") == [
+            True,
+            False,
+            False,
+            False,
+        ]
+        for text in (
+            "1 of 3 lessons done",
+            "Week 1 · 1 Feb 2099",
+            "<b>Crashes</b>",
+            "Bring <i>a laptop</i>.",
+        ):
+            assert text in panel.inner_text()
+        assert "Full queues is in your syllabus, but has not been added yet." in panel.inner_text()
+        assert panel.get_by_role("button", name="50. Full queues, not added yet").is_disabled()
+        assert violations(page, ".sl-course") == []
+        page.screenshot(path="/tmp/w/marks/tmp/p1.png")
+
+        # A shared lesson stays in the week from which it was opened.
+        later_week = panel.locator("details").nth(2)
+        later_week.locator("summary").click()
+        later_week.get_by_role("button", name=re.compile("3. Back to life")).click()
+        later_week.locator(".sl-course-current").wait_for()
+        assert panel.locator(".sl-course-current").count() == 1
+        page.screenshot(path="/tmp/w/marks/tmp/p2.png")
+
+        panel.get_by_text("Other lessons").click()
+        panel.get_by_role("button", name=re.compile("2. Someone is watching")).click()
+        page.get_by_role("tab", name=f"{SECOND}.ipynb").wait_for()
+
+        add_own_lesson(home)
+        panel.locator("summary").first.click()
+        panel.get_by_role("button", name=re.compile("1. A process that dies")).click()
+        panel.get_by_role("button", name=re.compile("(Continue|Start) · lesson 50")).click()
+        page.get_by_role("tab", name="50_full_queues.ipynb").wait_for()
+        assert "not been added" not in panel.inner_text()
