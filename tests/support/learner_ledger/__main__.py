@@ -18,13 +18,16 @@ def main():
     parser.add_argument("seeds", nargs="+", type=seeds, help="such as 7 or 1-300")
     parser.add_argument("--on", choices=PLACES, default="node")
     parser.add_argument("--acts", type=int, default=ACTS_PER_SEED, help="how many acts each seed has")
+    parser.add_argument(
+        "--no-marks", action="store_true", help="skip the marking, which takes most of the time"
+    )
     arguments = parser.parse_args()
     totals = Counter()
     with tempfile.TemporaryDirectory() as home, PLACES[arguments.on](Path(home).resolve()) as place:
         for seed in itertools.chain(*arguments.seeds):
             totals.update(seeds=1)
             try:
-                totals.update(play(seed, place, arguments.acts).done)
+                totals.update(play(seed, place, arguments.acts, marks=not arguments.no_marks).done)
                 print(f"seed {seed}: ok", flush=True)
             except Broken as error:
                 totals.update(failed=1)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.support.learner_ledger import in_browser, rules, without_browser
+from tests.support.learner_ledger import in_browser, marking, rules, without_browser
 from tests.support.learner_ledger.learner import Learner
 from tests.support.learner_ledger.place import Place
 
@@ -17,8 +17,11 @@ class Broken(AssertionError):
     """A rule does not hold. The message lists the acts that led there."""
 
 
-def play(seed: int, place: Place, acts: int = ACTS_PER_SEED) -> Learner:
-    """Let a learner act, and check the rules after each act. Return the learner, with their books and downloads."""
+def play(seed: int, place: Place, acts: int = ACTS_PER_SEED, *, marks: bool = True) -> Learner:
+    """Let a learner act, and check the rules after each act. With `marks`, a teacher then marks their work.
+
+    Return the learner, with their books and downloads.
+    """
     learner = Learner(place, seed)
     try:
         learner.begin()
@@ -26,6 +29,8 @@ def play(seed: int, place: Place, acts: int = ACTS_PER_SEED) -> Learner:
             learner.do(act)
             for rule in rules.AFTER_EACH_ACT:
                 rule(learner)
+        if marks:
+            marking.the_best_copy_is_marked(learner)
     except Exception as error:  # also a timeout in the browser
         raise Broken("\n    ".join([f"{type(error).__name__}: {error}", *learner.diary])) from error
     finally:

@@ -19,7 +19,7 @@ pytestmark = [
 def test_no_work_is_lost_without_a_browser(tmp_path):
     with PLACES["node"](tmp_path) as place:
         for seed in range(1, 6):
-            play(seed, place)
+            play(seed, place, marks=seed <= 2)
 
 
 @pytest.mark.timeout(900)

@@ -13,9 +13,11 @@ from superlearner.cli import course_outline
 from superlearner.cli.app import main
 from superlearner.teaching import Progress
 from superlearner.teaching.authoring.new_lesson import create_lesson
+from superlearner.teaching.authoring.syllabus_check import check_syllabus
 from superlearner.teaching.definition.lesson import all_lessons, find_lesson
 from superlearner.teaching.definition.progress_path import PROGRESS_VARIABLE
 from superlearner.teaching.definition.syllabus_file import installed_path, parse
+from superlearner.teaching.site.build import build_site
 from superlearner.teaching.site.outline import outline
 from superlearner.teaching.site.weekly_outline import by_week
 from superlearner.teaching.site.welcome import welcome_page
@@ -23,6 +25,7 @@ from superlearner.teaching.ui.ending import show_ending
 from tests.support.pace import scaled
 from tests.support.views import lab
 from tests.support.views.accessibility import violations
+from tests.support.views.static import served
 
 FIRST, SECOND, THIRD = "01_a_process_that_dies", "02_someone_is_watching", "03_back_to_life"
 NOTEBOOKS = ("00_start_here", FIRST, SECOND, THIRD, "museum")
@@ -190,7 +193,6 @@ def test_the_panel_and_continue_follow_the_syllabus(home):
         assert "Full queues is in your syllabus, but has not been added yet." in panel.inner_text()
         assert panel.get_by_role("button", name="50. Full queues, not added yet").is_disabled()
         assert violations(page, ".sl-course") == []
-        page.screenshot(path="/tmp/w/marks/tmp/p1.png")
 
         # A shared lesson stays in the week from which it was opened.
         later_week = panel.locator("details").nth(2)
@@ -198,7 +200,6 @@ def test_the_panel_and_continue_follow_the_syllabus(home):
         later_week.get_by_role("button", name=re.compile("3. Back to life")).click()
         later_week.locator(".sl-course-current").wait_for()
         assert panel.locator(".sl-course-current").count() == 1
-        page.screenshot(path="/tmp/w/marks/tmp/p2.png")
 
         panel.get_by_text("Other lessons").click()
         panel.get_by_role("button", name=re.compile("2. Someone is watching")).click()
@@ -210,3 +211,25 @@ def test_the_panel_and_continue_follow_the_syllabus(home):
         panel.get_by_role("button", name=re.compile("(Continue|Start) · lesson 50")).click()
         page.get_by_role("tab", name="50_full_queues.ipynb").wait_for()
         assert "not been added" not in panel.inner_text()
+
+
+@in_browser
+@pytest.mark.full
+@pytest.mark.timeout(900)
+def test_a_site_follows_its_syllabus_in_the_panel_and_in_python(home):
+    pytest.importorskip("jupyterlite_pyodide_kernel")
+    (home / "term.yaml").write_text(SYLLABUS, "utf-8")
+    lessons = [find_lesson(name) for name in NOTEBOOKS]
+    build_site(home / "site", lessons, record=False, syllabus=check_syllabus(home / "term.yaml", lessons))
+    with served(home) as server, lab.browser_page(1366, 650) as page:
+        page.set_default_timeout(scaled(120_000))
+        page.goto(f"http://127.0.0.1:{server.server_port}/site/#syllabus")
+        page.get_by_role("heading", name="Week 1").wait_for()
+        page.get_by_role("link", name="Notebook: A process that dies").click()
+        panel = page.get_by_role("region", name="Course", exact=True)
+        panel.get_by_role("button", name="50. Full queues, not added yet").wait_for()
+        page.locator(".jp-CodeCell .cm-content").first.click()
+        page.keyboard.press("Control+a")
+        page.keyboard.insert_text("import superlearner as sl; sl.progress()")
+        page.keyboard.press("Control+Enter")
+        page.locator(".jp-OutputArea").get_by_text("Full queues (not added yet)").wait_for()
