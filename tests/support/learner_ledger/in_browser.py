@@ -61,11 +61,13 @@ READ_TEXT = (
 )
 READ_NOTEBOOKS = """async () => {
     const { contents } = jupyterapp.serviceManager;
+    // The format of `contents.get` depends on who has written the file.
+    const json = async path => (await fetch(await contents.getDownloadUrl(path), { cache: "no-store" })).json();
     const files = {};
     const read = async folder => {
         for (const { path, type } of (await contents.get(folder, { content: true })).content) {
             if (type === "directory") await read(path);
-            else if (path.endsWith(".ipynb")) files[path] = (await contents.get(path, { content: true })).content;
+            else if (path.endsWith(".ipynb")) files[path] = await json(path);
         }
     };
     await read("");
