@@ -15,12 +15,12 @@ export class LessonFile {
   /**
    * @param {any} context JupyterLab's document context, which is ready.
    * @param {any} contents JupyterLab's contents manager.
-   * @param {(path: string) => void} onSetAside Called when this tab's edits have been moved into another file.
+   * @param {Pick<import("./saving.js").Views, "keepPlace" | "setAside">} views
    */
-  constructor(context, contents, onSetAside) {
+  constructor(context, contents, views) {
     this.context = context;
     this.contents = contents;
-    this.onSetAside = onSetAside;
+    this.views = views;
     this.writeDocument = context.save.bind(context);
     this.revertDocument = context.revert.bind(context);
     /** What this tab has last read from the file, or written to it. */
@@ -86,13 +86,13 @@ export class LessonFile {
       kept = [editsIn(this.shown())];
       await this.contents.save(copy, { type: "notebook", format: "json", content });
     }
-    context.model.fromJSON(file.content);
+    this.views.keepPlace(() => context.model.fromJSON(file.content));
     context.model.dirty = false;
     // Undo must not bring back the older notebook, which would then be saved over the newer one.
     context.model.sharedModel.clearUndoHistory();
     this.adopt(file, this.shown());
     if (!copy) return "reloaded";
-    this.onSetAside(copy);
+    this.views.setAside(copy);
     return "set aside";
   }
 

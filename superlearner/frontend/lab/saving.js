@@ -13,10 +13,11 @@ const PAUSE = 3;
 const PATIENCE = 20_000;
 
 /**
- * @typedef {object} Notices What a lesson's tabs tell the learner.
+ * @typedef {object} Views The panels that show a lesson, and what they tell the learner.
  * @property {(error?: any) => void} notSaved Without an error, the save is overdue.
  * @property {() => void} saved
- * @property {(path: string) => void} setAside
+ * @property {(path: string) => void} setAside This tab's edits have been moved into that file.
+ * @property {(replace: () => void) => void} keepPlace Keeps the selected position while all cells are replaced.
  */
 
 /**
@@ -71,10 +72,10 @@ async function alone(path, act) {
  * Take over the saving of a lesson. Return the function to call when it has an output or an answer to save.
  * @param {any} context Its document context.
  * @param {any} documents JupyterLab's document manager.
- * @param {Notices} notices
+ * @param {Views} views
  */
-function keepSaved(context, documents, notices) {
-  const file = new LessonFile(context, documents.services.contents, notices.setAside);
+function keepSaved(context, documents, views) {
+  const file = new LessonFile(context, documents.services.contents, views);
   const inTurn = turns();
   let delay = DELAY;
   let hasResults = false;
@@ -84,16 +85,16 @@ function keepSaved(context, documents, notices) {
   async function save() {
     if (context.isDisposed) throw new Error("The notebook was closed before it was saved.");
     const began = performance.now();
-    const overdue = setTimeout(notices.notSaved, PATIENCE);
+    const overdue = setTimeout(views.notSaved, PATIENCE);
     hasResults = false;
     try {
       await alone(context.path, () => file.save());
       delay = Math.min(Math.max(DELAY, PAUSE * (performance.now() - began)), PATIENCE);
-      notices.saved();
+      views.saved();
     } catch (error) {
       hasResults = true;
-      if (isCancelled(error)) notices.saved();
-      else notices.notSaved(error);
+      if (isCancelled(error)) views.saved();
+      else views.notSaved(error);
       throw error;
     } finally {
       clearTimeout(overdue);
@@ -163,27 +164,27 @@ export async function savingPlugin(module, hasServer) {
   const { Widget } = await module("@lumino/widgets");
 
   /**
-   * Return the notices of a lesson, which are bars above each of its views.
+   * Return the views of a lesson. Their notices are bars above the notebook.
    * @param {any} app
    * @param {any} notebooks JupyterLab's notebook tracker.
    * @param {any} context
-   * @returns {Notices}
+   * @returns {Views}
    */
-  function noticesOf(app, notebooks, context) {
+  function viewsOf(app, notebooks, context) {
     /** @type {any[]} */
     let warnings = [];
     let reason = "";
+    /** @returns {any[]} */
+    const panels = () => notebooks.filter((/** @type {any} */ panel) => panel.context === context);
 
     /** @param {string} text @param {Record<string, () => void>} actions @returns {any[]} */
     const show = (text, actions) =>
-      notebooks
-        .filter((/** @type {any} */ panel) => panel.context === context)
-        .map((/** @type {any} */ panel) => {
-          const buttons = Object.entries(actions).map(([label, act]) => button(label, act));
-          const line = html("div", { class: "sl-resume sl-unsaved" }, html("span", { role: "alert" }, text));
-          line.append(...buttons);
-          return addBar(Widget, panel, line);
-        });
+      panels().map((panel) => {
+        const buttons = Object.entries(actions).map(([label, act]) => button(label, act));
+        const line = html("div", { class: "sl-resume sl-unsaved" }, html("span", { role: "alert" }, text));
+        line.append(...buttons);
+        return addBar(Widget, panel, line);
+      });
 
     /** @param {any[]} bars */
     function remove(bars) {
@@ -212,6 +213,19 @@ export async function savingPlugin(module, hasServer) {
           "Open my edits": () => app.commands.execute("docmanager:open", { path }),
           Close: () => remove(bars),
         });
+        // The learner may be typing, and the keys would now be commands that cut or delete cells.
+        const [{ node }] = bars;
+        node.tabIndex = -1;
+        if (notebooks.currentWidget?.context === context) node.focus();
+      },
+      keepPlace(replace) {
+        const places = new Map(panels().map(({ content }) => [content, content.activeCellIndex]));
+        for (const notebook of places.keys()) notebook.mode = "command"; // or else the first cell would be edited
+        replace();
+        for (const [notebook, index] of places) {
+          notebook.activeCellIndex = index;
+          notebook.scrollToItem(notebook.activeCellIndex).catch(() => {}); // rejected if another scroll replaces it
+        }
       },
     };
   }
@@ -225,8 +239,7 @@ export async function savingPlugin(module, hasServer) {
     /** @param {any} panel */
     function follow({ context, content }) {
       if (context.model.collaborative) return undefined; // the server saves a shared document
-      if (isOfCourse(content.widgets))
-        return keepSaved(context, documents, noticesOf(app, notebooks, context));
+      if (isOfCourse(content.widgets)) return keepSaved(context, documents, viewsOf(app, notebooks, context));
       // The site's autosave is so frequent that a save on a busy machine can outlast its interval.
       if (!hasServer) context.save = queued(turns(), context.save.bind(context));
       return undefined;

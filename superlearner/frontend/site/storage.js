@@ -50,21 +50,58 @@ export async function canStore() {
 }
 
 /**
- * Return the content of a JSON file that JupyterLite has stored, or undefined if it cannot be read.
+ * Return the files that JupyterLite has stored, and whose paths are wanted; none if they cannot be read.
  * @param {string} base The path of the site, with a trailing slash.
- * @param {string} name
+ * @param {(path: string) => boolean} isWanted
+ * @returns {Promise<any[]>}
  */
-export async function storedJson(base, name) {
+async function storedFiles(base, isWanted) {
   let database;
   try {
     const opening = indexedDB.open(`JupyterLite Storage - ${base}`);
     opening.onupgradeneeded = () => opening.transaction?.abort(); // only JupyterLite may create it
     database = await result(opening);
-    const { content, format } = await result(database.transaction("files").objectStore("files").get(name));
-    return typeof content === "string" ? JSON.parse(format === "base64" ? atob(content) : content) : content;
+    const files = database.transaction("files").objectStore("files");
+    const paths = (await result(files.getAllKeys())).map(String).filter(isWanted);
+    return await Promise.all(paths.map(async (path) => ({ ...(await result(files.get(path))), path })));
   } catch {
-    return undefined;
+    return [];
   } finally {
     database?.close();
   }
+}
+
+/** @param {any} file Return its content as JSON; undefined if it is missing or damaged. */
+function jsonOf(file) {
+  try {
+    const { content, format } = file;
+    return typeof content === "string" ? JSON.parse(format === "base64" ? atob(content) : content) : content;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Return the content of a JSON file that JupyterLite has stored, or undefined if it cannot be read.
+ * @param {string} base The path of the site, with a trailing slash.
+ * @param {string} name
+ */
+export async function storedJson(base, name) {
+  const [file] = await storedFiles(base, (path) => path === name);
+  return jsonOf(file);
+}
+
+/**
+ * Return the stored notebooks outside hidden folders, each with the time at which it was saved.
+ * @param {string} base The path of the site, with a trailing slash.
+ */
+export async function storedNotebooks(base) {
+  const files = await storedFiles(base, (path) => path.endsWith(".ipynb") && !/(^|\/)\./.test(path));
+  return files
+    .map((file) => ({
+      path: file.path,
+      notebook: jsonOf(file),
+      modified: file.last_modified,
+    }))
+    .filter(({ notebook }) => Array.isArray(notebook?.cells) && notebook.metadata);
 }

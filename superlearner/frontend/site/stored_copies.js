@@ -7,6 +7,18 @@ import { asNotebook } from "./work/files.js";
 /** @import {Copy} from "../shared/current_copy.js" */
 
 /**
+ * Return the facts about a stored notebook.
+ * @param {string} path
+ * @param {any} notebook
+ * @param {string} modified When it was saved, as JupyterLite records it.
+ * @param {string[]} lessons
+ */
+export function describeStored(path, notebook, modified, lessons) {
+  const file = { modified: Date.parse(modified) / 1000, isEdited: !isUntouched(notebook) };
+  return describe(path, notebook, lessons, file);
+}
+
+/**
  * Return the function that lists them. It reads a file only if that has changed, and downloads no published one.
  * @param {any} contents JupyterLite's contents manager.
  */
@@ -18,9 +30,7 @@ export function storedCopies(contents) {
   async function read(path, modified, lessons) {
     const bytes = await storedBytes(contents, path);
     const notebook = bytes && asNotebook(path, bytes);
-    if (!notebook) return undefined;
-    const file = { modified: Date.parse(modified) / 1000, isEdited: !isUntouched(notebook) };
-    return describe(path, notebook, lessons, file);
+    return notebook ? describeStored(path, notebook, modified, lessons) : undefined;
   }
 
   return async (/** @type {string[]} */ lessons) => {

@@ -1,10 +1,13 @@
 // The static site's landing page: plays its recordings, shows the learner's progress, and warns if it cannot be saved.
+import { linkToWork } from "./continue_link.js";
 import { canStore, installServiceWorker, NOT_SAVED, storedJson } from "./storage.js";
 import { followTheme } from "./theme.js";
 import { countDone } from "./work/progress.js";
 
 async function showProgress() {
-  const stored = await storedJson(new URL(".", location.href).pathname, "progress.json");
+  const base = new URL(".", location.href).pathname;
+  const stored = await storedJson(base, "progress.json");
+  linkToWork(base, stored).catch(console.warn);
   for (const item of document.querySelectorAll("li")) {
     const required = JSON.parse(item.dataset.steps ?? "{}");
     const all = Object.keys(required).length;

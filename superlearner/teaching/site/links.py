@@ -16,7 +16,7 @@ def page_url(lesson: Lesson) -> str:
 def notebook_url(lesson: Lesson) -> str:
     """Return the address of a lesson's notebook.
 
-    In a workspace of its own, a lesson does not reopen earlier ones, each of which would start a Python.
+    In a workspace of its own, a lesson does not reopen earlier ones.
     """
     name = quote(lesson.name)
     return f"lab/index.html?workspace={name}&path={name}.ipynb"

@@ -263,3 +263,9 @@ def test_a_lesson_is_found_by_an_abbreviation_and_printed_without_unopened_answe
         text = page.locator("body").inner_text()
     for unwanted in ("Skip to content", "Back to top", "All lessons", "Show the answer", "Need a plan?"):
         assert unwanted not in text
+
+
+def test_a_finale_links_the_notebook_in_which_its_live_panel_runs():
+    finale = page_of(BY_NUMBER["25"]).split("Finale: on the real cluster")[1].split("## In practice")[0]
+    assert "Ann sells jazz" in finale
+    assert 'path=25_two_clerks.ipynb">Open it in the notebook' in finale

@@ -226,6 +226,9 @@ def test_a_stale_tab_keeps_its_own_edits_and_the_newer_ones(file, open_tab):
     old.get_by_text(f"The edits that you made in this tab are in {copy.name}").wait_for()
     old.locator(".cm-content", has_text="this morning").wait_for()
     assert old.get_by_text(NOT_SAVED).count() == old.locator(".jp-Dialog").count() == 0
+    old.keyboard.type("xdd")  # as commands, these keys would remove cells
+    assert old.locator(".jp-CodeCell").count() == 2
+    assert "this morning" in old.locator(".jp-Cell.jp-mod-active").inner_text()
     assert "last night" in copy.read_text("utf-8")
     assert "this morning" in file.read_text("utf-8")
     assert taken.read_text() == "an earlier copy"

@@ -325,3 +325,58 @@ def test_the_next_visit_has_the_corrected_page_and_checks(site, tmp_path):
         shutil.rmtree(public)
         build_site(public, [SIXTH, Lesson(corrected)], record=False)
         visit("Eve")
+
+
+def test_the_landing_page_continues_in_a_renamed_copy(site, tmp_path):
+    progress = Progress(tmp_path / "progress.json")
+    progress.checked(SIXTH.name, "next", "passed")
+    with visiting(site) as open_tab:
+        landing = open_tab("index.html")
+        landing.wait_for_load_state("networkidle")
+        assert landing.locator("#continue").is_hidden()
+        work = {
+            "progress.json": progress.path.read_bytes(),
+            "mine/six & more.ipynb": notebook_with("My copy"),
+        }
+        files = open_tab(MY_FILES)
+        import_work(files, zipped(MANIFEST | work))
+        files.close()
+
+        landing.reload()
+        link = landing.get_by_role("link", name="Continue lesson 6: ")
+        link.wait_for()
+        assert "six%20%26%20more" in landing.get_by_label(f"Notebook: {SIXTH.title}").get_attribute("href")
+        link.click()
+        landing.locator(".lm-TabBar-tab.jp-mod-current", has_text="six & more.ipynb").wait_for()
+        landing.get_by_role("button", name="Run what it needs").wait_for()
+        assert "continue" not in landing.url
+        assert landing.locator(".jp-NotebookPanel").count() == 1
+
+
+@pytest.mark.full
+def test_a_stale_tab_of_the_site_loads_the_newer_notebook(site):
+    with visiting(site) as open_tab:
+        old = open_tab(notebook_url(SIXTH))
+        old.wait_for_selector(".jp-CodeCell")
+        new = open_tab(notebook_url(SIXTH))
+        write_in_cell(new, "# in the new tab")
+        new.locator(".lm-TabBar-tab.jp-mod-dirty").wait_for(state="detached")
+        write_in_cell(old, "# in the old tab")
+        old.get_by_text(f"are in {SIXTH.name}_unsaved.ipynb").wait_for()
+        files = download_work(old)
+        assert b"# in the new tab" in files[NOTEBOOK]
+        assert b"# in the old tab" in files[f"{SIXTH.name}_unsaved.ipynb"]
+
+
+@pytest.mark.full
+def test_a_lesson_from_the_panel_starts_python_at_its_first_run(site):
+    with visiting(site, python=True) as open_tab:
+        page = open_tab(MY_FILES)
+        page.locator(f".sl-course-notebook[data-key='{SIXTH.name}']").click()
+        page.wait_for_selector(".jp-CodeCell")
+        page.wait_for_timeout(5000)
+        assert "No Kernel" in page.locator("#jp-bottom-panel").inner_text()
+        assert len(page.workers) <= 1, "only the Python that the page preloads for its first kernel"
+        page.locator(".jp-CodeCell .cm-content", has_text="q.recall()").click()
+        page.keyboard.press("Control+Enter")
+        page.get_by_role("radio").first.wait_for()

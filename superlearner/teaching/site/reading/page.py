@@ -166,7 +166,11 @@ class Page:
             html = show_walkthrough(self._lesson, request.about or "").html
             yield _raw(f'<div class="walkthrough">{html}</div>')
         elif request.verb == "finale":
-            yield _note(f"The finale kills real processes, so it needs {_REAL}.")
+            yield _note(f"The finale's script kills real processes, so it needs {_REAL}.")
+            yield self._in_notebook(
+                "Its live panel, in which you inject the faults yourself, also runs in your browser.",
+                "Open it in the notebook",
+            )
             if isinstance(question, Exercise) and question.finale and question.finale.goals:
                 yield _raw(all_goals(question.finale.goals).html)
         elif request.verb not in ("recall", "ask", "predict", "puzzle", "check"):

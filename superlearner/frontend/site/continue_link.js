@@ -1,0 +1,51 @@
+// Leads a returning learner from the landing page to their own work, by the rules of the Course panel.
+import { counted, goalOf, withProgress } from "../lab/course_panel/standing.js";
+import { copiesOf } from "../shared/current_copy.js";
+import { storedNotebooks } from "./storage.js";
+import { describeStored } from "./stored_copies.js";
+
+/**
+ * Return the function that gives the address of a lesson's current copy, like `superlearner.teaching.site.links`.
+ * @param {string} base The path of the site, with a trailing slash.
+ * @param {string[]} lessons
+ */
+async function addresses(base, lessons) {
+  const copies = (await storedNotebooks(base)).flatMap(
+    ({ path, notebook, modified }) => describeStored(path, notebook, modified, lessons) ?? [],
+  );
+  return (/** @type {string} */ lesson) => {
+    const path = copiesOf(lesson, copies)[0]?.path ?? `${lesson}.ipynb`;
+    // The lesson's own workspace would also open the published notebook.
+    const workspace = path === `${lesson}.ipynb` ? lesson : `${lesson}-copy`;
+    const quoted = path.replaceAll("%", "%25"); // JupyterLite decodes it twice
+    return `lab/index.html?workspace=${encodeURIComponent(workspace)}&path=${encodeURIComponent(quoted)}`;
+  };
+}
+
+/**
+ * Show *Continue* once a lesson has been started, and point the links to notebooks at the current copies.
+ * @param {string} base The path of the site, with a trailing slash.
+ * @param {any} progress The content of the progress file, if there is one.
+ */
+export async function linkToWork(base, progress) {
+  const outline = await (await fetch(`${base}static/superlearner/course.json`, { cache: "no-cache" })).json();
+  const notebooks = withProgress(outline, progress ?? {}).flatMap((part) => part.notebooks);
+  const addressOf = await addresses(
+    base,
+    notebooks.map((one) => one.name),
+  );
+  for (const item of document.querySelectorAll("li")) {
+    const { lesson } = item.dataset;
+    if (lesson) item.querySelector(".actions a")?.setAttribute("href", addressOf(lesson));
+  }
+
+  const link = document.getElementById("continue");
+  if (!link) return;
+  const goal = counted(notebooks).some((one) => one.done) ? goalOf(notebooks, undefined, false) : undefined;
+  link.hidden = !goal;
+  if (!goal) return;
+  const { notebook, step } = goal;
+  const lesson = notebook.number ? `Continue lesson ${notebook.number}` : "Continue";
+  link.textContent = `${lesson}: ${(step ?? notebook).title}`;
+  link.setAttribute("href", `${addressOf(notebook.name)}&continue`);
+}
