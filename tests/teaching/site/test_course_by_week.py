@@ -212,6 +212,11 @@ def test_the_panel_and_continue_follow_the_syllabus(home):
         page.get_by_role("tab", name="50_full_queues.ipynb").wait_for()
         assert "not been added" not in panel.inner_text()
 
+        install("weeks: [")
+        page.evaluate("dispatchEvent(new Event('focus'))")
+        panel.get_by_text("Your syllabus cannot be read").wait_for()
+        assert "Part one" in panel.inner_text()
+
 
 @in_browser
 @pytest.mark.full
