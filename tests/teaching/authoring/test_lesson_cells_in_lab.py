@@ -199,8 +199,17 @@ def test_a_teachers_lesson_does_the_same_on_the_site(page, tmp_path):
             cell.locator(".jp-InputPrompt", has_text=re.compile(r"\d")).wait_for()
             return cell
 
-        run("sl.lesson(")
-        run("q.experiment(").get_by_role("button", name="Run it anyway").click()
+        experiment = run("q.experiment(")
+        page.get_by_role("button", name="Run what it needs").click()
+        experiment.get_by_text("Predict first").wait_for()
+        prompt = experiment.locator(".jp-InputPrompt")
+        before = prompt.inner_text()
+        lab.start_all(page)
+        prompt.filter(has_text=re.compile(r"\d"), has_not_text=before).wait_for()
+        wait_until_in_view(experiment.locator(".sl-held"))
+        page.screenshot(path=tmp_path / "held.png")
+        assert page.locator(".sl-verdict").count() == 0
+        experiment.get_by_role("button", name="Run it anyway").click()
         page.locator(OPEN_EXPLANATIONS).wait_for(state="attached")
         page.keyboard.press("ArrowDown")
         fold = page.locator(f".jp-Cell:focus {OPEN_EXPLANATIONS}")
