@@ -40,6 +40,7 @@ MODULES = [
     "teaching/loader/test_graded_notebooks.py",
     "teaching/export/test_handed_in_files.py",
     "teaching/submissions/test_homes_and_copies.py",
+    "teaching/learner/test_renamed_notebooks.py",
     "teaching/learner/test_saving.py",
     "teaching/marking/test_late_marks.py",
     "teaching/marking/test_moodle_worksheets.py",

@@ -19,6 +19,7 @@ from types import CodeType
 from superlearner._util.garbage import parse
 from superlearner.teaching.grading.kernel_history import bound_by
 from superlearner.teaching.grading.learner_traceback import first_line
+from superlearner.teaching.learner.current_copy import passes_in
 from superlearner.teaching.loader.magics import as_python
 
 #: A line that may begin a top-level statement.
@@ -105,13 +106,9 @@ def read_cells(path: Path) -> dict[int, str]:
 def saved_passes(path: Path) -> frozenset[str]:
     """Return the titles of the exercises that have passed according to a notebook's saved outputs."""
     try:
-        outputs = [
-            output for cell in json.loads(_decoded(path))["cells"] for output in cell.get("outputs", ())
-        ]
-        texts = ["".join(one.get("text") or one.get("data", {}).get("text/plain", "")) for one in outputs]
+        return passes_in(json.loads(_decoded(path)))
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError):  # not a notebook
         return frozenset()
-    return frozenset(re.findall(r"^\[passed\] (.{1,200})", "\n".join(texts), re.MULTILINE))
 
 
 def _decoded(path: Path) -> str:

@@ -45,3 +45,19 @@ def running_lab(home: Path):
 
 def wait_until_in_view(locator) -> None:
     locator.page.wait_for_function(IN_VIEW, arg=locator.element_handle(), timeout=10_000)
+
+
+def run_cell(page, text):
+    """Run the code cell that contains `text`, and return it."""
+    page.wait_for_function("window.jupyterapp?.shell.currentWidget?.context?.isReady")
+    page.evaluate(
+        """async text => {
+            const notebook = jupyterapp.shell.currentWidget.content;
+            notebook.activeCellIndex = notebook.widgets.findIndex(
+                ({ model }) => model.type === "code" && model.sharedModel.getSource().includes(text));
+            await notebook.scrollToItem(notebook.activeCellIndex, "start");
+            await jupyterapp.commands.execute("notebook:run-cell");
+        }""",
+        text,
+    )
+    return page.locator(".jp-NotebookPanel:not(.lm-mod-hidden) .jp-CodeCell", has_text=text)

@@ -539,7 +539,7 @@ def test_correction_replaces_only_untouched_copies(built, served, tmp_path):
         page.locator(".jp-CodeCell .cm-content").first.click()
         page.keyboard.type("# my own work")
         save_and_correct("Third correction")
-        page.get_by_role("button", name="Open the new version").click()
+        page.locator(".Toastify").get_by_role("button", name="Open the new version").click()
         page.get_by_role("tab", name=f"{lesson.name}_updated.ipynb").wait_for()
         page.locator(".jp-Notebook p", has_text="Third correction").wait_for()
         mine = page.locator(".jp-Notebook", has_text="# my own work").text_content()

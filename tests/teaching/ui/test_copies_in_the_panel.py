@@ -11,6 +11,7 @@ from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.definition.progress_path import PROGRESS_VARIABLE
 from superlearner.teaching.learner.notebook_copies import copy_notebooks
 from tests.support.pace import scaled
+from tests.support.teaching.course_lab import run_cell
 from tests.support.views import lab
 from tests.support.views.accessibility import violations
 
@@ -54,21 +55,6 @@ def wait_until_open(page, path):
 def close_all(page):
     page.evaluate("jupyterapp.shell.currentWidget.context.save()")
     page.evaluate("[...jupyterapp.shell.widgets('main')].forEach(widget => widget.dispose())")
-
-
-def run_cell(page, text):
-    """Run the code cell that contains `text`, and return it."""
-    page.evaluate(
-        """async text => {
-            const notebook = jupyterapp.shell.currentWidget.content;
-            notebook.activeCellIndex = notebook.widgets.findIndex(
-                ({ model }) => model.type === "code" && model.sharedModel.getSource().includes(text));
-            await notebook.scrollToItem(notebook.activeCellIndex, "start");
-            await jupyterapp.commands.execute("notebook:run-cell");
-        }""",
-        text,
-    )
-    return page.locator(".jp-NotebookPanel:not(.lm-mod-hidden) .jp-CodeCell", has_text=text)
 
 
 def test_the_panel_follows_a_fresh_copy_and_a_move(folder, page):
