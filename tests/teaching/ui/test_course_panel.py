@@ -95,6 +95,15 @@ def test_a_learner_resumes_with_the_keyboard_and_sees_their_progress(home, page)
         panel.get_by_role("button", name=re.compile("Continue.*Kill the node")).wait_for()
 
 
+@pytest.mark.full
+@pytest.mark.parametrize("class_folder", ["", "class"])
+def test_the_panel_says_so_only_if_a_teacher_sees_the_progress(home, page, monkeypatch, class_folder):
+    monkeypatch.setenv("SUPERLEARNER_CLASS_DIR", class_folder)
+    with lab.jupyterlab(home) as url:
+        notice = open_panel(page, url).get_by_text("Your teacher sees your progress")
+        assert notice.is_visible() == bool(class_folder)
+
+
 def test_an_idle_panel_sends_no_request(home, page):
     page.clock.install()
     with lab.jupyterlab(home) as url:

@@ -13,6 +13,7 @@ import { counted, isComplete, passedOver } from "./standing.js";
  * @property {() => void} openGlossary
  */
 
+const WATCHED = "Your teacher sees your progress.";
 const STATES = { done: "done", next: "next to do", open: "not done", reading: "reading" };
 
 /** @type {(name: string, ...children: (Node | string)[]) => HTMLElement} */
@@ -49,6 +50,8 @@ export class CourseView {
   #unfolded = new Map();
   /** @type {string | undefined} */
   #openName;
+  /** Whether a hub's teacher gets a copy of the progress. */
+  isWatched = false;
 
   /**
    * @param {HTMLElement} node
@@ -102,6 +105,7 @@ export class CourseView {
     const missing = passedOver(notebooks, goal);
     if (missing) header.append(remark(`${missing.title} is in your syllabus, but has not been added yet.`));
     if (notice) header.append(remark(notice));
+    if (this.isWatched) header.append(html("p", { class: "sl-course-watched" }, WATCHED));
     if (open?.hasUpdate) header.append(this.#update());
     const glossary = button("Glossary", this.actions.openGlossary, {
       class: "sl-course-glossary",
