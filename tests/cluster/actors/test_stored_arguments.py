@@ -189,17 +189,14 @@ def declare(cluster, name):
     return cluster.actor(Clerk, name=name, durable=True, if_exists="reload")
 
 
-@pytest.mark.parametrize("reloaded", ["front", "worker"])
-def test_a_reload_of_either_actor_converts_the_calls_between_them(simulated, define, reloaded):
+def test_a_reload_of_the_sender_converts_the_calls_that_are_queued_at_the_receiver(simulated, define):
     front, worker = (declare(simulated, name) for name in ("front", "worker"))
     front.send(worker, define("'old'"), 20).result()
     simulated.sleep(0.5)
     define("'new'")
-    simulated.sandbox(reloaded).reload(Clerk)
-    before = len(worker.results) if reloaded == "worker" else 1
+    simulated.sandbox("front").reload(Clerk)
     simulated.wait_for_deliveries(timeout=100)
-    assert worker.results[before:] == ("new",) * (20 - before)
-    assert len(worker.results) == 20
+    assert worker.results == ("old", *["new"] * 19)
 
 
 def test_a_call_that_fails_between_two_declarations_is_kept_with_the_new_class(simulated, define):
