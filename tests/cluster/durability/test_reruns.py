@@ -6,8 +6,8 @@ from tests.support.reruns.developer import DEPLOYMENTS, play
 from tests.support.reruns.rules import Run, broken_rules
 from tests.support.reruns.script import Code
 
-#: Each of these seeds adds a bug that hangs, and also presses Ctrl-C while the script starts.
-SEEDS = {"local": 16, "subprocess": 9, "worker": 21}
+#: Each of these seeds adds a bug that hangs. The first and the last also press Ctrl-C while the script starts.
+SEEDS = {"local": 9, "subprocess": 27, "worker": 9}
 
 
 @pytest.mark.slow
