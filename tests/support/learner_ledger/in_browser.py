@@ -16,17 +16,24 @@ from tests.support.teaching.course_lab import running_lab
 from tests.support.views.lab import browser_page
 from tests.support.views.static import served
 
-#: Seconds after which an edit must be on the disk. JupyterLab's own autosave takes 120.
-SAVED_WITHIN = 10
+#: Seconds after which an edit must be on the disk. A lesson pauses for at most 20, JupyterLab's own autosave for 120.
+SAVED_WITHIN = 30
 #: Milliseconds for any step, such as starting Python.
 PATIENCE = 120_000
 
 PANEL = "jupyterapp.shell.currentWidget"
-SELECT = f"""text => {{
+#: Selects a cell and acts on it in one step, because Continue moves the selection and the focus a little later.
+ON_CELL = f"""async ({{ text, command, source }}) => {{
     const notebook = {PANEL}.content;
     const index = notebook.widgets.findIndex(cell => cell.model.sharedModel.getSource().includes(text));
-    if (index >= 0) notebook.activeCellIndex = index;
-    return index >= 0;
+    if (index < 0) return null;
+    notebook.deselectAll();
+    notebook.activeCellIndex = index;
+    const {{ model }} = notebook.widgets[index];
+    const done = command && jupyterapp.commands.execute(command);
+    if (source) notebook.widgets[index].model.sharedModel.setSource(source);
+    await done;
+    return model.outputs?.toJSON() ?? [];
 }}"""
 CLOSE_ALL = """async keep => {
     for (const panel of [...jupyterapp.shell.widgets("main")]) {
@@ -104,22 +111,14 @@ class Page:
         self._open = None
 
     def write(self, cell: str, source: str, *, above: str) -> None:
-        if not self.page.evaluate(SELECT, cell):
-            self.page.evaluate(SELECT, above)
-            self._command("notebook:insert-cell-above")
-        self.page.locator(".jp-Cell.jp-mod-active .cm-content").click()
-        self.page.keyboard.press("Control+a")
-        self.page.keyboard.insert_text(source)
-        self.page.keyboard.press("Escape")
+        if self._on_cell(cell, source=source) is None:
+            assert self._on_cell(above, command="notebook:insert-cell-above", source=source) is not None
 
     def delete(self, cell: str) -> None:
-        assert self.page.evaluate(SELECT, cell)
-        self._command("notebook:delete-cell")
+        assert self._on_cell(cell, command="notebook:delete-cell") is not None
 
     def run(self, cell: str) -> str:
-        assert self.page.evaluate(SELECT, cell)
-        self._command("notebook:run-cell")
-        outputs = self.page.evaluate(f"{PANEL}.content.activeCell.model.outputs.toJSON()")
+        outputs = self._on_cell(cell, command="notebook:run-cell")
         return "\n".join(
             "".join(one.get("text") or one.get("data", {}).get("text/plain", "")) for one in outputs
         )
@@ -156,6 +155,9 @@ class Page:
         self.page.evaluate(CLOSE_ALL, self._open)
         return path
 
+    def _on_cell(self, text: str, **act):
+        return self.page.evaluate(ON_CELL, {"text": text, **act})
+
     def _command(self, id: str, **arguments) -> None:
         self.page.evaluate(
             "async ([id, args]) => { await jupyterapp.commands.execute(id, args); }", [id, arguments]
@@ -173,7 +175,7 @@ class Page:
 
     def _leave(self) -> None:
         """Close the tab when the open notebook is stored, or when it should have been."""
-        if self.page is None:
+        if self.page is None or self.page.is_closed():
             return
         deadline = time.monotonic() + scaled(SAVED_WITHIN)
         while self._open and not self._is_stored() and time.monotonic() < deadline:
