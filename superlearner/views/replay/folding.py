@@ -1,4 +1,11 @@
-"""Folds runs of steps into summaries, each of which keeps its steps for the viewer to open."""
+"""Folds runs of steps into summaries, each of which keeps its steps for the viewer to open.
+
+1. Repetitions are folded. In an ordinary replay, these are steps that repeat immediately and identically. A lesson
+   knows which step matters, so it also folds steps that differ from earlier ones only in their numbers.
+2. A replay that is still long becomes an overview. It shows both ends, every fault, and up to `MAX_NOTABLE` other
+   notable steps: failures, held or undelivered messages, and events. Everything between them is folded, and the
+   summary of a fold counts the failures and the held or undelivered messages that it hides.
+"""
 
 from __future__ import annotations
 
