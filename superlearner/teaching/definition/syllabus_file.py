@@ -120,6 +120,11 @@ def _line(node: Node) -> int:
     return int(node.start_mark.line) + 1
 
 
+def _kind(node: Node) -> str:
+    """Return ``scalar``, ``sequence`` or ``mapping``."""
+    return str(node.id)  # type: ignore[attr-defined]  # each subclass has it
+
+
 def _is_blank(node: Node) -> bool:
     return node.tag.endswith(":null")
 
@@ -129,7 +134,7 @@ def _fields(
 ) -> dict[str, Node]:
     known = [*required, *optional]
     listed = ", ".join(f"`{key}:`" for key in known)
-    if node.id != "mapping":
+    if _kind(node) != "mapping":
         raise _Mistake(
             _line(node), f"this must be {what}, which has {listed}. A space must follow each colon."
         )
@@ -151,7 +156,7 @@ def _fields(
 def _text(node: Node | None, what: str) -> str:
     if node is None or _is_blank(node):
         return ""
-    if node.id != "scalar":
+    if _kind(node) != "scalar":
         raise _Mistake(
             _line(node), f"{what} must be text. If it has a colon or a bracket, put quotes around it."
         )
@@ -161,7 +166,7 @@ def _text(node: Node | None, what: str) -> str:
 
 def _syllabus(node: Node) -> Syllabus:
     weeks = _fields(node, "a syllabus", required=["weeks"])["weeks"]
-    if weeks.id != "sequence" or not weeks.value:
+    if _kind(weeks) != "sequence" or not weeks.value:
         raise _Mistake(_line(weeks), "`weeks` must be a list, in which each week begins with `- title:`.")
     return Syllabus(tuple(map(_week, weeks.value)))
 
@@ -182,7 +187,7 @@ def _lessons(node: Node) -> tuple[Listed, ...]:
     if _is_blank(node):
         raise _Mistake(_line(node), "no lessons are listed. For a week without any, write `lessons: []`.")
     lessons = []
-    for item in node.value if node.id == "sequence" else [node]:
+    for item in node.value if _kind(node) == "sequence" else [node]:
         name = _text(item, "a lesson")
         if not _NAME.fullmatch(name):
             raise _Mistake(
