@@ -42,6 +42,7 @@ from superlearner.otp.lowlevel import (
 )
 from superlearner.otp.messages import one_line
 from superlearner.sandbox.host.failed_calls import FailingCall
+from superlearner.sandbox.host.lifecycle_hooks import START_HOOK
 from superlearner.sandbox.host.outbox import SKIPPED, Outbox, loaded_error
 from superlearner.sandbox.host.stored_arguments import ProxyMethod, serialize
 from superlearner.sandbox.pickling.payload import dumps, loads
@@ -220,6 +221,8 @@ class Timers:
         self.deaths: Mapping[str, int] = {}
         #: The timers that must fail instead of running.
         self.skipped: Collection[str] = ()
+        #: The ids of the timers that are running.
+        self.running: set[str] = set()
         #: Called, in any thread, when a timer was set or removed.
         self.on_change: Callable[[], None] = lambda: None
 
@@ -270,9 +273,23 @@ class Timers:
             self._note_receiver(key, name)
             self._edits.append((key, (name, args, kwargs)))
             self._keys.add(key)
+            if self.skipped and self._is_new_work():
+                self._spare_from(self._created)
         self.on_change()
         self._process.loop.call_soon_threadsafe(self._push, key)
         return TimerHandle(self.actor, key)
+
+    def _is_new_work(self) -> bool:
+        """Return whether the calling code is certainly not being repeated after a restart."""
+        is_starting = self._process.current in ("__init__", "__setstate__", START_HOOK)
+        return not (self.outbox.is_durable or self.running or is_starting)
+
+    def _spare_from(self, number: int) -> None:
+        """Forget the skips of timers that no checkpoint had, as new timers now get their numbers."""
+        lost = [id for id in self.skipped if int(id.partition(" ")[0]) >= number]
+        self.skipped = [id for id in self.skipped if id not in lost]
+        for id in lost:
+            self._process.loop.call_soon_threadsafe(self.report, id, False)
 
     def _note_receiver(self, key: Key, name: str) -> None:
         if receiver := name.rpartition(".")[0]:
@@ -372,6 +389,7 @@ class Timers:
         elif self.deaths.get(call.id, 0) >= MAX_DEATHS:
             call.give_up(f"was given up, as the actor's process died {MAX_DEATHS} times while it ran")
         else:
+            self.running.add(call.id)
             return call
         # The node then forgets the skip and the deaths, which an earlier checkpoint would still need.
         assert self._process.kernel.save_then is not None
@@ -458,6 +476,7 @@ class TimerCall(Sender):
 
     def answer(self, value: Any) -> None:
         """Handle the call's `MethodResult` in the step of the event loop in which its method ends."""
+        self._timers.running.discard(self.id)
         if self._process.status in ("stopping", "exited"):
             return  # interrupted: the last checkpoint applies
         if value[0] == "error":

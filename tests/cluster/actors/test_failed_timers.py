@@ -48,6 +48,9 @@ class Crawler:
         if self.is_down:
             await asyncio.sleep(86_400)
 
+    def lead_to_hang(self, page):
+        sl.call_later(0, self.hang, page)
+
     async def dawdle(self, page):
         await asyncio.sleep(3)
         self.pages.append(page)
@@ -178,6 +181,32 @@ def test_a_plain_actor_drops_its_failed_timer(simulated, method, why):
     simulated.sandbox("crawler").restart(skip_call=True)
     assert (failed(simulated), crawler.pages) == ([], [])
     assert any(loss.startswith(f"its timer for {method}() {why}") for loss in losses(simulated))
+
+
+@pytest.mark.parametrize("restarts_again", [False, True])
+def test_the_skip_of_an_unsaved_timer_spares_the_next_one(simulated, restarts_again):
+    crawler = simulated.actor(Crawler, name="crawler", checkpoint=sl.Checkpoint(every=3600))
+    sandbox = simulated.sandbox("crawler")
+    sandbox.checkpoint()
+    crawler.plan("hang", "lost").result()
+    simulated.sleep(1)
+    sandbox.restart(skip_call=True)
+    crawler.recover().result()
+    crawler.plan("hang", "next", delay=60).result()
+    if restarts_again:
+        sandbox.restart()
+    simulated.sleep(61)
+    assert crawler.pages == ["next"]
+
+
+def test_a_timer_that_an_earlier_one_sets_again_is_still_skipped(simulated):
+    crawler = simulated.actor(Crawler, name="crawler", checkpoint=sl.Checkpoint(every=3600))
+    crawler.plan("lead_to_hang", 1, delay=1).result()
+    simulated.sandbox("crawler").checkpoint()
+    simulated.sleep(3)
+    simulated.sandbox("crawler").restart(skip_call=True)
+    simulated.sleep(1)
+    assert any("hang() was skipped" in loss for loss in losses(simulated))
 
 
 @pytest.mark.slow
