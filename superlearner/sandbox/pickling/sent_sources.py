@@ -54,7 +54,16 @@ def _changed_modules(application: bytes) -> list[str]:
     if not application.endswith(b"}"):  # a pickle ends with a full stop
         return []
     sources = json.loads(application.rpartition(_SEPARATOR)[2])
-    return [name for name, (file, checksum) in sources.items() if file_checksum(file) not in (None, checksum)]
+    return [
+        name
+        for name, (file, checksum) in sources.items()
+        if file_checksum(_own_file(name) or file) not in (None, checksum)
+    ]
+
+
+def _own_file(name: str) -> str | None:
+    """Return the file from which this program has imported a local module: its project may be a copy, or moved."""
+    return getattr(sys.modules.get(name), "__file__", None) if name in local_modules.names() else None
 
 
 def _source(name: str) -> _Source | None:

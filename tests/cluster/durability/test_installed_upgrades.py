@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 
@@ -106,6 +107,34 @@ def test_a_restart_warns_that_it_keeps_the_old_code_of_a_package_below_the_scrip
     path = os.pathsep.join(filter(None, [str(tmp_path / "src"), os.environ.get("PYTHONPATH")]))
     env = os.environ | {"PYTHONPATH": path, "PYTHONDONTWRITEBYTECODE": "1"}
     subprocess.run([sys.executable, "-c", BY_VALUE], cwd=tmp_path, env=env, timeout=180, check=True)
+
+
+IN_A_COPY = """
+import pathlib
+import shop
+from superlearner.cluster.client.validation import serialized_application
+from superlearner.sandbox.pickling.sent_sources import warn_of_changed_modules
+
+stored = pathlib.Path("application")
+if not stored.exists():
+    stored.write_bytes(serialized_application(shop.Prices))
+warn_of_changed_modules("prices", stored.read_bytes())
+"""
+
+
+def test_a_copy_of_a_project_is_compared_with_its_own_files(tmp_path):
+    def warns(folder):
+        command = [sys.executable, "-B", "-c", IN_A_COPY]
+        done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=180, check=True)
+        return "shop has changed" in done.stderr
+
+    original = tmp_path / "original"
+    original.mkdir()
+    (original / "shop.py").write_text("class Prices:\n    rate = 1\n")
+    assert not warns(original)
+    copy = shutil.copytree(original, tmp_path / "copy")
+    (copy / "shop.py").write_text("class Prices:\n    rate = 2\n")
+    assert warns(copy)
 
 
 def test_a_changed_package_is_refused_until_a_restart_runs_it(tmp_path):
