@@ -28,7 +28,7 @@ from superlearner.errors import (
     SuperlearnerError,
     no_such_node,
 )
-from superlearner.otp.lowlevel import StoredCode
+from superlearner.otp.lowlevel import CodeComparison, StoredCode
 from superlearner.sandbox.host.actor import ActorClass, setup_of, with_class
 from superlearner.sandbox.pickling import imported_code, payload
 from superlearner.sandbox.pickling.by_value import objects_in
@@ -160,7 +160,7 @@ class Declaration:
         actor = setup_of(self.application)
         is_durable = actor is not None and actor.durable
         # Before the actor is asked: it does not respond if its call blocks the event loop.
-        hanging.blocks_a_fix = is_durable and bool(found.code.edited)
+        hanging.blocks_a_fix = is_durable and (bool(found.code.edited) or self._has_edited_globals(stored))
         try:
             yield from self._compare_running(stored, found, _RELOAD_TIMEOUT)
         except SandboxFailed:
@@ -189,6 +189,12 @@ class Declaration:
                 found.arguments.clear()
         self._warn_of_ignored(found)
         return True
+
+    def _has_edited_globals(self, stored: SandboxSpec) -> bool:
+        """Return whether the constants or helper functions in the two applications differ, without asking the actor."""
+        code = CodeComparison()
+        code.compare_pickles(objects_in(stored.application), objects_in(self.spec.application))
+        return bool(code.edited)
 
     async def _restart_failed(self) -> None:
         """Start a failed sandbox with its stored code, since only a running one can be reloaded."""

@@ -13,6 +13,7 @@ from typing import Any, TypeVar, cast
 
 from superlearner import setting
 from superlearner.cluster.client.session import Session, Steps
+from superlearner.core.durability.stored_calls import MAX_BACKOFF
 from superlearner.errors import ReloadFailed, SuperlearnerError
 from superlearner.sandbox.pickling import payload
 
@@ -23,7 +24,7 @@ PAUSE_LEASE = 20.0
 #: Seconds between two renewals, and between two checks of an actor that has kept a reload waiting.
 _INTERVAL = 1.0
 #: Seconds for a sender to repeat the interrupted call. The bug may be in a class that only its arguments have.
-_RESEND_WAIT = 1.0
+_RESEND_WAIT = MAX_BACKOFF + 1.0
 #: Seconds that the actor's node has to respond.
 _TIMEOUT = 10.0
 

@@ -27,7 +27,7 @@ PATIENCE = 60.0
 SILENCE = 5.0
 #: The shortest and the longest delay before a retry, in seconds.
 _MIN_BACKOFF = 0.02
-_MAX_BACKOFF = 5.0
+MAX_BACKOFF = 5.0
 
 #: ``died``: the receiver's OS process died during this call; ``missing``: no sandbox has the receiver's name.
 Failure = Literal["died", "missing", "other"]
@@ -169,7 +169,7 @@ class Lane:
         """Record the failure of a call in flight; nothing more is sent until `rewind`."""
         if not self._has_failed:  # the calls behind it fail only because of the gap
             self._has_failed = True
-            self.backoff = min(max(2 * self.backoff, _MIN_BACKOFF), _MAX_BACKOFF)
+            self.backoff = min(max(2 * self.backoff, _MIN_BACKOFF), MAX_BACKOFF)
             self.error = error
 
         if failure != "missing":

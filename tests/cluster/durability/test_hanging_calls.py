@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import re
 import subprocess
 import sys
 
@@ -149,6 +150,41 @@ def test_the_pause_expires_if_the_client_dies(cluster, kind, monkeypatch):
     assert running(cluster)
 
 
+class Runner:
+    """It names no class of its arguments."""
+
+    results = ()
+
+    def send(self, other, job):
+        sl.call_later(0, other.run, job)
+
+    async def run(self, job):
+        await asyncio.sleep(job())
+        self.results += (job(),)
+
+
+def test_an_argument_is_fixed_although_its_sender_is_slow_to_repeat_the_call(cluster, monkeypatch):
+    def define_job(seconds):
+        scope = {"__name__": "__main__"}
+        exec(f"class Job:\n def __call__(self): return {seconds}", scope)
+        monkeypatch.setattr(sys.modules["__main__"], "Job", scope["Job"], raising=False)
+        return scope["Job"]()
+
+    def declare_runner(name):
+        return cluster.actor(Runner, name=name, durable=True, if_exists="reload")
+
+    receiver = declare_runner("receiver")
+    cluster.destroy_sandbox("receiver")
+    declare_runner("sender").send(receiver, define_job(10**6)).result()
+    cluster.sleep(20)  # the sender now waits longest between its attempts
+    declare_runner("receiver")
+    cluster.sleep(6)
+    define_job(0)
+    receiver = declare_runner("receiver")
+    cluster.wait_for_deliveries(timeout=100)
+    assert receiver.results == (0,)
+
+
 SCRIPT = """
 import dataclasses, sys, time
 import dask
@@ -161,6 +197,8 @@ class Page:
     def download(self):
         time.sleep(IN_ARGUMENT if self.number == 3 else 0)
 
+PAUSE = IN_CONSTANT
+
 class Front:
     def submit(self, fetcher, pages):
         for page in pages:
@@ -171,7 +209,7 @@ class Fetcher:
         self.pages = []
 
     ASYNC def fetch(self, page):
-        time.sleep(IN_METHOD if page.number == 3 else 0)
+        time.sleep(IN_METHOD + PAUSE if page.number == 3 else 0)
         page.download()
         self.pages.append(page.number)
 
@@ -193,10 +231,11 @@ with sl.Cluster(nodes=1, state_dir="state") as cluster:
 @pytest.mark.full_after(1)
 @pytest.mark.timeout(400)
 @pytest.mark.parametrize(
-    ("bug", "blocks_loop"), [("IN_METHOD", False), ("IN_METHOD", True), ("IN_ARGUMENT", False)]
+    ("bug", "blocks_loop"),
+    [("IN_METHOD", False), ("IN_METHOD", True), ("IN_CONSTANT", True), ("IN_ARGUMENT", False)],
 )
 def test_a_fixed_script_reopens_its_state(tmp_path, bug, blocks_loop):
     for run, seconds in [("buggy", "3600"), ("fixed", "0")]:
-        source = SCRIPT.replace(bug, seconds).replace("IN_METHOD", "0").replace("IN_ARGUMENT", "0")
+        source = re.sub(r"IN_[A-Z]+", "0", SCRIPT.replace(bug, seconds))
         (tmp_path / "job.py").write_text(source.replace("ASYNC ", "async " * blocks_loop))
         subprocess.run([sys.executable, "job.py", run], cwd=tmp_path, timeout=scaled(180), check=True)
