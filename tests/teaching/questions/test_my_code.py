@@ -105,6 +105,8 @@ def test_a_deleted_cell_is_offered_back(kernel, capsys):
 
 HELPER = "def step(request):\n    return request == 'increment'"
 WITH_HELPER = RIGHT.replace('request == "increment"', "step(request)")
+CONSTANT = "STEP = 1"
+WITH_CONSTANT = RIGHT.replace('request == "increment"', 'STEP * (request == "increment")')
 RENAMED = RIGHT.replace("Counter", "Base")
 USE = 'Counter = q.use("counter", Counter)'
 
@@ -115,6 +117,7 @@ USE = 'Counter = q.use("counter", Counter)'
         ([WRONG, f"{RIGHT}\n{CHECK}"], f"{RIGHT}\n{CHECK}"),
         ([RIGHT, "Old = Counter", WRONG, 'q.check("counter", Old)'], RIGHT),
         ([HELPER, WITH_HELPER, CHECK], f"{HELPER}\n\n\n{WITH_HELPER}"),
+        (["STEP = 2", WITH_CONSTANT, CONSTANT, CHECK], f"{WITH_CONSTANT}\n\n\n{CONSTANT}"),
         ([RENAMED, 'q.check("counter", Base)'], RENAMED),
         ([RENAMED, "class Counter(Base): pass", CHECK], f"{RENAMED}\n\n\nclass Counter(Base): pass"),
         ([RIGHT, USE], RIGHT),
@@ -122,7 +125,18 @@ USE = 'Counter = q.use("counter", Counter)'
         ([RIGHT, CHECK, "class Counter(", CHECK], RIGHT),
         ([RIGHT, CHECK, STARTER, CHECK, USE, CHECK], RIGHT),
     ],
-    ids=["same cell", "alias", "helper", "renamed", "base", "only used", "used", "syntax error", "borrowed"],
+    ids=[
+        "same cell",
+        "alias",
+        "helper",
+        "constant",
+        "renamed",
+        "base",
+        "only used",
+        "used",
+        "syntax error",
+        "borrowed",
+    ],
 )
 def test_exactly_the_judged_code_is_kept(kernel, cells, source):
     kernel()(*cells)
@@ -135,6 +149,25 @@ def test_the_code_of_a_script_is_kept(tmp_path):
     with VirtualCluster() as cluster:
         runpy.run_path(str(script), {"q": Questions(FIRST, Progress(), cluster)}, "__main__")
     assert kept() == [("passed", script.read_text("utf-8"))]
+
+
+def test_a_module_is_kept_as_it_was_last_imported(kernel, tmp_path, monkeypatch):
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.setattr(sys, "dont_write_bytecode", True)
+    monkeypatch.setitem(sys.modules, "my_counter", None)  # so that it is removed after the test
+    del sys.modules["my_counter"]
+    file = tmp_path / "my_counter.py"
+    wrong = f"from superlearner.otp import GenServer, Reply\n{WRONG}"
+    right = f"from superlearner.otp import GenServer, Reply\n{RIGHT}\n# fixed"
+    check = 'q.check("counter", my_counter.Counter)'
+    run = kernel()
+    file.write_text(wrong, "utf-8")
+    run("import importlib, my_counter", check)
+    file.write_text(right, "utf-8")
+    run("importlib.reload(my_counter)", check)
+    file.write_text(wrong, "utf-8")
+    run(check)
+    assert kept() == [("wrong", wrong), ("passed", right)]
 
 
 @pytest.mark.slow
