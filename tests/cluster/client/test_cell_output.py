@@ -240,6 +240,7 @@ def test_checks_and_experiments_do_not_repeat_the_output(notebook):
     notebook.run("q = sl.lesson('01_a_process_that_dies', cluster)")
     assert "got" not in notebook.shown("q.check('counter', Counter)")
     assert "got increment" in notebook.shown("print(q.printed())")
+    notebook.run("q.predict('process', 'fresh')")
     code = """
 with q.experiment("process"):
     box = q.start(sl.otp.child(Counter, name="counter"))
