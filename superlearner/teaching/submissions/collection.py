@@ -11,7 +11,7 @@ from dataclasses import replace
 from itertools import count
 from pathlib import Path, PurePath
 
-from superlearner.teaching.export.homes import NOTEBOOKS, PROGRESS, home_around, homes_among
+from superlearner.teaching.export.homes import NOTEBOOKS, PROGRESS, home_around, home_of_progress, homes_among
 from superlearner.teaching.export.inputs import WORK_MANIFEST, Input, InputReader, decode_name
 from superlearner.teaching.export.parsing import FILE_LIMIT
 from superlearner.teaching.loader.source import Unreadable
@@ -97,7 +97,8 @@ class Collector:
         stems = Counter(_stem(path.resolve().name) for path in paths)
         for path, entry, files in zip(paths, entries, copies, strict=True):
             own_name = entry.removesuffix("/")
-            unnamed = [file for file in files if not self._assign_by_path(file, own_name)]
+            with_progress = {home_of_progress(PurePath(*file.parts)) for file in files}
+            unnamed = [file for file in files if not self._assign_by_path(file, own_name, with_progress)]
             if entry in given:
                 student, file_name = given[entry]
                 for file in unnamed:
@@ -187,11 +188,16 @@ class Collector:
         _, files = self._named.setdefault((student.name, student.id), (student, []))
         files.append(replace(file, parts=parts or file.parts[-1:], owner=student))
 
-    def _assign_by_path(self, file: File, own_name: str) -> bool:
-        """Assign a file whose path names its student. The given folder or archive may itself be one student's."""
-        found = in_path(file.parts, self._roster) or in_path((own_name, *file.parts), self._roster)
+    def _assign_by_path(self, file: File, own_name: str, homes: Collection[PurePath | None]) -> bool:
+        """Assign a file whose path names its student. The given folder or archive may itself be one student's.
+
+        The names inside one of the `homes` are the student's own choice, so they name nobody.
+        """
+        around = [folder.parts for folder in PurePath(*file.parts).parents if folder in homes]
+        naming = min(around, key=len, default=file.parts)
+        found = in_path(naming, self._roster) or in_path((own_name, *naming), self._roster)
         if found is not None:
-            self._assign(found[0], file, found[1])
+            self._assign(found[0], file, (*found[1], *file.parts[len(naming) :]))
         return found is not None
 
     def _assign_download(self, files: list[File]) -> list[File]:
@@ -264,6 +270,8 @@ class Collector:
         return [file for file in files if file.entry not in named]
 
     def _listing(self, files: list[File]) -> dict[str, tuple[Student, str]]:
+        if _is_home(files):  # its student has named the entries
+            return {}
         return in_listing({file.entry for file in files}, _solutions(files), self._knows)
 
     def _copy(self, path: Path) -> Iterator[File]:

@@ -100,6 +100,30 @@ def test_an_uploaded_folder_of_notebooks_does_not_swallow_its_classmates():
     assert [one.student.name for one in collect("class")] == ["bob", "superlearner"]
 
 
+@pytest.mark.parametrize("pattern", ["home", "home/*", "home/ann"])
+@pytest.mark.parametrize(
+    "names",
+    [
+        ["submission_1/work.ipynb", "submission_2/work.ipynb"],
+        ["lab_2027_0201_final.ipynb"],
+        ["superlearner/Lab 1_bob_attempt_2027-02-01-12-00-00_work.ipynb"],
+    ],
+)
+def test_a_name_like_a_platforms_does_not_take_work_out_of_a_home(names, pattern):
+    home("home/ann")
+    home("home/bob")
+    write({f"home/ann/{name}": tried(f"# {name}") for name in names})
+    ann, *others = collect(*paths(pattern))
+    assert (ann.student.name, sorted(copy.name for copy in ann.copies)) == ("ann", names)
+    assert [one.student.name for one in others] == ([] if pattern == "home/ann" else ["bob"])
+
+
+def test_a_home_that_was_uploaded_to_a_platform_is_named_by_the_platform():
+    home("class/Ann Lee_17_assignsubmission_file/jovyan", {NAME: SOLVED})
+    [ann] = collect("class")
+    assert (ann.student.label, ann.name) == ("Ann Lee (17)", f"jovyan/superlearner/{NAME}")
+
+
 def test_a_link_to_a_classmates_notebook_counts_only_for_the_classmate():
     home("home/ann")
     home("home/bob", {NAME: SOLVED})
