@@ -97,7 +97,8 @@ def _compose(text: str) -> Node:
     import yaml
 
     try:
-        root: Node | None = yaml.compose(text, yaml.SafeLoader)
+        loader = yaml.SafeLoader(text)
+        root: Node | None = loader.get_single_node()
     except yaml.MarkedYAMLError as error:
         # A quote or a bracket that is never closed is noticed only on a later line.
         is_unclosed = re.search("flow|quoted|simple key", error.context or "")
@@ -109,6 +110,10 @@ def _compose(text: str) -> Node:
     except yaml.reader.ReaderError as error:
         line = text.count("\n", 0, error.position) + 1
         raise _Mistake(line, "this has a control character. Save the file as plain text in UTF-8.") from None
+    except (ValueError, OverflowError):  # PyYAML passes the number of an escape to `chr` unchecked
+        raise _Mistake(
+            loader.line + 1, "this escape names no character. Type the character itself."
+        ) from None
     except RecursionError:
         raise _Mistake(1, "this is nested too deeply to be a syllabus.") from None
     if root is None:

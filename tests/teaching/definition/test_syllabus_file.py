@@ -79,6 +79,8 @@ def test_a_file_from_windows_is_the_same(encoding):
         ("[1, ", "[2, ", 4, "listed twice"),
         ("note:", "notes:", 5, "Did you mean 'note'?"),
         ("Zoë", "\x00", 5, "control character"),
+        ("Restarts", r'"\U00110000"', 6, "names no character"),
+        ("Restarts", r'"\UFFFFFFFF"', 6, "names no character"),
         ("  - title: Restarts", "    title: Restarts", 6, "occurs twice"),
         ("  - title: Restarts\n   ", "  -", 6, "needs `title:`"),
         ("      - 2\n      - 3\n", "", 7, "no lessons are listed"),
