@@ -16,10 +16,12 @@ import pytest
 
 from superlearner.teaching import Progress
 from superlearner.teaching.definition.lesson import Lesson
+from superlearner.teaching.learner.current_copy import describe
 from superlearner.teaching.site.build import build_site, published_notebook
 from superlearner.teaching.site.links import notebook_url
 from superlearner.teaching.ui.course_map import CourseMap
 from tests.support.pace import scaled
+from tests.support.teaching.course_lab import run_cell
 from tests.support.teaching.work_archives import MANIFEST, download_work, import_work, read_dialog, zipped
 from tests.support.views.lab import FLAGS, browser_page, chromium, jupyterlab, open_notebook
 from tests.support.views.static import served
@@ -380,3 +382,51 @@ def test_a_lesson_from_the_panel_starts_python_at_its_first_run(site):
         page.locator(".jp-CodeCell .cm-content", has_text="q.recall()").click()
         page.keyboard.press("Control+Enter")
         page.get_by_role("radio").first.wait_for()
+
+
+@pytest.mark.full
+def test_a_moved_lesson_keeps_its_place_and_its_prediction(site):
+    moved = "week 1/mine.ipynb"
+    open_paths = "[...jupyterapp.shell.widgets('main')].map(one => one.context?.path).filter(Boolean).join()"
+    with visiting(site, python=True) as open_tab:
+        open_tab("index.html").context.route("**/jupyter-lite.json", expose_app)
+        page = open_tab(notebook_url(SIXTH))
+        run_cell(page, "q.recall()")
+        run_cell(page, 'q.predict("next")').get_by_role("radio").first.click()
+        page.get_by_text("You predict").wait_for()
+        run_cell(page, 'q.experiment("next")')
+        notebook = page.evaluate("jupyterapp.shell.currentWidget.model.toJSON()")
+        assert describe(NOTEBOOK, notebook, [], modified=0, is_edited=False).judged_at
+        page.evaluate(
+            """async ([from, to]) => {
+                await jupyterapp.shell.currentWidget.context.save();
+                await jupyterapp.serviceManager.contents.save("week 1", {type: "directory", format: "json"});
+                await jupyterapp.serviceManager.contents.rename(from, to);
+                await jupyterapp.shell.currentWidget.context.save();
+            }""",
+            [NOTEBOOK, moved],
+        )
+        page.close()
+
+        page = open_tab(f"lab/index.html?workspace=new&path={NOTEBOOK}")
+        page.wait_for_function(f"moved => window.jupyterapp && {open_paths} === moved", arg=moved)
+        run_cell(page, "q.recall()")
+        run_cell(page, 'q.predict("next")').get_by_role("radio", checked=True).wait_for()
+
+        page.evaluate("jupyterapp.shell.currentWidget.dispose()")
+        page.locator(".sl-course-continue").click()
+        page.wait_for_function(f"moved => {open_paths} === moved", arg=moved)
+        page.get_by_role("button", name="Glossary").click()
+        page.locator(".sl-glossary").get_by_role("cell", name="backoff", exact=True).wait_for()
+
+
+def test_the_panel_offers_the_new_version_of_a_renamed_lesson(site):
+    old = json.loads(notebook_with("Mine"))
+    old["metadata"]["superlearner"]["checksum"] += 1
+    with visiting(site) as open_tab:
+        page = open_tab(MY_FILES)
+        import_work(page, zipped(MANIFEST | {"week 1/mine.ipynb": json.dumps(old)}))
+        panel = page.get_by_role("region", name="Course", exact=True)
+        panel.get_by_role("button", name=f"6. {SIXTH.title}").click()
+        panel.get_by_role("button", name="Open the new version").click()
+        panel.get_by_text(f"File: week 1/{SIXTH.name}_updated.ipynb").wait_for()
