@@ -6,6 +6,16 @@ import { isOfCourse } from "./cell_parts.js";
 
 /** @type {Map<any, Promise<boolean>>} For each document context that has no kernel yet, whether it waits for a run. */
 const withoutKernel = new Map();
+/** @type {WeakMap<any, () => void>} For each session that is held back, the function that releases it. */
+const releases = new WeakMap();
+
+/**
+ * Let a session start its kernel. Its context initialises it: before that, it would not know which kernel to start.
+ * @param {any} sessionContext
+ */
+export function needKernel(sessionContext) {
+  releases.get(sessionContext)?.();
+}
 
 /** @param {any} model A notebook's. @param {any} output */
 function contains({ cells }, output) {
@@ -34,6 +44,7 @@ function defer(context, isLazy) {
   const needed = new Promise((resolve) => {
     need = () => resolve(true);
   });
+  releases.set(sessionContext, need);
 
   const released = isLazy.then(async (waits) => {
     if (waits) {
@@ -52,7 +63,7 @@ function defer(context, isLazy) {
   withoutKernel.set(context, isLazy);
   context.disposed.connect(() => withoutKernel.delete(context));
 
-  // The context calls this once, when it has loaded. Any other caller needs the kernel: a cell, or Restart Kernel.
+  // The context calls this once, when it has loaded. Any other caller, such as Restart Kernel, needs the kernel.
   let calls = 0;
   sessionContext.initialize = async () => {
     if (++calls > 1) need();

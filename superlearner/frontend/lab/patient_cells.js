@@ -1,6 +1,7 @@
 // Runs a cell when its kernel is there: JupyterLab itself forgets what is run before.
 import { followExecution } from "../shared/keep_in_view.js";
 import { isCode } from "./cell_parts.js";
+import { needKernel } from "./lazy_kernels.js";
 import { explainMissingName } from "./missing_names.js";
 import { guardedRunCell } from "./stale_check.js";
 
@@ -15,7 +16,7 @@ export async function patientCellsPlugin(module) {
     const finished = isCode(cell) ? followExecution(cell.node) : undefined;
     if (isCode(cell) && sessionContext && !sessionContext.isReady) {
       cell.setPrompt("*");
-      sessionContext.initialize(); // starts the kernel of a lesson that has waited for its first run
+      needKernel(sessionContext);
       await sessionContext.ready;
       cell.setPrompt("");
     }

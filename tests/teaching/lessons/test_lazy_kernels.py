@@ -138,3 +138,21 @@ def test_a_saved_tour_keeps_the_size_of_its_charts(server, page):
     open_file(page, "tour.ipynb")
     saved = page.locator(".jp-OutputArea img[src^='data:image/png']").first
     assert saved.evaluate("image => image.clientWidth") == width
+
+
+def test_a_cell_that_is_run_while_its_lesson_is_still_opening_gets_the_lessons_kernel(server, page):
+    lab.write_notebook(server[0] / "hasty.ipynb", f"{OPENING}\nprint(6 * 7)")
+    held = []
+    # JupyterLab reads the name of the notebook's kernel only after it has listed the checkpoints.
+    page.route("**/hasty.ipynb/checkpoints*", lambda route: held.append(route))  # noqa: PLW0108
+    page.goto(f"{server[1]}/lab/tree/hasty.ipynb?token={lab.TOKEN}")
+    page.wait_for_function(f"window.jupyterapp?.shell.currentWidget && {CONTEXT}?.isReady")
+    execute(page, "notebook:run-all-cells")
+    page.wait_for_timeout(QUIET)
+    assert held
+    page.route("**/hasty.ipynb/checkpoints*", lambda route: route.continue_())
+    for route in held:
+        route.continue_()
+    page.locator(".jp-OutputArea-output, .jp-Dialog").first.wait_for()
+    assert page.locator(".jp-Dialog").count() == 0
+    assert page.locator(".jp-OutputArea-output").inner_text().strip() == "42"
