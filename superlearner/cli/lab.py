@@ -189,7 +189,7 @@ def local_cluster(nodes: list[str] | None, *, quiet: bool = False, owned: bool =
 
 @contextmanager
 def stopping_later_cluster() -> Iterator[None]:
-    """After the block, stop a cluster that a notebook has started, as it does after ``superlearner stop``.
+    """After the block, stop a cluster that a notebook has started, as it does once the lab's own has stopped.
 
     Any other cluster is left running, and the user is told.
     """
