@@ -30,9 +30,9 @@ _sent: dict[str, _Source] = {}
 
 
 def with_sources(application: bytes) -> bytes:
-    """Append the checksums of the local modules whose code a pickled application contains, if there are any."""
+    """Append the checksums of the local packages whose code a pickled application contains, if there are any."""
     sources = {}
-    for name in sorted(local_modules.named_in(application)):
+    for name in _modules_of_packages_in(application):
         if (source := _source(name)) is not None and source.checksum is not None:
             sources[name] = source.file, source.checksum
     return application + _SEPARATOR + json.dumps(sources).encode() if sources else application
@@ -47,6 +47,15 @@ def warn_of_changed_modules(sandbox: str, application: bytes) -> None:
             f'cluster.sandbox({sandbox!r}).reload(), or declare it with if_exists="reload".'
         )
         warnings.warn_explicit(message, UserWarning, "<superlearner>", 0)
+
+
+def _modules_of_packages_in(application: bytes) -> list[str]:
+    """Return every imported module of the local packages that a pickle names.
+
+    After ``from shop.config import RATE``, the pickle has the value, but not the name of its module.
+    """
+    packages = {name.partition(".")[0] for name in local_modules.named_in(application)}
+    return sorted(name for name in local_modules.names() if name.partition(".")[0] in packages)
 
 
 def _changed_modules(application: bytes) -> list[str]:

@@ -137,6 +137,25 @@ def test_a_copy_of_a_project_is_compared_with_its_own_files(tmp_path):
     assert warns(copy)
 
 
+def test_every_imported_module_of_a_package_is_compared(tmp_path):
+    def warning():
+        command = [sys.executable, "-B", "-c", f"import unrelated\n{IN_A_COPY}"]
+        done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=180, check=True)
+        return done.stderr
+
+    package = tmp_path / "shop"
+    package.mkdir()
+    (package / "__init__.py").write_text("from shop.prices import Prices\n")
+    (package / "prices.py").write_text("from shop.config import RATE\nclass Prices:\n    rate = RATE\n")
+    edited = [package / "config.py", package / "never_imported.py", tmp_path / "unrelated.py"]
+    for file in edited:
+        file.write_text("RATE = 1\n")
+    assert "has changed" not in warning()
+    for file in edited:
+        file.write_text("RATE = 22\n")
+    assert "the source of shop.config has changed" in warning()
+
+
 def test_a_changed_package_is_refused_until_a_restart_runs_it(tmp_path):
     library = tmp_path / "site-packages"
     project = tmp_path / "project"
