@@ -51,12 +51,17 @@ def _name_of(file: str) -> str:
 
 
 def group(files: Mapping[str, Sequence[Row]], *, by_folder: bool = False) -> list[Learner]:
-    """Merge the files that share a learner id or, with `by_folder`, a folder. A file without an id is one learner."""
-    grouped: dict[str, dict[str, list[Row]]] = {}
+    """Merge the files that share a learner id or, with `by_folder`, a folder. A file without an id is one learner.
+
+    Homes with different names are different students, even if one has imported the other's progress.
+    """
+    shared = _shared_ids((file, row.learner) for file, rows in files.items() for row in rows)
+    grouped: dict[tuple[str, str], dict[str, list[Row]]] = {}
     for file, rows in files.items():
         for row in rows:
             key = str(PurePath(file).parent) if by_folder else row.learner or file
-            grouped.setdefault(key, {}).setdefault(file, []).append(row)
+            name = _name_of(file) if row.learner in shared and not by_folder else ""
+            grouped.setdefault((key, name), {}).setdefault(file, []).append(row)
     learners = []
     for parts in grouped.values():
         rows = [row for part in parts.values() for row in part]
@@ -65,10 +70,23 @@ def group(files: Mapping[str, Sequence[Row]], *, by_folder: bool = False) -> lis
     return learners
 
 
+def _shared_ids(uses: Iterable[tuple[str, str]]) -> dict[str, list[str]]:
+    """Given pairs of a file and a learner id, return the names of the homes for each id that several have."""
+    homes: dict[str, set[str]] = {}
+    for file, id in set(uses):
+        if id and home_of_progress(Path(file).absolute()) is not None:
+            homes.setdefault(id, set()).add(_name_of(file))
+    return {id: sorted(names) for id, names in homes.items() if len(names) > 1}
+
+
 def attribution_warnings(learners: Sequence[Learner], *, names: bool) -> list[str]:
     """Return a warning for each way in which the files may have been attributed to the wrong learners."""
     uses = Counter(name for learner in learners for name in learner.names)
+    shared = _shared_ids((file, id) for learner in learners for file in learner.files for id in learner.ids)
     cases = {
+        "Homes with different names have the same learner id, but count separately": sorted(
+            map(" = ".join, shared.values())
+        ),
         "Files with different names have the same learner id, and were merged": [
             " = ".join(learner.names)
             for learner in learners

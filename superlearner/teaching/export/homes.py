@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from functools import cache
@@ -57,6 +58,16 @@ def home_around(path: Path) -> Path | None:
                 if homes_among(filter(Path.is_file, markers)):
                     return folder.parent
     return None
+
+
+def is_home(folder: Path) -> bool:
+    """Return whether a folder on disk is a home."""
+    return os.path.isfile(folder.joinpath(*PROGRESS)) or home_around(folder / NOTEBOOKS) == folder  # noqa: PTH113
+
+
+def absolute(path: str | Path) -> Path:
+    """Return an absolute path without ``..``. Unlike `Path.resolve`, it stays in a home even if it is a link."""
+    return Path(os.path.normpath(Path(path).absolute()))
 
 
 def is_in_any(file: PurePath, homes: Collection[PurePath]) -> bool:

@@ -8,13 +8,13 @@ import re
 import time
 import zipfile
 import zlib
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path, PurePath
 from typing import IO, TypeVar
 
 from superlearner._util.immutable import immutable
-from superlearner.teaching.export.homes import PROGRESS, home_of_progress, homes_among, is_in_any
+from superlearner.teaching.export.homes import PROGRESS, home_of_progress, homes_among, is_home, is_in_any
 from superlearner.teaching.export.parsing import FILE_LIMIT
 
 P = TypeVar("P", bound=PurePath)
@@ -78,22 +78,27 @@ class InputReader:
 
     def read(self, paths: Iterable[str | Path]) -> Iterator[Input]:
         """Yield each file that is not skipped."""
-        for path in map(Path, paths):
-            yield from self._read_folder(path) if path.is_dir() else self._read_file(path)
+        given = list(map(Path, paths))
+        classes = {path.parent for path in given if self._only_progress and is_home(path)}
+        for path in given:
+            if path.is_dir():
+                yield from self._read_folder(path, is_beside_home=path.parent in classes)
+            else:
+                yield from self._read_file(path)
 
-    def _read_folder(self, folder: Path) -> Iterator[Input]:
+    def _read_folder(self, folder: Path, *, is_beside_home: bool) -> Iterator[Input]:
         below = filter(os.path.isfile, sorted(folder.rglob("*")))
         files = [file for file in below if self._admit(str(folder), file.relative_to(folder))]
-        homes = homes_among(files)
+        homes = homes_among(files) or ({folder} if is_beside_home else set())
         # A link may lead to a classmate's work, which would then be skipped in its own home.
         links = {file for file in files if is_in_any(file, homes) and file.is_symlink()}
         self.skipped += sorted(map(str, links))
-        files = self._wanted([file for file in files if file not in links])
-        for file in files:
-            yield from self._read_file(file)
         # The folders beside a home are homes too, also of students who have never logged in.
         classes = {home.parent for home in homes if folder in home.parents}
         beside = {one for parent in classes for one in parent.glob("[!.]*") if os.path.isdir(one)}  # noqa: PTH112
+        files = self._wanted([file for file in files if file not in links], homes | beside)
+        for file in files:
+            yield from self._read_file(file)
         for empty in sorted(beside - {parent for file in files for parent in file.parents}):
             yield Input(
                 str(empty), problem=f"has no readable {'progress' if self._only_progress else 'files'}"
@@ -101,11 +106,10 @@ class InputReader:
         if not (files or beside):
             yield Input(str(folder), problem="has no readable progress" if homes else "contains no files")
 
-    def _wanted(self, files: list[P]) -> list[P]:
+    def _wanted(self, files: list[P], homes: Collection[P]) -> list[P]:
         """With `only_progress`, reduce a home to its progress file or, without one, to what may be an export."""
         if not self._only_progress:
             return files
-        homes = homes_among(files)
         complete = {home for home in map(home_of_progress, files) if home is not None}
 
         def is_wanted(file: P) -> bool:
@@ -152,7 +156,8 @@ class InputReader:
             return
         files = [member for member in archive.infolist() if not _name_of(member).endswith("/")]
         members = [member for member in files if self._admit(name, PurePath(_name_of(member)))]
-        wanted = set(self._wanted([PurePath(_name_of(member)) for member in members]))
+        inside = [PurePath(_name_of(member)) for member in members]
+        wanted = set(self._wanted(inside, homes_among(inside)))
         members = [member for member in members if PurePath(_name_of(member)) in wanted]
         size = sum(member.file_size for member in members if self._fits(member))
         if not members:

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from superlearner._util.immutable import immutable
+from superlearner.teaching.export.homes import absolute
 from superlearner.teaching.submissions import reports
 from superlearner.teaching.submissions.attempts import Submission
 from superlearner.teaching.submissions.grader import Grade
@@ -63,9 +64,15 @@ class Mark:
     @property
     def is_anonymous(self) -> bool:
         """Whether the student is named only after a file that anybody may have, such as an exercise's."""
+        if self.submission.home:
+            return False
         names = {*self.scheme.points, *self.submission.outline.defines}
         is_exercise = self.student.name.casefold() in map(str.casefold, names)
         return self.student.is_generic or (is_exercise and not self.student.id)
+
+    def is_from_home(self, origin: str) -> bool:
+        """Return whether a file is in the home that the student is named after."""
+        return self.submission.home in absolute(with_slashes(origin)).parents
 
     @property
     def identity(self) -> str:

@@ -178,6 +178,9 @@ class _Rows:
         for row in rows if rows and student.id else self.sheet.rows:
             if with_slashes(self.file(row)) == with_slashes(mark.submission.origin):
                 return row
+        for row in rows:
+            if self.file(row) and mark.is_from_home(self.file(row)):
+                return row
         return rows[0] if len(rows) == 1 and not (has_namesake or mark.is_anonymous) else None
 
     def lookalikes(self, student: Student, keys: set[str]) -> list[str]:
@@ -193,7 +196,9 @@ class _Rows:
         return _text(row[self._file])
 
     def names_other_file(self, row: Row, mark: Mark) -> bool:
-        return with_slashes(self.file(row)) not in ("", with_slashes(mark.submission.origin))
+        """Return whether a row is for another file, which is not in the student's home either."""
+        file = with_slashes(self.file(row))
+        return file not in ("", with_slashes(mark.submission.origin)) and not mark.is_from_home(file)
 
     def add(self, student: Student) -> Row:
         """Add a row. Only a table that is sorted by name gets it in the middle, where it moves the rows below."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Self
 
 from superlearner._util.immutable import immutable
@@ -21,7 +21,7 @@ class Student:
     name: str
     #: By lesson and question id.
     entries: Mapping[str, Mapping[str, Entry]]
-    #: The time and the key of the newest choice in any of their notebooks, by lesson and prediction id.
+    #: The time and the key of the newest choice in any of their notebooks, by lesson and question id.
     choices: Mapping[tuple[str, str], tuple[float, str]]
 
     @classmethod
@@ -106,12 +106,11 @@ def stuck(students: Iterable[Student], lesson: str, exercise: str) -> list[str]:
     return [name for name, entry in entries if entry.outcome != "passed" and entry.tries >= STUCK_AFTER]
 
 
-def latest(students: Iterable[Student], among: Iterable[str]) -> tuple[str, str] | None:
-    """Return the lesson, out of `among`, and the prediction on which most students voted last."""
-    lessons = set(among)
+def latest(students: Iterable[Student], counts: Callable[[str, str], bool]) -> tuple[str, str] | None:
+    """Return the lesson and the id of the question that most students answered last, among those that `counts`."""
     last: Counter[tuple[str, str]] = Counter()
     for student in students:
-        known = [(at, subject) for subject, (at, _) in student.choices.items() if subject[0] in lessons]
+        known = [(at, subject) for subject, (at, _) in student.choices.items() if counts(*subject)]
         if known:
             last[max(known)[1]] += 1
     return last.most_common(1)[0][0] if last else None

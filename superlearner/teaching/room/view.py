@@ -83,7 +83,7 @@ class RoomView(Panel):
 
     def _first_lesson(self, wanted: str | int | None) -> str:
         if wanted is None:
-            latest = tally.latest(self._room.students, self._lessons)
+            latest = tally.latest(self._room.students, lambda lesson, _: lesson in self._lessons)
             return latest[0] if latest else find_lesson("1").name
         name = find_lesson(str(wanted)).name
         if name not in self._lessons:
@@ -116,8 +116,8 @@ class RoomView(Panel):
             ("Where the class is", _STEPS),
             *((f"Vote: {poll.prediction.question}", about) for about, poll in polls.items()),
         ]
-        _, latest = tally.latest(self._room.students, [name]) or (name, None)
-        self._subject.value = latest if latest in polls else next(iter(polls), _STEPS)
+        latest = tally.latest(self._room.students, lambda lesson, about: lesson == name and about in polls)
+        self._subject.value = latest[1] if latest else next(iter(polls), _STEPS)
         self._hide_names()
 
     def _hide_names(self) -> None:

@@ -44,6 +44,8 @@ class Submission:
     name: str = ""
     #: The student's other copies, any of which may be the latest. They share the `folder`.
     others: tuple[Submission, ...] = ()
+    #: The absolute path of the home folder that the student is named after, if there is one.
+    home: Path | None = None
 
     @property
     def copies(self) -> tuple[Submission, ...]:
@@ -57,7 +59,9 @@ class Submission:
         return f"Nothing was handed in for this lesson: {self.name} belongs to {lesson}." if lesson else ""
 
 
-def assemble(student: Student, files: Sequence[File], folder: Path) -> tuple[Submission, dict[Path, Fate]]:
+def assemble(
+    student: Student, files: Sequence[File], folder: Path, home: Path | None = None
+) -> tuple[Submission, dict[Path, Fate]]:
     """Fill `folder`. Return the submission, and the fate of each file that is not ignored, by its copy."""
     if not all(file.attempt for file in files):
         files = [_undated(file) for file in files]
@@ -75,7 +79,8 @@ def assemble(student: Student, files: Sequence[File], folder: Path) -> tuple[Sub
     has_unreadable_code = len(code) < sum(file.is_code for file in files)
     if not code or (has_unreadable_code and not solutions):
         origin = files[0].origin if files else ""
-        return Submission(student, folder, None, origin, tuple(notes or [_no_code(files)]), Outline()), {}
+        reasons = tuple(notes or [_no_code(files)])
+        return Submission(student, folder, None, origin, reasons, Outline(), home=home), {}
     for_other_lessons = [file for file in code if file.outline.other_lesson]
     candidates = _candidates(_latest(solutions or for_other_lessons or own), code)
     chosen = candidates[:COPY_LIMIT]
@@ -93,7 +98,9 @@ def assemble(student: Student, files: Sequence[File], folder: Path) -> tuple[Sub
             fates |= dict.fromkeys((one.copy for one in _with_modules(file, own)), "graded")
         remarks = (*notes, *_explain(file, rivals, files))
         copies.append(
-            Submission(student, folder, placed[file], file.origin, remarks, file.outline, file.name)
+            Submission(
+                student, folder, placed[file], file.origin, remarks, file.outline, file.name, home=home
+            )
         )
     return replace(copies[0], others=tuple(copies[1:])), fates
 

@@ -11,7 +11,16 @@ from dataclasses import replace
 from itertools import count
 from pathlib import Path, PurePath
 
-from superlearner.teaching.export.homes import NOTEBOOKS, PROGRESS, home_around, home_of_progress, homes_among
+from superlearner.teaching.export.homes import (
+    NOTEBOOKS,
+    PROGRESS,
+    absolute,
+    course_notebooks,
+    home_around,
+    home_of_progress,
+    homes_among,
+    is_home,
+)
 from superlearner.teaching.export.inputs import WORK_MANIFEST, Input, InputReader, decode_name
 from superlearner.teaching.export.parsing import FILE_LIMIT
 from superlearner.teaching.loader.source import Unreadable
@@ -94,6 +103,7 @@ class Collector:
         entries = [_printable(path.resolve().name) + ("/" if path.is_dir() else "") for path in paths]
         solutions = {entry for entry, files in zip(entries, copies, strict=True) if _solutions(files)}
         given = in_listing(entries, solutions, self._knows) if has_several_paths else {}
+        classes = {path.parent for path in paths if is_home(path)}
         stems = Counter(_stem(path.resolve().name) for path in paths)
         for path, entry, files in zip(paths, entries, copies, strict=True):
             own_name = entry.removesuffix("/")
@@ -103,6 +113,8 @@ class Collector:
                 student, file_name = given[entry]
                 for file in unnamed:
                     self._assign(student, file, (file_name,) if file.parts == (own_name,) else file.parts)
+            elif path.is_dir() and path.parent in classes and _has_moved_notebooks(unnamed):
+                groups += self._by_layout([replace(file, parts=(own_name, *file.parts)) for file in unnamed])
             elif has_several_paths:
                 name = _stem(own_name)
                 folder = path.resolve().parent.name
@@ -127,7 +139,7 @@ class Collector:
             )
         self.warnings += self.doubts
         groups += self._named.values()
-        submissions = [self._submission(student, files) for student, files in groups]
+        submissions = list(self._submissions(groups))
         return sorted(submissions, key=lambda one: (one.student.name.casefold(), one.student.id, one.origin))
 
     def _homes_around(self, paths: Sequence[Path]) -> dict[Path, Path]:
@@ -136,17 +148,17 @@ class Collector:
         A single home may be the teacher's, with the class's files in it. It counts only if it is given as that
         folder, or as the lesson's notebook under names that superlearner and Jupyter choose.
         """
-        homes = {path: home for path in paths if (home := home_around(_absolute(path)))}
+        homes = {path: home for path in paths if (home := home_around(absolute(path)))}
         usual = re.compile(rf"{NOTEBOOKS}(/{re.escape(self._handout.lesson)}(_updated|-Copy)?[\d_]*\.ipynb)?")
 
-        below = (_absolute(path).relative_to(home).as_posix() for path, home in homes.items())
+        below = (absolute(path).relative_to(home).as_posix() for path, home in homes.items())
         return homes if len(set(homes.values())) > 1 or all(map(usual.fullmatch, below)) else {}
 
     def _by_home(self, homes: Mapping[Path, Path]) -> list[tuple[Student, list[File]]]:
         """Make a student of each home, from the paths that were given for it."""
         groups: dict[Path, list[File]] = {}
         for path, home in homes.items():
-            below = _absolute(path).relative_to(home).parts
+            below = absolute(path).relative_to(home).parts
             for file in self._copy(path):
                 parts = (*below, *file.parts) if path.is_dir() or file.origin != str(path) else below
                 groups.setdefault(home, []).append(replace(file, parts=parts))
@@ -221,10 +233,13 @@ class Collector:
         if _is_one_learners(files):
             return files, []
         named = self._listing(files)
+        has_homes = any(map(_is_home, _folders(files).values()))
         classes = []
         for name, inside in _folders([file for file in files if file.entry not in named]).items():
             owner = Student(_stem(name))
             if sum(file.outline.is_solution for file in inside) <= 1 or self._knows(owner):
+                continue
+            if has_homes and _has_moved_notebooks(inside):
                 continue
             *_, entries = _unwrappings(inside)
             entries, doubts = self._beside_strays(entries)
@@ -336,12 +351,19 @@ class Collector:
         helpers = [file for file in loose if file.stem in imported and not file.outline.is_solution]
         return groups + [(Student(file.stem), [file, *helpers]) for file in loose if file not in helpers]
 
-    def _submission(self, student: Student, files: list[File]) -> Submission:
+    def _submissions(self, groups: Sequence[tuple[Student, list[File]]]) -> Iterator[Submission]:
+        """Yield each student's submission. A folder beside a home is a home too, whatever is left in it."""
+        named = [(student, files, _named_after(student, files)) for student, files in groups]
+        classes = {folder.parent for _, files, folder in named if folder and _is_home(files)}
+        for student, files, folder in named:
+            yield self._submission(student, files, folder if folder and folder.parent in classes else None)
+
+    def _submission(self, student: Student, files: list[File], home: Path | None = None) -> Submission:
         folder = self._spool / f"student-{next(self._numbers)}"
         folder.mkdir()
         if _is_home(files):  # its other files were not handed in, so their problems do not matter
             files = [file for file in files if file.is_code or not file.problem]
-        submission, fates = assemble(student, files, folder)
+        submission, fates = assemble(student, files, folder, home)
         self._fates |= fates
         return submission
 
@@ -387,6 +409,12 @@ def _is_home(files: list[File]) -> bool:
     return has_notebooks and _solutions(files) <= {f"{NOTEBOOKS}/"}
 
 
+def _has_moved_notebooks(files: list[File]) -> bool:
+    """Return whether the course's notebooks are here, but not where a home has them."""
+    *_, entries = _unwrappings(files)
+    return not _is_one_learners(entries) and any(file.entry in course_notebooks() for file in entries)
+
+
 def _is_from_site(files: list[File]) -> bool:
     return any(file.parts == (WORK_MANIFEST,) for file in files)
 
@@ -405,9 +433,11 @@ def _unwrappings(files: list[File]) -> Iterator[list[File]]:
         yield files
 
 
-def _absolute(path: Path) -> Path:
-    """Return an absolute path without ``..``. Unlike `Path.resolve`, it stays in a home even if it is a link."""
-    return Path(os.path.normpath(path.absolute()))
+def _named_after(student: Student, files: list[File]) -> Path | None:
+    """Return the folder around a student's files that has the student's name, if there is one."""
+    paths = [absolute(file.origin) for file in files]
+    named = (folder for path in paths[:1] for folder in path.parents if folder.name == student.name)
+    return next((folder for folder in named if all(path.is_relative_to(folder) for path in paths)), None)
 
 
 def _stem(name: str) -> str:

@@ -9,7 +9,8 @@ import pytest
 
 from superlearner.errors import InvalidSpec
 from superlearner.teaching.authoring.new_lesson import create_lesson
-from superlearner.teaching.definition.lesson import LESSONS_VARIABLE, LessonNotFound
+from superlearner.teaching.definition.check import Prediction
+from superlearner.teaching.definition.lesson import LESSONS_VARIABLE, LessonNotFound, find_lesson
 from superlearner.teaching.definition.progress_path import CLASS_VARIABLE
 from superlearner.teaching.ui.classroom import Classroom
 from superlearner.views.live.base import parts_of
@@ -58,6 +59,15 @@ def test_the_newest_choice_counts_once_in_whichever_notebook(folder):
         assert "Voted: 2 of 3 learners." in view.text()
         vote(ann, OTHER)
         until(lambda: votes(view) == [[0], [1], [1]])
+
+
+def test_the_view_opens_on_the_last_vote_although_another_question_was_answered_since(folder):
+    *_, last = (one for one in find_lesson(LESSON).questions().values() if isinstance(one, Prediction))
+    ann = folder.learner(WRONG)
+    ann.predicted(LESSON, "lesson", last.id, key=next(iter(last.choices)), at=time.time() + 1)
+    ann.predicted(LESSON, "lesson", "a_recall_question", key="a", at=time.time() + 2)
+    with Classroom.watch() as view:
+        assert control(view, "Show").value == last.id != PREDICTION.id
 
 
 def test_a_choice_after_the_experiment_does_not_count(folder):

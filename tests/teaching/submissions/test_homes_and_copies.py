@@ -16,6 +16,8 @@ from superlearner.cli import main
 from superlearner.teaching.definition.course import course_folder
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.definition.notebook import notebook
+from superlearner.teaching.marking.marks import Mark, Scheme
+from superlearner.teaching.marking.own_table import OwnTable
 from superlearner.teaching.submissions.attempts import Submission
 from superlearner.teaching.submissions.best_copy import BestCopies, best_of
 from superlearner.teaching.submissions.files import Outline
@@ -183,6 +185,53 @@ def test_only_full_points_outrank_a_copy_that_was_not_judged(passed, counts):
     assert best.name == counts
 
 
+def entered(table: bytes, pattern: str, outcome: str):
+    """Enter the first student's result into a table, and return the mark and the update."""
+    scheme = Scheme(LESSON.name, {EXERCISE: 1})
+    mark = Mark(scheme, collect(*paths(pattern))[0], (replace(PASSED, id=EXERCISE, outcome=outcome),))
+    own = OwnTable(scheme, table)
+    own.match([mark.student])
+    return mark, own.update(table, b"", [mark], "")
+
+
+@pytest.mark.parametrize("name", [EXERCISE, "work", "lee"])
+@pytest.mark.parametrize(
+    ("pattern", "notebooks"),
+    [
+        ("home", "superlearner"),
+        ("home/*", "superlearner"),
+        ("home/{}", "superlearner"),
+        ("home/*/superlearner", "superlearner"),
+        ("home", "renamed"),
+        ("home/*", "renamed"),
+    ],
+)
+def test_a_new_file_in_a_home_keeps_the_students_row_and_page(name, pattern, notebooks):
+    write({f"home/{name}/{notebooks}/{NAME}": UNTOUCHED})
+    home("home/zoe")
+    before, first = entered(b"", pattern.format(name), "wrong")
+    write({f"home/{name}/{notebooks}/{LESSON.name}_updated.ipynb": SOLVED})
+    after, second = entered(first.content, pattern.format(name), "passed")
+    assert first.changes + second.changes == [f"{name}: 0 -> 1"]
+    [row] = csv.DictReader(second.content.decode("utf-8-sig").splitlines())
+    assert (row["student"], row["notes"]) == (name, "")
+    assert before.identity == after.identity
+
+
+def test_namesakes_homes_in_two_folders_may_be_two_people():
+    home("monday/lee")
+    home("tuesday/lee", {NAME: SOLVED})
+    _, first = entered(b"", "monday", "wrong")
+    _, second = entered(first.content, "tuesday", "passed")
+    assert "If these are two people" in second.changes[-1]
+
+
+def test_an_archive_of_notebooks_with_a_generic_name_names_nobody():
+    write({"homework.zip": zipped({f"superlearner/{NAME}": SOLVED})})
+    _, update = entered(b"", "homework.zip", "passed")
+    assert "names no student" in update.changes[0]
+
+
 @pytest.mark.slow
 def test_homes_are_marked_and_those_without_work_are_listed():
     home("home/ann", {NAME: tried(saved_pass=True), "week 1/mine.ipynb": SOLVED})
@@ -255,3 +304,21 @@ def test_progress_in_homes_is_named_after_them(pattern):
     assert [row[0] for row in read_gradebook()[1:]] == ["ann", "bob"]
     left_out = [] if PROGRESS in pattern else [f"{Path('home/cyd')} has no readable progress."]
     assert json.loads(result.stdout)["left_out"] == left_out
+
+
+@pytest.mark.parametrize("pattern", ["home", "home/*"])
+def test_a_home_whose_notebooks_were_moved_is_reported_once(pattern):
+    home("home/ann")
+    write({f"home/bob/course/{NAME}": UNTOUCHED, "home/bob/course/images/hall.svg": "<svg/>"})
+    result = CliRunner().invoke(main, ["lessons", "class", *paths(pattern), "--json"])
+    assert json.loads(result.stdout)["left_out"] == [f"{Path('home/bob')} has no readable progress."]
+
+
+def test_homes_that_share_a_learner_id_keep_their_own_rows():
+    for folder in ("monday/ann", "friday/ann", "friday/joann"):
+        home(folder)
+    result = CliRunner().invoke(
+        main, ["lessons", "class", "monday", "friday", "--gradebook", "marks.csv", "--names"]
+    )
+    assert [row[0] for row in read_gradebook()[1:]] == ["ann", "joann"]
+    assert "have the same learner id, but count separately: ann = joann." in result.output
