@@ -62,6 +62,8 @@ class FailedRecord(NamedTuple):
     traceback: str = ""
     #: Its `Past`, including this failure. Release 0.9.0 has not counted the earlier ones.
     past: tuple[Any, ...] = (1,)
+    #: Why the latest reload could not convert its arguments, if so. A retry would run their old classes' code.
+    misfit: str = ""
 
 
 def next_position(last: int, at: float) -> int:

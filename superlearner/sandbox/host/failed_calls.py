@@ -5,7 +5,8 @@ from __future__ import annotations
 import bisect
 import uuid
 from collections import OrderedDict
-from collections.abc import Mapping
+from collections.abc import Iterable
+from functools import partial
 from typing import Any, NamedTuple
 
 from superlearner.core.durability import stored_calls
@@ -19,8 +20,8 @@ from superlearner.core.durability.failed_calls import (
     next_position,
     shortened_traceback,
 )
-from superlearner.otp.lowlevel import DurableDict, peek
-from superlearner.sandbox.host.stored_arguments import call_text
+from superlearner.otp.lowlevel import Conversion, DurableDict, peek
+from superlearner.sandbox.host.stored_arguments import call_text, converted_if_possible
 from superlearner.sandbox.pickling.payload import cut
 
 #: Each `FailedRecord` as a plain tuple, by id, oldest first.
@@ -87,7 +88,14 @@ class FailedTable:
             self._timers[record.id] = None
 
     def add(
-        self, call: FailingCall, error: str, at: float, *, traceback: str = "", may_have_run: bool = False
+        self,
+        call: FailingCall,
+        error: str,
+        at: float,
+        *,
+        traceback: str = "",
+        may_have_run: bool = False,
+        misfit: str = "",
     ) -> None:
         """Keep a call; see `FailedRecord`."""
         if traceback and self._traceback_size >= MAX_TRACEBACKS:
@@ -104,6 +112,7 @@ class FailedTable:
             may_have_run=may_have_run,
             traceback=_encodable(shortened_traceback(traceback)),
             past=tuple(call.past),
+            misfit=misfit,
         )
         if self.table is None:
             self.table = DurableDict()
@@ -155,13 +164,21 @@ class FailedTable:
         """Return the arguments of each call, by id."""
         return {id: self._get(id).arguments for id in self.table or ()}
 
-    def replace_arguments(self, pickles: Mapping[str, bytes]) -> None:
-        """Replace the arguments of those of these calls that are still here."""
-        for id, arguments in pickles.items():
-            if self.table is not None and id in self.table:
-                record = self._get(id)
-                self.table[id] = tuple(record._replace(arguments=arguments))
-                self._size += len(arguments) - len(record.arguments)
+    def convert(self, conversion: Conversion) -> None:
+        """Convert the arguments to the classes of a reload, and mark the calls whose arguments do not fit."""
+        fitting, misfits = converted_if_possible(self.arguments(), conversion)
+        conversion.on_undo.append(partial(self._update, [self._get(id) for id in (*fitting, *misfits)]))
+        self._update(self._get(id)._replace(arguments=new, misfit="") for id, new in fitting.items())
+        self._update(
+            self._get(id)._replace(misfit=cut(_encodable(why), _MAX_ERROR)) for id, why in misfits.items()
+        )
+
+    def _update(self, records: Iterable[FailedRecord]) -> None:
+        """Replace those of these calls that are still here."""
+        for record in records:
+            if self.table is not None and record.id in self.table:
+                self._size += len(record.arguments) - len(self._get(record.id).arguments)
+                self.table[record.id] = tuple(record)
 
 
 def _encodable(text: str) -> str:

@@ -39,13 +39,7 @@ from superlearner.sandbox.host.bursts import BURST, Bursts
 from superlearner.sandbox.host.courier import Courier
 from superlearner.sandbox.host.failed_calls import FailedTable, FailingCall, Table
 from superlearner.sandbox.host.held_actors import Reference, held_actors
-from superlearner.sandbox.host.stored_arguments import (
-    PickledCode,
-    call_text,
-    converted,
-    converted_if_possible,
-    serialize,
-)
+from superlearner.sandbox.host.stored_arguments import PickledCode, call_text, converted, serialize
 from superlearner.sandbox.pickling.error_chains import drop_tracebacks
 from superlearner.sandbox.pickling.parcel import LARGE, Parcel
 from superlearner.sandbox.pickling.payload import dumps_error, loads
@@ -67,6 +61,10 @@ _IF_NOT_RUN = f"Later calls continue, and it has changed no state. {_RETRY}"
 _IF_DROPPED = (
     "Later calls continue. A dropped call may have run: check the receiver before you retry it from "
     "cluster.failed_calls()."
+)
+_IF_MISFIT = (
+    "Make the class accept the old objects, as with a default or __setstate__, reload the actor, and retry again; "
+    "or discard the call."
 )
 SKIPPED = "was skipped by restart(skip_call=True)"
 
@@ -624,13 +622,38 @@ class Outbox:
         records = [record for id in ids if (record := self.failed.take(id)) is not None]
         if retry:
             for record in records:
-                self.add(
-                    record.receiver, record.method, record.arguments, source=record.sender, past=record.past
-                )
+                if not record.misfit:
+                    self.add(
+                        record.receiver,
+                        record.method,
+                        record.arguments,
+                        source=record.sender,
+                        past=record.past,
+                    )
+            if misfits := [record for record in records if record.misfit]:
+                self._fail_again(misfits)
         if records:
             self._take_new()
             self.on_change()
         return [record.id for record in records]
+
+    def _fail_again(self, misfits: list[FailedRecord]) -> None:
+        """Keep calls as failed instead of retrying them with the classes that a reload has replaced."""
+        for record in misfits:
+            past = Past(*record.past).after_failure()
+            self.failed.add(
+                FailingCall(record.sender, record.receiver, record.method, record.arguments, past),
+                f"It was not run, as its arguments do not fit the reloaded classes. {_IF_MISFIT} ({record.misfit})",
+                self._now(),
+                traceback=record.traceback,
+                may_have_run=record.may_have_run,
+                misfit=record.misfit,
+            )
+        self._alert(
+            f"it did not retry {len(misfits):,} of its failed calls, whose arguments do not fit the reloaded classes "
+            f"({misfits[0].misfit})",
+            f"Each is still in cluster.failed_calls(). {_IF_MISFIT}",
+        )
 
     # -- Checkpoints and reloads
 
@@ -673,10 +696,7 @@ class Outbox:
         self._replace_arguments(new)
         conversion.on_undo.append(partial(self._replace_arguments, {key: pending[key] for key in new}))
 
-        failed = self.failed.arguments()
-        fitting = converted_if_possible(failed, conversion)
-        self.failed.replace_arguments(fitting)
-        conversion.on_undo.append(partial(self.failed.replace_arguments, {id: failed[id] for id in fitting}))
+        self.failed.convert(conversion)
         self._replaced.note(conversion)
 
     async def recall_converted(self) -> None:

@@ -129,15 +129,20 @@ def converted(pickles: Mapping[K, bytes], conversion: Conversion) -> dict[K, byt
     return {key: serialize(*value) for key, value in conversion.convert(values).items()}
 
 
-def converted_if_possible(pickles: Mapping[K, bytes], conversion: Conversion) -> dict[K, bytes]:
-    """As `converted`, but also leave out those that do not fit: a failed call must not prevent the fix."""
+def converted_if_possible(
+    pickles: Mapping[K, bytes], conversion: Conversion
+) -> tuple[dict[K, bytes], dict[K, str]]:
+    """As `converted`, but return why the others do not fit instead of raising: they must not prevent the fix."""
     with suppress(Exception):
-        return converted(pickles, conversion)
+        return converted(pickles, conversion), {}
     fitting: dict[K, bytes] = {}
+    misfits: dict[K, str] = {}
     for key, data in pickles.items():
-        with suppress(Exception):
+        try:
             fitting |= converted({key: data}, conversion)
-    return fitting
+        except Exception as error:
+            misfits[key] = str(error).partition("\n")[0] or type(error).__name__
+    return fitting, misfits
 
 
 def _has_future(value: Any) -> bool:

@@ -145,7 +145,6 @@ def test_a_fixed_script_runs_what_its_first_run_has_stored_with_the_new_code(tmp
     places = ["failed", "failed timer", "pending", "later", "later timer"]
     expected = [f"{kind} {place}: new" for kind in (*classes, "function") for place in places]
     expected += [f"unedited {place}: same" for place in places]
-    expected += ["unfit failed: unfit", "unfit failed timer: unfit"]
     assert sorted(results) == sorted(expected)
 
 
@@ -238,6 +237,61 @@ def test_a_failed_call_of_a_replaced_class_makes_the_next_declaration_reload(sim
     simulated.failed_calls().retry()
     simulated.wait_for_deliveries(timeout=100)
     assert worker.results == ("new",)
+
+
+def define_job(monkeypatch, body):
+    scope = {"__name__": "__main__"}
+    exec(f"import dataclasses\n@dataclasses.dataclass\nclass Job:\n{body}", scope)
+    monkeypatch.setattr(sys.modules["__main__"], "Job", scope["Job"], raising=False)
+    return scope["Job"]
+
+
+IN_EUROS = " euros: int\n def __call__(self): raise ValueError('old code')\n"
+IN_CENTS = " cents: int\n def __call__(self): return self.cents\n"
+CONVERSION = " def __setstate__(self, old): self.cents = old.get('cents') or 100 * old['euros']\n"
+
+
+@pytest.mark.parametrize("setting", ["warn", "refuse"])
+def test_a_failed_call_that_does_not_fit_a_reload_runs_only_once_it_fits(monkeypatch, setting):
+    with dask.config.set({"superlearner.class-mismatch": setting}), VirtualCluster(nodes=2) as cluster:
+        front, worker = (declare(cluster, name) for name in ("front", "worker"))
+        front.send(worker, define_job(monkeypatch, IN_EUROS)(5), 2).result()
+        cluster.wait_for_deliveries(timeout=100)
+        define_job(monkeypatch, IN_CENTS)
+        declare(cluster, "worker")
+        for attempts in (2, 3):
+            cluster.failed_calls().retry()
+            cluster.wait_for_deliveries(timeout=100)
+            calls = cluster.failed_calls()
+            assert [call.attempts for call in calls] == [attempts, attempts]
+            assert all(text in calls[0].error for text in ("was not run", "__setstate__", "cents"))
+            assert "old code" in calls[0].traceback
+            cluster.sandbox("worker").restart()
+        assert sum("did not retry 2 of" in str(event.reason) for event in cluster.events()) == 2
+
+        define_job(monkeypatch, IN_CENTS + CONVERSION)
+        declare(cluster, "worker")
+        cluster.failed_calls().retry()
+        cluster.wait_for_deliveries(timeout=100)
+        assert worker.results == (500, 500)
+        assert not cluster.failed_calls()
+
+
+def test_a_reload_that_fails_does_not_prevent_a_retry(simulated, monkeypatch):
+    def refuse(*_):
+        raise TypeError("a later step has failed")
+
+    clerk = declare(simulated, "clerk")
+    clerk.send(clerk, define_job(monkeypatch, IN_EUROS)(5)).result()
+    simulated.sleep(5)
+    define_job(monkeypatch, IN_CENTS)
+    monkeypatch.setattr("superlearner.otp.lowlevel.ReplacedClasses.note", refuse)
+    with pytest.raises(errors.ReloadFailed):
+        simulated.sandbox("clerk").reload(Clerk)
+    simulated.failed_calls().retry()
+    simulated.wait_for_deliveries(timeout=100)
+    [call] = simulated.failed_calls()
+    assert (call.attempts, call.error) == (2, "ValueError: old code")
 
 
 def test_a_reload_that_a_pending_call_prevents_leaves_the_timers_unconverted(simulated, define, monkeypatch):
