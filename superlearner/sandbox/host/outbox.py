@@ -53,7 +53,7 @@ _MAX_LOGGED = 100
 _NOT_STORED = "the sender's checkpoint cannot be stored"
 #: The number of receivers that the alert about overdue calls names.
 _MAX_OVERDUE = 5
-#: Of the calls that raise in one burst, this many get an event of their own.
+#: Of the calls that raise in one burst, this many get an event of their own, and a traceback in the log.
 _MAX_REPORTED = 5
 _RETRY = "Fix the cause, then retry it from cluster.failed_calls()."
 _IF_RAISED = f"Later calls continue, and earlier changes stay. {_RETRY}"
@@ -572,10 +572,10 @@ class Outbox:
         """Report and keep a call that has raised."""
         error = loaded_error(pickled_error)
         details = "".join(traceback.format_exception(error))
-        sys.stderr.write(f"{call.for_log()} raised:\n{details}")
         summary = one_line(error).partition("\n")[0]  # without the frames in its notes
         bursts = self._raised_timers if call.past.is_timer else self._raised_calls
         if bursts.admit():
+            sys.stderr.write(f"{call.for_log()} raised:\n{details}")
             self._alert(f"{call.for_alert()} raised {summary}", _IF_RAISED)
         self._keep(call, summary, details, has_set_timer=has_set_timer)
 

@@ -127,6 +127,18 @@ def test_a_burst_of_failures_is_reported_in_a_few_events(simulated, shop, gatewa
         simulated.sleep(11)
         assert losses(simulated).count("raised ConnectionError") == 5 * bursts
         assert losses(simulated).count("25 stored calls raised within 10 s") == bursts
+        assert simulated.sandbox("gateway").logs().count("from shop raised:") == 5 * bursts
+    assert all("raise ConnectionError" in call.traceback for call in failed(simulated))
+
+
+def test_the_alert_resolves_once_the_list_is_retried(simulated, shop, gateway):
+    shop.bill(gateway, ["kept"])
+    calls = failed(simulated)
+    assert alerts(simulated, "failed_calls")
+    gateway.set_outage(None).result()
+    calls.retry()
+    assert failed(simulated) == []
+    assert not alerts(simulated, "failed_calls")
 
 
 def test_a_retry_runs_once_and_a_second_failure_has_a_new_id(simulated, shop, gateway):
