@@ -1,5 +1,5 @@
 // Saves a lesson soon after the learner has edited, run or answered something, and says so if that fails.
-// Only the learner's acts lead to a request, because a hub may count any request as activity.
+// Only the learner's acts and unsaved work lead to a request, because a hub may count any request as activity.
 import { button, closest, html } from "../shared/elements.js";
 import { addBar } from "../shared/notebook_bar.js";
 import { isOfCourse } from "./cell_parts.js";
@@ -11,6 +11,8 @@ const DELAY = 2000;
 const PAUSE = 3;
 /** Milliseconds after which a save is overdue, and the longest pause. */
 const PATIENCE = 20_000;
+/** The longest pause, in milliseconds, before a save that the server has refused is repeated. */
+const LONGEST_RETRY = 24 * 3_600_000;
 
 /**
  * @typedef {object} Views The panels that show a lesson, and what they tell the learner.
@@ -68,6 +70,10 @@ async function alone(path, act) {
   }
 }
 
+/** Return whether a request has failed for lack of a server. A hub answers for one that has stopped. @param {any} error */
+const isAway = (error) =>
+  error instanceof TypeError || [424, 502, 503, 504].includes(error?.response?.status);
+
 /**
  * Take over the saving of a lesson. Return the function to call when it has an output or an answer to save.
  * @param {any} context Its document context.
@@ -81,20 +87,36 @@ function keepSaved(context, documents, views) {
   let hasResults = false;
   /** @type {number | undefined} */
   let timer;
+  let failures = 0;
+  /** @type {number | undefined} */
+  let retry;
+
+  /** Try again later. The pauses keep growing while a server refuses, so that a hub can still find it idle. @param {any} error */
+  function retryAfter(error) {
+    const longest = isAway(error) ? PATIENCE : LONGEST_RETRY;
+    retry = setTimeout(flush, Math.min(DELAY * 2 ** failures, longest));
+    failures += 1;
+  }
 
   async function save() {
     if (context.isDisposed) throw new Error("The notebook was closed before it was saved.");
     const began = performance.now();
     const overdue = setTimeout(views.notSaved, PATIENCE);
+    clearTimeout(retry);
     hasResults = false;
     try {
       await alone(context.path, () => file.save());
       delay = Math.min(Math.max(DELAY, PAUSE * (performance.now() - began)), PATIENCE);
+      failures = 0;
       views.saved();
     } catch (error) {
       hasResults = true;
-      if (isCancelled(error)) views.saved();
-      else views.notSaved(error);
+      if (isCancelled(error)) {
+        views.saved();
+      } else {
+        views.notSaved(error);
+        retryAfter(error);
+      }
       throw error;
     } finally {
       clearTimeout(overdue);
@@ -146,10 +168,8 @@ function keepSaved(context, documents, views) {
  */
 function advice(error, hasServer) {
   if (!error) return "Saving is taking unusually long. Keep this tab open.";
-  const status = error.response?.status;
-  // A hub answers for a server that has stopped.
-  const isAway = hasServer && (error instanceof TypeError || [424, 502, 503, 504].includes(status));
-  if (isAway) return "The server does not respond. Keep this tab open, start the lab again, and return here.";
+  if (hasServer && isAway(error))
+    return "The server does not respond. Keep this tab open, start the lab again, and return here.";
   const reason = String(error.message).replace(/\.?$/, ".");
   return `${reason} Keep this tab open until that is fixed.`;
 }

@@ -18,19 +18,37 @@ from superlearner._util.os_compat.file_locks import FileLock
 from superlearner.teaching.definition.progress_path import BROWSER_FILES, default_path
 from superlearner.teaching.learner.copy_versions import MANIFEST
 from superlearner.teaching.learner.current_copy import STAMP, stamps_in
+from superlearner.teaching.learner.saved_copies import saved_copies
 from superlearner.views.display import kernel_shell
 
 #: Identifies the learner: the JupyterHub user, or else the host name.
 _LEARNER = os.environ.get("JUPYTERHUB_USER") or platform.node()
+#: No `stamp` of this kernel is older.
+_IMPORTED_AT = time.time()
 
 
 def notebook_path() -> Path | None:
-    """Return the path that this kernel's notebook had when the kernel started; None if only its editor knows it.
+    """Return the path of this kernel's notebook; None if only its editor knows it.
 
-    Jupyter's server names the notebook in ``JPY_SESSION_NAME``; other programs that run notebooks do not.
+    Jupyter's server names the notebook in ``JPY_SESSION_NAME``; other programs that run notebooks do not. The
+    variable keeps its value when the notebook is renamed or moved, so the file is then found by its stamps.
     """
     path = Path(os.environ.get("JPY_SESSION_NAME", ""))
-    return path if path.is_absolute() and path.parent.is_dir() else None
+    if not path.is_absolute():
+        return None
+    if not os.path.lexists(path):
+        path = _stamped_last(_learner_folder_of(path.parent)) or path
+    return path if path.parent.is_dir() else None
+
+
+def _stamped_last(folder: Path) -> Path | None:
+    """Return the notebook in `folder` or a subfolder that has this kernel's latest saved stamp, if there is one."""
+    found = []
+    for copy in saved_copies(folder):
+        for name, made_at in _saved_stamps(folder / copy.path) if copy.has_work else ():
+            if name == own_name() and made_at >= _IMPORTED_AT:
+                found.append((made_at, copy.modified, folder / copy.path))
+    return max(found)[-1] if found else None
 
 
 def notebook_folder() -> Path:
@@ -41,7 +59,10 @@ def notebook_folder() -> Path:
 
 def learner_folder() -> Path:
     """Return the folder with the learner's notebooks. This one may have been moved into a subfolder of it."""
-    here = notebook_folder()
+    return _learner_folder_of(notebook_folder())
+
+
+def _learner_folder_of(here: Path) -> Path:
     roots = BROWSER_FILES, Path(os.environ.get("SUPERLEARNER_WORK_DIR", "")).expanduser()
     folders = (one for one in (here, *here.parents) if one in roots or os.path.lexists(one / MANIFEST))
     return next(folders, here)
@@ -99,8 +120,14 @@ def stamp(*, judged: bool = False) -> dict[str, Any] | None:
 
 def last_own_name(path: Path) -> str | None:
     """Return the `own_name` that a saved notebook had when it was last run; None if that is unknown."""
+    stamps = _saved_stamps(path)
+    return max(stamps, key=lambda one: one[1])[0] if stamps else None
+
+
+def _saved_stamps(path: Path) -> list[tuple[str, float]]:
+    """Return the `own_name` and the time of each stamp in a saved notebook; none if it cannot be read."""
     try:
         stamps = stamps_in(json.loads(path.read_bytes()))
-        return str(max(stamps, key=lambda one: one.get("judged_at") or one["shown_at"])["own_name"])
-    except (OSError, ValueError, LookupError, TypeError, AttributeError, RecursionError):
-        return None
+        return [(str(one["own_name"]), float(one.get("judged_at") or one["shown_at"])) for one in stamps]
+    except (OSError, ValueError, LookupError, TypeError, AttributeError, RecursionError, OverflowError):
+        return []

@@ -32,11 +32,12 @@ def with_button(html: str, lesson: Lesson) -> ipywidgets.VBox:
 
 def _newer_version() -> Path | None:
     """Return the version that an update has offered in place of this notebook, if there is one."""
-    if notebook_path() is None:
+    path = notebook_path()
+    if path is None:
         return None
     folder = learner_folder()
     copies = saved_copies(folder)
-    own = next((copy for copy in copies if folder / copy.path == notebook_path()), None)
+    own = next((copy for copy in copies if folder / copy.path == path), None)
     offer = newer_version(folder, own, copies) if own else None
     return folder / offer.path if offer else None
 
@@ -89,7 +90,8 @@ class ResetButton(ipywidgets.VBox):  # type: ignore[misc]
 
     def _was_used(self, path: Path) -> bool:
         """Return whether a renamed notebook had this path. A fresh copy there would get its predictions."""
-        return path == notebook_path() or bool(Progress().predictions(self._lesson.name, own_name(str(path))))
+        name = own_name(str(path))
+        return name == own_name() or bool(Progress().predictions(self._lesson.name, name))
 
     def _show(self, text: str, copy: Path | None = None) -> None:
         self._outcome.outputs = as_outputs(_note(text, copy))

@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import shutil
+import time
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -17,7 +18,8 @@ from superlearner.teaching.housekeeping.leftovers import sibling_names
 from superlearner.teaching.learner import saved_copies
 from superlearner.teaching.learner.notebook_copies import NotebookCopies, copy_notebooks, fresh_copy
 from superlearner.teaching.learner.saved_copies import current_path
-from superlearner.teaching.learner.this_notebook import own_name
+from superlearner.teaching.learner.this_notebook import notebook_path, own_name
+from superlearner.teaching.ui.reset_button import ResetButton
 
 RELEASED = Path(__file__).parents[2] / "released"
 FIRST = "01_a_process_that_dies"
@@ -109,6 +111,41 @@ def test_next_lesson_links_from_a_moved_notebook_to_a_renamed_one(folder, monkey
     monkeypatch.setenv("JPY_SESSION_NAME", str(move(folder, FIRST, "week 1/mine.ipynb")))
     move(folder, SECOND, "my #2.ipynb")
     assert '<a href="../my%20%232.ipynb"' in Questions(find_lesson(FIRST), Progress()).progress().html
+
+
+def run_and_move(folder, monkeypatch, to):
+    """Move the first lesson's notebook while its kernel, which is this process, is running."""
+    monkeypatch.setenv("JPY_SESSION_NAME", str(folder / f"{FIRST}.ipynb"))
+    add_output(folder / f"{FIRST}.ipynb", own_name=own_name(), shown_at=time.time())
+    return move(folder, FIRST, to)
+
+
+def test_a_running_kernel_follows_its_notebook_into_another_folder(folder, monkeypatch):
+    moved = run_and_move(folder, monkeypatch, "week 1/mine.ipynb")
+    widget = ResetButton(find_lesson(FIRST))
+    widget.button.click()
+    assert moved.with_stem(FIRST).exists()
+    assert f'<a href="{FIRST}.ipynb"' in widget.children[1].outputs[0]["data"]["text/html"]
+    assert f'<a href="../{SECOND}.ipynb"' in Questions(find_lesson(FIRST), Progress()).progress().html
+
+
+def test_a_fresh_copy_does_not_take_the_name_under_which_the_kernel_started(folder, monkeypatch):
+    run_and_move(folder, monkeypatch, "mine.ipynb")
+    ResetButton(find_lesson(FIRST)).button.click()
+    assert [path.stem for path in folder.glob(f"{FIRST}*")] == [f"{FIRST}_2"]
+
+
+def test_a_running_kernel_takes_no_other_notebook_for_its_own(folder, monkeypatch):
+    backup = run_and_move(folder, monkeypatch, "backups/mine.ipynb")
+    moved = Path(shutil.copy(backup, folder / "mine.ipynb"))
+    add_output(moved, own_name=own_name(), judged_at=time.time() + 1)
+    add_output(folder / f"{SECOND}.ipynb", own_name="another", judged_at=time.time() + 2)
+    assert notebook_path() == moved
+
+    moved.unlink()
+    backup.unlink()
+    add_output(folder / f"{SECOND}.ipynb", own_name=own_name(), shown_at=1)  # by an earlier kernel
+    assert notebook_path() == folder / f"{FIRST}.ipynb"
 
 
 def test_sandboxes_that_a_notebook_left_before_it_was_moved_are_still_the_learners(folder, monkeypatch):

@@ -94,6 +94,13 @@ def send(page, event: str) -> None:
     page.evaluate("name => dispatchEvent(new Event(name))", event)
 
 
+def stop_timers(page) -> None:
+    """Keep the page from saving by itself after a delay."""
+    page.evaluate(
+        "const set = setTimeout; window.setTimeout = (f, ms, ...a) => set(f, ms >= 2000 ? 1e9 : ms, ...a); 0"
+    )
+
+
 def contents_requests(page) -> list[str]:
     """Return a list that collects the page's requests about notebooks."""
     seen = []
@@ -143,10 +150,7 @@ def test_a_passed_solution_survives_ctrl_c_and_so_does_what_is_typed_afterwards(
 
 def test_leaving_the_window_saves_immediately(file, open_tab):
     page = open_tab(file)
-    # The timer never fires, so only the loss of focus can save.
-    page.evaluate(
-        "const set = setTimeout; window.setTimeout = (f, ms, ...a) => set(f, ms >= 2000 ? 1e9 : ms, ...a); 0"
-    )
+    stop_timers(page)
     write(page, "# just typed")
     send(page, "blur")
     wait_until_saved(page, file, "just typed")
@@ -199,7 +203,9 @@ def test_nothing_is_saved_early_without_autosave_or_in_another_notebook(file, op
 def test_a_refused_save_is_reported_without_a_dialog_and_can_be_repeated(file, open_tab):
     page = open_tab(file)
     refuse_saves(page, status=500, json={"message": "No space left on device"})
+    stop_timers(page)
     write(page, "# no room")
+    send(page, "blur")
     page.get_by_text(f"{NOT_SAVED} No space left on device.").wait_for()
     assert page.locator(".jp-Dialog").count() == 0
     assert page.evaluate(f"{CONTEXT}.save().then(() => 'saved', () => 'failed')") == "failed"
@@ -207,6 +213,21 @@ def test_a_refused_save_is_reported_without_a_dialog_and_can_be_repeated(file, o
     page.get_by_role("button", name="Try again").click()
     page.get_by_text(NOT_SAVED).wait_for(state="detached")
     assert "no room" in file.read_text("utf-8")
+
+
+def test_a_failed_save_is_repeated_until_the_server_is_back_and_no_longer(file, open_tab):
+    page = open_tab(file)
+    page.route("**/api/contents/*.ipynb*", lambda route: route.abort())
+    write(page, "# while it was away")
+    page.get_by_text(f"{NOT_SAVED} The server does not respond.").wait_for()
+    page.wait_for_timeout(QUIET)
+    page.unroute_all()
+    wait_until_saved(page, file, "while it was away")
+    page.get_by_text(NOT_SAVED).wait_for(state="detached")
+    page.wait_for_timeout(QUIET)
+    requests = contents_requests(page)
+    page.wait_for_timeout(2 * QUIET)
+    assert requests == []
 
 
 def test_a_stale_tab_keeps_its_own_edits_and_the_newer_ones(file, open_tab):

@@ -9,6 +9,7 @@ import json
 
 import pytest
 
+from tests.support.cluster.power_cut import wait_until
 from tests.support.views import lab
 
 pytestmark = [*lab.marks(), pytest.mark.full]
@@ -46,3 +47,22 @@ def test_double_click_makes_one_linked_copy(tmp_path):
         "01_a_process_that_dies.ipynb",
         "01_a_process_that_dies_2.ipynb",
     ]
+
+
+def test_the_copy_is_next_to_a_notebook_that_was_moved_while_its_kernel_ran(tmp_path):
+    path = tmp_path / "01_a_process_that_dies.ipynb"
+    (tmp_path / "mine").mkdir()
+    opening = 'q = sl.lesson("01_a_process_that_dies", VirtualCluster())'
+    imports = "import superlearner as sl\nfrom superlearner.testing import VirtualCluster"
+    lab.write_notebook(path, f"{imports}\n{opening}\nq.recall()")
+    with lab.jupyterlab(tmp_path) as url, lab.browser_page() as page:
+        lab.open_notebook(page, url, path.name)
+        lab.run_all(page)
+        wait_until(lambda: "own_name" in path.read_text("utf-8"))
+        page.evaluate(
+            "name => jupyterapp.serviceManager.contents.rename(name, 'mine/counter.ipynb')", path.name
+        )
+        page.get_by_role("button", name="Get a fresh copy of this lesson").click()
+        page.get_by_role("link", name="01_a_process_that_dies").click()
+        page.get_by_role("heading", name="A process that dies", level=1).wait_for()
+        assert page.evaluate("jupyterapp.shell.currentWidget.context.path") == f"mine/{path.name}"
