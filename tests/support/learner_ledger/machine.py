@@ -5,12 +5,14 @@ from __future__ import annotations
 import json
 import os
 import shutil
+import time
 from contextlib import contextmanager
 from pathlib import Path
 from unittest.mock import patch
 
 from superlearner.teaching import Lesson, Progress, Questions
 from tests.support.learner_ledger import course
+from tests.support.pace import scaled
 
 
 def my_code(lesson: Lesson, progress: Path, stage: str) -> str:
@@ -49,11 +51,25 @@ class Machine:
         course.write_lesson(self.lesson.folder.parent, edition)
 
     def notebooks(self):
-        paths = (path for path in self.folder.rglob("*.ipynb") if ".ipynb_checkpoints" not in path.parts)
-        contents = {path.relative_to(self.folder).as_posix(): path.read_bytes() for path in paths}
-        return {
-            path: json.loads(content) for path, content in contents.items() if course.NAME.encode() in content
-        }
+        """Read the lesson's notebooks. Jupyter rewrites a file in place, so wait until none is half written."""
+        deadline = time.monotonic() + scaled(10)
+        while True:
+            try:
+                return self._read_notebooks()
+            except ValueError:
+                if time.monotonic() > deadline:
+                    raise
+                time.sleep(0.02)
+
+    def _read_notebooks(self):
+        found = {}
+        for path in self.folder.rglob("[!.]*.ipynb"):  # during a save, `.~NAME` is Jupyter's backup
+            if ".ipynb_checkpoints" not in path.parts:
+                content = path.read_bytes()
+                notebook = json.loads(content)
+                if course.NAME.encode() in content:
+                    found[path.relative_to(self.folder).as_posix()] = notebook
+        return found
 
     def my_code(self, stage: str) -> str:
         return my_code(self.lesson, self.home / "progress.json", stage)
