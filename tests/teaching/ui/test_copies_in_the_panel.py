@@ -44,7 +44,7 @@ def folder(tmp_path, monkeypatch):
 def open_lesson(page, url, path):
     page.goto(f"{url}/lab/tree/course/{path}?token={lab.TOKEN}")
     panel = page.get_by_role("region", name="Course", exact=True)
-    panel.get_by_text("Kill the process").wait_for()
+    panel.locator(".sl-course-title", has_text="Kill the process").wait_for()
     return panel
 
 
