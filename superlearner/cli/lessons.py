@@ -364,8 +364,8 @@ def show_class(
     """Summarise a class's progress from exported files, or folders and zip archives of them.
 
     An export carries a random learner id. Files with the same id are merged, keeping the best outcome and the
-    earliest first attempt. Each Binder session gets a new id unless the learner uses "Import progress", and files
-    from version 0.1 have none: use --by-folder for those.
+    earliest first attempt; different home folders stay apart. Each Binder session gets a new id unless the learner
+    uses "Import progress", and files from version 0.1 have none: use --by-folder for those.
 
     Names come from the file name or, if that is just "progress", from the folder. In the gradebook, a name that a
     spreadsheet would misread is prefixed with an apostrophe. No file but an earlier report is overwritten.
