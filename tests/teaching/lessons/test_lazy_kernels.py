@@ -153,6 +153,6 @@ def test_a_cell_that_is_run_while_its_lesson_is_still_opening_gets_the_lessons_k
     page.route("**/hasty.ipynb/checkpoints*", lambda route: route.continue_())
     for route in held:
         route.continue_()
-    page.locator(".jp-OutputArea-output, .jp-Dialog").first.wait_for()
+    page.locator(".jp-OutputArea-output:visible, .jp-Dialog").first.wait_for()
     assert page.locator(".jp-Dialog").count() == 0
-    assert page.locator(".jp-OutputArea-output").inner_text().strip() == "42"
+    assert page.locator(".jp-OutputArea-output:visible").inner_text().strip() == "42"
