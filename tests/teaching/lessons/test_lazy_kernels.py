@@ -145,7 +145,8 @@ def test_a_cell_that_is_run_while_its_lesson_is_still_opening_gets_the_lessons_k
     held = []
     # JupyterLab reads the name of the notebook's kernel only after it has listed the checkpoints.
     page.route("**/hasty.ipynb/checkpoints*", lambda route: held.append(route))  # noqa: PLW0108
-    page.goto(f"{server[1]}/lab/tree/hasty.ipynb?token={lab.TOKEN}")
+    # A new workspace, or the notebooks of earlier tests would be restored in front of this one.
+    page.goto(f"{server[1]}/lab/workspaces/hasty/tree/hasty.ipynb?token={lab.TOKEN}")
     page.wait_for_function(f"window.jupyterapp?.shell.currentWidget && {CONTEXT}?.isReady")
     execute(page, "notebook:run-all-cells")
     page.wait_for_timeout(QUIET)
