@@ -196,6 +196,7 @@ def test_fresh_reads_show_what_was_acknowledged_before_they_began(level):
     found = Transactions(level, fresh_reads=True).judge([ann, later])
     assert found.anomaly == "stale read"
     assert found.cycle[0].why == "Ann committed and got the reply before Bob began, so Ann comes first."
+    assert (found.cycle[1].key, found.cycle[1].items) == ("x", (None, 1))
 
 
 # -- Input

@@ -65,7 +65,14 @@ def explain_cycle(history: ListAppends, cycle: Cycle, guarantee: str) -> Judgeme
         anomaly=anomaly,
         operations=tuple(operations[transaction] for transaction in names),
         cycle=tuple(
-            Dependency(operations[edge.earlier], operations[edge.later], edge.kind, _sentence(edge, names))
+            Dependency(
+                operations[edge.earlier],
+                operations[edge.later],
+                edge.kind,
+                _sentence(edge, names),
+                key=edge.key,
+                items=(edge.first, edge.second),
+            )
             for edge in cycle
         ),
     )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from typing import Protocol
 
 from superlearner._util.immutable import immutable
@@ -20,6 +20,10 @@ class Dependency:
     kind: str
     #: The reason, as a sentence.
     why: str
+    #: Between transactions: the list that both have used.
+    key: Hashable = None
+    #: The items that `earlier` and `later` appended to that list, where the dependency starts or ends at an append.
+    items: tuple[Hashable, Hashable] = (None, None)
 
 
 @immutable
