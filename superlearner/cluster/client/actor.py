@@ -35,7 +35,7 @@ from superlearner.cluster.client.dask_arguments import (
 )
 from superlearner.core.sandbox_references import Referent
 from superlearner.errors import CallsItself, MessageTooLarge, SuperlearnerError
-from superlearner.otp.lowlevel import current
+from superlearner.otp.lowlevel import current, value_class
 from superlearner.sandbox.host.actor import PROCESS, ActorClass, ActorServer, Invoke, MethodResult, Read
 from superlearner.sandbox.host.dask_client import PICKLED_FUTURE
 from superlearner.sandbox.host.held_actors import held_actors
@@ -150,6 +150,7 @@ class _UnlessHidden:
         return self._method.__get__(proxy, owner)
 
 
+@value_class
 class Actor:
     """A proxy for an object in a sandbox. Method calls return futures; attribute reads return values.
 
@@ -444,6 +445,7 @@ async def _without_futures(
     return replace(request, arguments=await asyncio.to_thread(substitute))
 
 
+@value_class
 class _CallableActor(Actor):
     def __call__(self, *args: Any, **kwargs: Any) -> ActorFuture[Any]:
         return self._method("__call__")(*args, **kwargs)

@@ -91,8 +91,8 @@ class DurableDict(MutableMapping[K, V]):
     mutable keys, for closures, and for arrays of objects.
 
     Sharing something immutable is harmless, so each item simply stores a copy of it. That covers strings, dates, enum
-    members, and tuples of those, or frozen dataclasses of those with the default ``__eq__``. A class that cannot be
-    imported is saved with each checkpoint for as long as a value uses it.
+    members, proxies of actors, and tuples of those, or frozen dataclasses of those with the default ``__eq__``. A class
+    that cannot be imported is saved with each checkpoint for as long as a value uses it.
 
     A nested ``DurableDict`` of up to 64 KiB is stored as a part of its item, like a ``dict``. A larger one stores
     only its own changes, but adds up to 8 KiB to every checkpoint; from 50 of those, there is a warning. For many
@@ -505,6 +505,11 @@ def peek(mapping: DurableDict[K, V], key: K) -> V:
 def peek_items(mapping: DurableDict[K, V]) -> Iterable[tuple[K, V]]:
     """Return a view of the items, under the same terms as `peek`."""
     return mapping._items.values()  # noqa: SLF001
+
+
+def touch_all(mapping: DurableDict[Any, Any]) -> None:
+    """Make the next checkpoint pickle every item again."""
+    mapping._touched |= dict.fromkeys(mapping._items)  # noqa: SLF001
 
 
 MAPPINGS[DurableDict] = peek_items

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable
 
-from superlearner.otp._state.durable_dict import DurableDict
+from superlearner.otp._state.durable_dict import DurableDict, touch_all
 from superlearner.otp._state.survey import Survey, is_outside
 
 
@@ -18,5 +17,5 @@ def forget_signatures(survey: Survey) -> list[Callable[[], None]]:
     proxies = {key: obj for key, obj in survey.objects.items() if type(obj) in proxy_classes}
     for key in survey.with_holders(proxies):
         if type(holder := survey.objects[key]) is DurableDict:
-            deque(holder.values(), maxlen=0)  # the next checkpoint saves only the values that were looked up
+            touch_all(holder)  # its records have the old signatures, in keys as well as in values
     return [proxy._forget_signatures() for proxy in proxies.values()]  # noqa: SLF001

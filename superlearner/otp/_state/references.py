@@ -13,11 +13,12 @@ import sys
 import weakref
 from collections.abc import Iterable
 from types import FunctionType, ModuleType
-from typing import Any
+from typing import Any, TypeVar
 
 from superlearner._util.cpython_compat.stdlib import DATACLASS_OPTIONS, referents
 from superlearner.otp._classes.fingerprints import SCALARS
 
+C = TypeVar("C", bound=type)
 #: These are pickled by name, or once for all values.
 _NAMED = (type, FunctionType, ModuleType, enum.Enum)
 _COLLECTIONS = (tuple, frozenset)
@@ -25,6 +26,8 @@ _COLLECTIONS = (tuple, frozenset)
 _VALUE_PACKAGES = frozenset(
     {"datetime", "decimal", "fractions", "ipaddress", "numpy", "pathlib", "re", "uuid"}
 )
+#: The classes that `value_class` has marked.
+_VALUE_CLASSES: set[type] = set()
 #: The start of the qualified name of the code of a method that `dataclasses` has generated.
 _GENERATED = "__create_fn__."
 #: The key of an object that nothing but the check refers to.
@@ -98,6 +101,15 @@ class SharingCheck:
         return True
 
 
+def value_class(cls: C) -> C:
+    """Mark a class, but not its subclasses, whose objects equal their copies and never change what they pickle.
+
+    A proxy is such an object, although it refers to a connection that it shares with other proxies.
+    """
+    _VALUE_CLASSES.add(cls)
+    return cls
+
+
 def is_value(obj: Any) -> bool:
     """Return whether an object is known to be immutable and equal to a copy of itself.
 
@@ -109,7 +121,7 @@ def is_value(obj: Any) -> bool:
         return bool(obj == obj)  # noqa: PLR0124 - containers find a NaN only by its identity
     if kind is tuple:
         return all(map(is_value, obj))
-    if kind is range or issubclass(kind, _NAMED):
+    if kind is range or kind in _VALUE_CLASSES or issubclass(kind, _NAMED):
         return True
     if issubclass(kind, _COLLECTIONS) and not kind.__dictoffset__:
         base = tuple if issubclass(kind, tuple) else frozenset
