@@ -5,8 +5,8 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
-from dataclasses import asdict, replace
-from typing import Any
+from dataclasses import replace
+from typing import Any, cast
 
 from superlearner.cluster.client.checkpoint_watch import CheckpointWatch
 from superlearner.cluster.wire.addresses import plain_address
@@ -20,6 +20,7 @@ from superlearner.errors import SuperlearnerError, UnknownNode
 from superlearner.views.controls.access import Access
 from superlearner.views.controls.actions import DOWN
 from superlearner.views.controls.failed_calls import MAX_SHOWN, panel_rows
+from superlearner.views.controls.payloads import CheckpointRow, Details, FailedCallRows
 from superlearner.views.stage.recent import place_of
 from superlearner.views.text import numbers as fmt
 from superlearner.views.text import sentences
@@ -39,7 +40,7 @@ def process_at(snapshot: ClusterSnapshot, key: str) -> ProcessInfo | None:
     return next((info for info in tree.walk() if place_of(info.path or ()) == path), None) if tree else None
 
 
-def node_details(snapshot: ClusterSnapshot, name: str, *, real: bool) -> dict[str, Any]:
+def node_details(snapshot: ClusterSnapshot, name: str, *, real: bool) -> Details:
     """Return the facts about a node, and the sandboxes of other nodes whose latest checkpoint it holds."""
     node = next((node for node in snapshot.nodes() if node.name == name), None)
     if node is None:
@@ -96,7 +97,7 @@ class SandboxDetails:
         """Return whether a request continues the reads so far."""
         return cluster is self._cluster and key == self._key and time.monotonic() - self._read_at < IDLE
 
-    def read(self, tab: str, expand: Sequence[str], *, choosing: bool = False) -> dict[str, Any]:
+    def read(self, tab: str, expand: Sequence[str], *, choosing: bool = False) -> Details:
         """Return the panel's heading and one tab; `expand` has the paths of the open rows of the state.
 
         While the user is `choosing` a checkpoint, their list stays the same.
@@ -110,7 +111,7 @@ class SandboxDetails:
         # Whoever may call an actor's methods may also see its attributes.
         refusal = self._access.refusal("call_actor")
         story = for_reader(list(self._read_story())) if refusal else self._read_story()
-        details: dict[str, Any] = {
+        details: Details = {
             "summary": _summary(info, snapshot, real=self._cluster.real),
             "refusal": refusal,
             "has_failed": any(
@@ -124,9 +125,9 @@ class SandboxDetails:
             details["unavailable"] = found
         else:
             inspection = found.redacted(_listed_value(snapshot, self._id, found.pid)) if refusal else found
-            details["process"] = asdict(inspection)
+            details["process"] = inspection
         if exception := last_exception(story, inspection):
-            details["exception"] = asdict(exception) | ({"traceback": ""} if refusal else {})
+            details["exception"] = replace(exception, traceback="") if refusal else exception
         try:
             return details | self._tab(tab, info, story)
         except SuperlearnerError as error:
@@ -151,7 +152,7 @@ class SandboxDetails:
             self._inspected = _key_of(snapshot, self._id, inspection.pid)
         return inspection
 
-    def _tab(self, tab: str, info: SandboxInfo, story: Sequence[Event]) -> dict[str, Any]:
+    def _tab(self, tab: str, info: SandboxInfo, story: Sequence[Event]) -> Details:
         match tab:
             case "Log":
                 with self._reading("get_sandbox_logs"):
@@ -163,7 +164,7 @@ class SandboxDetails:
                 max_size = 0 if self._access.refusal("call_actor") else SHOWN_BYTES
                 with self._reading("list_failed_calls"):
                     page = self._sandbox._failed_page(PageRequest(max_size=max_size, limit=MAX_SHOWN))  # noqa: SLF001
-                return {"failed": panel_rows(page)}
+                return {"failed": cast("FailedCallRows", panel_rows(page))}
             case "Story":
                 return {"why": why_here(story), "story": _story_lines(story)}
             case "Options":
@@ -225,8 +226,8 @@ def _summary(info: SandboxInfo, snapshot: ClusterSnapshot, *, real: bool) -> lis
     return [created, fmt.size(info.memory)] if info.memory and real else [created]
 
 
-def _checkpoints(listing: CheckpointListing, info: SandboxInfo) -> dict[str, Any]:
-    rows = [
+def _checkpoints(listing: CheckpointListing, info: SandboxInfo) -> Details:
+    rows: list[CheckpointRow] = [
         {
             "id": f"{one.epoch}-{one.seq}",
             "at": one.at,

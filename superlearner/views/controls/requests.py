@@ -39,7 +39,7 @@ class PanelRequests:
 
         def reply(body: Mapping[str, Any]) -> None:
             # As text: Pyodide's comms drop the keys whose value is None.
-            self._reply({"answer": request["id"], "body": json.dumps(body)})
+            self._reply({"answer": request["id"], "body": json.dumps(body, default=asdict)})
 
         def work() -> None:
             try:
@@ -57,7 +57,7 @@ class PanelRequests:
                 {"error": "Earlier requests are still waiting for the cluster; nothing was done. Try again."}
             )
 
-    def _answer(self, cluster: Any, request: Mapping[str, Any]) -> dict[str, Any]:
+    def _answer(self, cluster: Any, request: Mapping[str, Any]) -> Mapping[str, Any]:
         match request:
             case {"ask": "details", "key": str(key)} if key.startswith("@"):
                 return node_details(cluster.live_snapshot.snapshot, key[1:], real=cluster.real)

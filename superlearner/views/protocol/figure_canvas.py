@@ -5,13 +5,15 @@ from __future__ import annotations
 import re
 from html import escape
 
+from superlearner.views.protocol.colours import TONES
+
 INK = "#1c2733"
 SOFT = "#55626f"
 LINE = "#d5dce3"
 BLUE = "#1565c0"
 RED = "#c62828"
 #: The debugger's light palette, by `palette_index`.
-TONE_COLOURS = (SOFT, "#9a5f00", "#0a7563", "#7448c2", "#5c7010", "#a8387f")
+TONE_COLOURS = (SOFT, *TONES)
 #: What replaces the background and the main colours in a dark theme.
 _DARK = {"#fff": "#1e1e1e", INK: "#e8eaed", SOFT: "#aab4be", LINE: "#4a525a", BLUE: "#7ab8f5", RED: "#ff8a80"}
 FONT_SIZE = 13

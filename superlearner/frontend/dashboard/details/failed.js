@@ -5,7 +5,7 @@ import { refill } from "../refill.js";
 import { note } from "./parts.js";
 
 /** @import { Connection } from "../connection.js" */
-/** @import { Details, FailedCall } from "./types.js" */
+/** @import { Details, FailedCallRow } from "../../generated/details.js" */
 
 export class FailedTab {
   /**
@@ -52,7 +52,7 @@ export class FailedTab {
     return html("div", { class: "row" }, element);
   }
 
-  /** @type {(call: FailedCall, mayOperate: boolean) => HTMLElement} */
+  /** @type {(call: FailedCallRow, mayOperate: boolean) => HTMLElement} */
   row(call, mayOperate) {
     const attempts = call.attempts > 1 ? `, after ${call.attempts} attempts` : "";
     return html(
@@ -66,7 +66,7 @@ export class FailedTab {
     );
   }
 
-  /** @param {FailedCall} call */
+  /** @param {FailedCallRow} call */
   traceback({ id, call, traceback }) {
     const element = html(
       "details",
@@ -84,7 +84,7 @@ export class FailedTab {
     return element;
   }
 
-  /** @param {FailedCall} call */
+  /** @param {FailedCallRow} call */
   buttons(call) {
     /** @type {(label: string, place: string, click: () => void) => HTMLElement} */
     const named = (label, place, click) =>
@@ -117,7 +117,7 @@ export class FailedTab {
     this.arm("");
   }
 
-  /** @type {(call: FailedCall, retry: boolean) => Promise<void>} */
+  /** @type {(call: FailedCallRow, retry: boolean) => Promise<void>} */
   async settle(call, retry) {
     this.outcome.className = "";
     setText(this.outcome, `${retry ? "Retrying" : "Discarding"} ${call.call} …`);

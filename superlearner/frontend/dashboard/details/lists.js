@@ -6,7 +6,7 @@ import { plural } from "../units.js";
 import { facts, note } from "./parts.js";
 
 /** @import { Toolbar } from "../toolbar.js" */
-/** @import { Details } from "./types.js" */
+/** @import { Details } from "../../generated/details.js" */
 /** @typedef {(element: HTMLElement, id: string, toolbar: Toolbar, details: Details) => void} DrawList */
 
 /** The most processes that are listed; the search finds the others. */

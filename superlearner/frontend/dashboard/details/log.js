@@ -2,7 +2,7 @@
 import { html, setText } from "../../shared/elements.js";
 import { plural } from "../units.js";
 
-/** @import { Details } from "./types.js" */
+/** @import { Details } from "../../generated/details.js" */
 
 export class LogTab {
   /** @param {() => void} redraw */

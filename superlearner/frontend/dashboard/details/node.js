@@ -6,7 +6,7 @@ import { refill } from "../refill.js";
 import { facts, note } from "./parts.js";
 
 /** @import { Toolbar } from "../toolbar.js" */
-/** @import { Details } from "./types.js" */
+/** @import { Details } from "../../generated/details.js" */
 
 export class NodeDetails {
   /** @param {Toolbar} toolbar */

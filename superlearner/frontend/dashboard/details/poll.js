@@ -1,7 +1,7 @@
 // Keeps the details of one selection up to date. It asks only when it is drawn, so a closed panel sends nothing.
 
 /** @import { Connection } from "../connection.js" */
-/** @import { Details } from "./types.js" */
+/** @import { Details } from "../../generated/details.js" */
 
 /** Milliseconds from an answer to the next request. */
 const INTERVAL = 1000;

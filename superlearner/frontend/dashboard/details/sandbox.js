@@ -10,7 +10,7 @@ import { StateTab } from "./state.js";
 
 /** @import { Toolbar } from "../toolbar.js" */
 /** @import { Poll } from "./poll.js" */
-/** @import { Details } from "./types.js" */
+/** @import { Details } from "../../generated/details.js" */
 
 const TABS = ["State", "Processes", "Log", "Checkpoints", "Story", "Options", "Failed calls"];
 /** @type {Record<string, import("./lists.js").DrawList>} */

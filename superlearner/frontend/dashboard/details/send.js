@@ -5,7 +5,7 @@ import { lasting } from "../units.js";
 import { submitButton } from "./parts.js";
 
 /** @import { Connection } from "../connection.js" */
-/** @import { Details, Inspection } from "./types.js" */
+/** @import { Details, Inspection } from "../../generated/details.js" */
 
 export class Send {
   /**

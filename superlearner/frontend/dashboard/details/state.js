@@ -5,7 +5,7 @@ import { refill } from "../refill.js";
 import { lasting, plural } from "../units.js";
 import { facts, note } from "./parts.js";
 
-/** @import { Details, Inspection, StateRow } from "./types.js" */
+/** @import { Details, Inspection, StateRow } from "../../generated/details.js" */
 
 /** Seconds after which a running call shows its stack. */
 const SLOW = 1;
