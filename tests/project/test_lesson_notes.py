@@ -8,6 +8,7 @@ import pytest
 
 from superlearner.teaching import Exercise
 from tests.support.project.lesson_notes import LESSONS, NOTES, cell, page, page_of
+from tests.support.teaching.lesson_kit import refresh_advice
 
 WITH_NOTES = [lesson for lesson in LESSONS if page_of(lesson).exists()]
 
@@ -24,7 +25,7 @@ def test_every_page_belongs_to_a_lesson():
 @pytest.mark.parametrize("lesson", WITH_NOTES, ids=lambda lesson: lesson.name)
 def test_a_page_is_complete_and_up_to_date(lesson):
     text = page_of(lesson).read_text("utf-8")
-    assert page(lesson, text) == text, "run `python -m tests.support.project.lesson_notes`"
+    assert page(lesson, text) == text, refresh_advice(lesson.name)
 
     _, *parts = re.split(r"^## (.+)$", text, flags=re.MULTILINE)
     sections = dict(zip(parts[::2], parts[1::2], strict=True))

@@ -1,6 +1,6 @@
 """The generated sections of ``docs/notes``: each lesson's goals, from its text, and its mistakes, from its checks.
 
-``python -m tests.support.project.lesson_notes`` adds them to each page, or brings them up to date.
+``python -m tests.support.teaching.refresh LESSON`` adds them to its page, or brings them up to date.
 """
 
 from __future__ import annotations
@@ -61,7 +61,6 @@ def page(lesson: Lesson, text: str) -> str:
     return "\n\n".join(part.strip() for part in (top, first, *sections, last) if part) + "\n"
 
 
-if __name__ == "__main__":
-    for one in LESSONS:
-        if page_of(one).exists():
-            page_of(one).write_text(page(one, page_of(one).read_text("utf-8")), "utf-8")
+def updated(lesson: Lesson) -> str | None:
+    """Return a lesson's page with its generated sections up to date; None if it has no page."""
+    return page(lesson, page_of(lesson).read_text("utf-8")) if page_of(lesson).exists() else None

@@ -12,6 +12,11 @@ from superlearner.teaching.definition.notebook import notebook
 STAGES = re.findall(r"^``(\w+)`` +(\d+)", examples.__doc__, re.MULTILINE)
 
 
+def refresh_advice(lesson: str) -> str:
+    """Return the message of a test that fails because a lesson has changed."""
+    return f"If the lesson has changed, run `python -m tests.support.teaching.refresh {lesson}`."
+
+
 def cells_of(lesson, *, solution: bool) -> list[str]:
     made = notebook(lesson, solution=solution)
     return ["".join(cell["source"]) for cell in made["cells"] if cell["cell_type"] == "code"]

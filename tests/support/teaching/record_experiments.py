@@ -1,6 +1,6 @@
-"""Record the experiments of all lessons on a cluster, for the tests that replay them.
+"""The records of the lessons' experiments, for the tests that replay them.
 
-Run it when an experiment was changed: ``superlearner start; python -m tests.support.teaching.record_experiments``.
+``python -m tests.support.teaching.refresh LESSON --experiments`` renews a lesson's.
 """
 
 from __future__ import annotations
@@ -16,8 +16,9 @@ from superlearner.core.checking.operations import Operation
 from superlearner.core.history import Event
 from superlearner.teaching.definition.check import Observation, Prediction
 from superlearner.teaching.definition.exercise_script import run_source
-from superlearner.teaching.definition.lesson import Lesson, find_lessons
+from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.definition.notebook import notebook
+from tests.support.plugins.nbval_plugin import private_cluster
 
 FOLDER = Path(__file__).parents[2] / "teaching" / "recorded"
 LESSONS = Path(__file__).parents[3] / "lessons"
@@ -25,11 +26,11 @@ LESSONS = Path(__file__).parents[3] / "lessons"
 LEFT_OUT = {"name_registered", "name_freed", "start_failed", "restart_scheduled", "process_started"}
 
 
-def record(lesson: Lesson) -> dict[str, Observation]:
+def play(lesson: Lesson) -> dict[str, Observation]:
     """Play a solved lesson; return what each experiment has recorded."""
     made = notebook(lesson, solution=True)["cells"]
     source = "\n\n".join("".join(cell["source"]) for cell in made if cell["cell_type"] == "code")
-    with contextlib.redirect_stdout(io.StringIO()):
+    with private_cluster(), contextlib.redirect_stdout(io.StringIO()):
         return dict(run_source(source, f"<{lesson.name}>")["q"]._context.memory.seen)
 
 
@@ -39,9 +40,13 @@ def plain_event(event: Event) -> dict[str, Any]:
     return replace(event, detail=detail).as_dict()
 
 
+def file_of(lesson: Lesson) -> Path:
+    return FOLDER / f"{lesson.name}.json"
+
+
 def read(lesson: Lesson) -> dict[str, Observation]:
     """Return the stored record of each experiment of a lesson."""
-    path = FOLDER / f"{lesson.name}.json"
+    path = file_of(lesson)
     stored = json.loads(path.read_text(encoding="utf-8")) if path.exists() else {}
     return {
         about: Observation(
@@ -51,23 +56,20 @@ def read(lesson: Lesson) -> dict[str, Observation]:
     }
 
 
-def main() -> None:
-    for lesson in find_lessons(LESSONS):
-        if not any(isinstance(question, Prediction) for question in lesson.questions().values()):
-            continue
-        if seen := record(lesson):
-            plain = {
-                about: {
-                    "events": [plain_event(event) for event in one.events if event.kind not in LEFT_OUT],
-                    "calls": [call.as_dict() for call in one.calls],
-                }
-                for about, one in seen.items()
-            }
-            text = json.dumps(plain, indent=1, sort_keys=True, default=str)
-            (FOLDER / f"{lesson.name}.json").write_text(
-                text.replace(f"{LESSONS.parent}/", "") + "\n", encoding="utf-8"
-            )
+def is_outdated(lesson: Lesson) -> bool:
+    """Return whether a lesson has records, and they do not match its predictions."""
+    predictions = {id for id, one in lesson.questions().items() if isinstance(one, Prediction)}
+    return file_of(lesson).exists() and read(lesson).keys() != predictions
 
 
-if __name__ == "__main__":
-    main()
+def record(lesson: Lesson) -> str:
+    """Play a solved lesson; return the content of its file."""
+    plain = {
+        about: {
+            "events": [plain_event(event) for event in one.events if event.kind not in LEFT_OUT],
+            "calls": [call.as_dict() for call in one.calls],
+        }
+        for about, one in play(lesson).items()
+    }
+    text = json.dumps(plain, indent=1, sort_keys=True, default=str)
+    return text.replace(f"{LESSONS.parent}/", "") + "\n"

@@ -1,13 +1,11 @@
 """Solved lessons with their expected output, as notebooks for nbval.
 
-``python -m tests.support.teaching.solved_lessons [LESSON ...]`` runs lessons and rewrites their files in
-``tests/teaching/outputs``. Review the diff: those files define what is correct.
+``python -m tests.support.teaching.refresh LESSON`` rewrites a lesson's file in ``tests/teaching/outputs``.
 """
 
 from __future__ import annotations
 
 import re
-import sys
 from collections import Counter
 from pathlib import Path
 
@@ -16,6 +14,7 @@ import nbformat
 from superlearner.teaching.definition.lesson import find_lessons
 from superlearner.teaching.definition.notebook import PROOF, notebook, render
 from tests.support.plugins.nbval_plugin import as_outputs, private_cluster, transcript
+from tests.support.teaching.lesson_kit import refresh_advice, verdicts
 
 TESTS = Path(__file__).parents[2]
 COURSE = {lesson.name: lesson for lesson in find_lessons(TESTS.parent / "lessons") if lesson.questions()}
@@ -51,27 +50,27 @@ def labelled_cells(notebook):
 
 def with_expected_output(name: str):
     """Return the solved lesson with its proof cells. A cell that its output file does not list must print nothing."""
+    assert output_file(name).exists(), refresh_advice(name)
     _, *parts = re.split(r"^>>> (.*)\n", output_file(name).read_text(encoding="utf-8"), flags=re.MULTILINE)
     expected, notebook = dict(zip(parts[::2], parts[1::2], strict=True)), solved(name)
     for count, (label, cell) in enumerate(labelled_cells(notebook), start=1):
         cell.execution_count = count  # nbval does not compare a cell without one
         cell.outputs = as_outputs(expected.pop(label, ""))
-    assert not expected, f"These cells no longer exist: {list(expected)}. Run python -m {__name__} {name}"
+    assert not expected, f"These cells no longer exist: {list(expected)}. {refresh_advice(name)}"
     return notebook
 
 
-def record(name: str) -> None:
+def expected_verdicts(name: str) -> list[tuple[str, str]]:
+    """Return the question and outcome of each verdict in the expected output."""
+    cells = labelled_cells(with_expected_output(name))
+    return verdicts([(cell.source, cell.outputs[0].text) for _, cell in cells])
+
+
+def record(name: str) -> str:
+    """Run the solved lesson on a cluster of its own; return the content of its output file."""
     from nbclient import NotebookClient
 
     with private_cluster():
         notebook = NotebookClient(solved(name)).execute()
     printed = {label: transcript(cell.outputs) for label, cell in labelled_cells(notebook)}
-    sections = [f">>> {label}\n{text}" for label, text in printed.items() if text]
-    output_file(name).write_text("".join(sections), encoding="utf-8")
-
-
-if __name__ == "__main__":
-    if unknown := set(sys.argv[1:]) - set(COURSE):
-        sys.exit(f"Unknown lesson: {', '.join(unknown)}. Choose from {', '.join(COURSE)}.")
-    for lesson_name in sys.argv[1:] or COURSE:
-        record(lesson_name)
+    return "".join(f">>> {label}\n{text}" for label, text in printed.items() if text)

@@ -15,6 +15,7 @@ from superlearner.teaching.authoring.preview import preview
 from superlearner.teaching.authoring.selftest import complaints
 from superlearner.teaching.definition.lesson import Lesson, find_lessons
 from superlearner.teaching.definition.notebook import notebook, render
+from tests.support.teaching.lesson_kit import refresh_advice
 
 ROOT = Path(__file__).parents[3]
 LESSONS, NOTEBOOKS = ROOT / "lessons", ROOT / "notebooks"
@@ -25,7 +26,7 @@ ALL = find_lessons(LESSONS)
 @pytest.mark.slow
 @pytest.mark.parametrize("lesson", ALL, ids=lambda lesson: lesson.name)
 def test_built_notebook_matches_its_source(lesson):
-    assert build.stale([lesson], NOTEBOOKS) == []
+    assert build.stale([lesson], NOTEBOOKS) == [], refresh_advice(lesson.name)
 
 
 @pytest.mark.full  # the standard CI run calls `superlearner lessons check`

@@ -14,13 +14,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from superlearner.teaching import Progress, Questions
-from superlearner.teaching.definition.check import Prediction
 from superlearner.teaching.definition.lesson import find_lessons
 from superlearner.teaching.grading import kernel_history
 from superlearner.teaching.grading.verdicts import compare
 from superlearner.teaching.questions import predictions
 from superlearner.teaching.ui.course_map import CourseMap
-from tests.support.teaching.record_experiments import LESSONS, read
+from tests.support.teaching.lesson_kit import refresh_advice
+from tests.support.teaching.record_experiments import LESSONS, is_outdated, read
 
 RECORDED = {lesson: seen for lesson in find_lessons(LESSONS) if (seen := read(lesson))}
 EXPERIMENTS = [(lesson, about) for lesson, seen in RECORDED.items() for about in seen]
@@ -30,9 +30,8 @@ each_experiment = pytest.mark.parametrize(
 
 
 def test_every_experiment_of_a_lesson_is_recorded():
-    for lesson, seen in RECORDED.items():
-        wanted = {id for id, one in lesson.questions().items() if isinstance(one, Prediction)}
-        assert seen.keys() == wanted, "run tests/support/teaching/record_experiments.py"
+    for lesson in RECORDED:
+        assert not is_outdated(lesson), refresh_advice(lesson.name)
 
 
 @pytest.mark.slow_after(3)

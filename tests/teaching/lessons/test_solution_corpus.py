@@ -30,6 +30,7 @@ from tests.support.teaching.judge_solution import (
     observed,
     verdict_on,
 )
+from tests.support.teaching.lesson_kit import refresh_advice
 from tests.support.teaching.mutants import equivalent, mutants, mutants_of
 
 pytestmark = [pytest.mark.slow, pytest.mark.corpus]
@@ -99,7 +100,7 @@ def pytest_generate_tests(metafunc):
 def test_each_file_names_an_exercise_and_a_verdict():
     for path in FILES:
         lesson, id, name = path.relative_to(SOLUTIONS).parts
-        assert id in exercises(COURSE[lesson]), path
+        assert id in exercises(COURSE[lesson]), f"{path} has no exercise. {refresh_advice(lesson)}"
         assert name.startswith(("correct_", "wrong_")), path
     assert set(SUBTLE) <= set(map(name_of, FILES))
 
@@ -128,7 +129,8 @@ def test_each_mistake_is_also_planted_in_another_correct_solution(lesson):
 
 def test_every_exercise_has_a_wrong_solution_in_the_standard_run():
     judged = {path.parts[-3:-1] for turn in range(TURNS) for path in standard(turn)}
-    assert judged == {(name, id) for name, lesson in COURSE.items() for id in exercises(lesson)}
+    for name, lesson in COURSE.items():
+        assert [id for id in exercises(lesson) if (name, id) not in judged] == [], refresh_advice(name)
 
 
 @pytest.mark.parametrize(
@@ -186,7 +188,7 @@ def test_only_the_solution_blocks_of_a_cell_are_mutated():
 @pytest.mark.parametrize("lesson", COURSE)
 def test_each_equivalent_mutant_exists_and_has_a_reason(lesson):
     for id, listed in equivalent(COURSE[lesson]).items():
-        assert listed.keys() <= mutants_in(lesson)[id].keys()
+        assert listed.keys() <= mutants_in(lesson)[id].keys(), refresh_advice(lesson)
         assert all(listed.values())
 
 

@@ -6,8 +6,8 @@ import nbformat
 import pytest
 
 from tests.support.nbval_kit import run_nbval
-from tests.support.teaching.lesson_kit import to_try, verdicts
-from tests.support.teaching.solved_lessons import COURSE, labelled_cells, with_expected_output
+from tests.support.teaching.lesson_kit import refresh_advice, to_try
+from tests.support.teaching.solved_lessons import COURSE, expected_verdicts, with_expected_output
 
 pytestmark = pytest.mark.timeout(300)
 FIRST, *OTHERS = COURSE
@@ -21,14 +21,13 @@ def validate(notebook, folder):
 @pytest.mark.parametrize("name", [FIRST, *(pytest.param(name, marks=pytest.mark.slow) for name in OTHERS)])
 def test_solved_lesson_produces_the_expected_output(name, tmp_path):
     done = validate(with_expected_output(name), tmp_path)
-    assert done.returncode == 0, done.stdout
+    assert done.returncode == 0, f"{done.stdout}\n{refresh_advice(name)}"
 
 
 @pytest.mark.slow_after(3)
 @pytest.mark.parametrize("name", COURSE)
 def test_expected_output_passes_every_question(name):
-    cells = [(cell.source, cell.outputs[0].text) for _, cell in labelled_cells(with_expected_output(name))]
-    assert verdicts(cells) == [(id, "passed") for id in to_try(COURSE[name])]
+    assert expected_verdicts(name) == [(id, "passed") for id in to_try(COURSE[name])], refresh_advice(name)
 
 
 @pytest.mark.slow
