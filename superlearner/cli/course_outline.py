@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import hashlib
 import json
+import os
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
@@ -27,7 +29,7 @@ from superlearner.teaching.definition.progress_path import default_path
 from superlearner.teaching.definition.syllabus_file import installed
 from superlearner.teaching.learner.notebook_copies import newer_version
 from superlearner.teaching.learner.saved_copies import saved_copies
-from superlearner.teaching.site.outline import outline
+from superlearner.teaching.site.outline import glossary_file, outline
 from superlearner.teaching.site.weekly_outline import by_week
 
 #: Seconds in which the lessons must be read.
@@ -88,7 +90,12 @@ def _names_in(folder: Path) -> set[str | None]:
 
 def _digest(folder: Path, lessons: list[Lesson]) -> str:
     """Return a hash of everything that the outline depends on."""
-    setting = superlearner.__version__, simulated_mode(), DASHBOARD in _names_in(folder)
+    setting = (
+        superlearner.__version__,
+        simulated_mode(),
+        DASHBOARD in _names_in(folder),
+        list(_installation()),
+    )
     digest = hashlib.sha256(repr(setting).encode())
     for lesson in lessons:
         digest.update(bytes(lesson.folder))
@@ -96,6 +103,18 @@ def _digest(folder: Path, lessons: list[Lesson]) -> str:
             with suppress(OSError):
                 digest.update(path.read_bytes())
     return digest.hexdigest()
+
+
+def _installation() -> Iterator[tuple[str, int, int]]:
+    """Yield the path, size and time of each of our own files. In a clone, they change while the version stays."""
+    paths = [str(glossary_file())]
+    for parent, folders, files in os.walk(Path(superlearner.__file__).parent):
+        folders[:] = set(folders) - {"__pycache__", "frontend"}
+        paths += (f"{parent}/{name}" for name in files)
+    for path in sorted(paths):
+        with suppress(OSError):  # deleted meanwhile
+            status = os.stat(path)  # noqa: PTH116 - a Path for each file would take longer than the call
+            yield path, status.st_size, status.st_mtime_ns
 
 
 def _read_in_subprocess(folder: Path) -> dict[str, Any]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
 from superlearner.teaching.definition.check import Exercise, Prediction, Puzzle, Question
@@ -42,9 +43,16 @@ def outline(lessons: list[Lesson], *, simulated: bool, dashboard: bool = False) 
     }
 
 
+def glossary_file() -> Path:
+    """Return the manual's page of terms, which the outline includes."""
+    return course_folder() / "docs" / "glossary.md"
+
+
 def _glossary() -> str:
     """Return the manual's glossary without its links, because the other pages are not installed."""
-    text = (course_folder() / "docs" / "glossary.md").read_text("utf-8")
+    if not glossary_file().exists():  # no reason to lose the lessons too
+        return "The glossary is missing from this installation."
+    text = glossary_file().read_text("utf-8")
     return re.sub(r"\[([^]]+)\]\([^)]+\)", r"\1", text)
 
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import shutil
+import subprocess
+import sys
 
 import pytest
 
@@ -36,9 +38,16 @@ def test_it_reports_a_worked_solution_that_fails(tmp_path, monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.full
-def test_it_writes_the_expected_output_that_is_committed(tmp_path, monkeypatch, capsys):
-    committed = solved_lessons.output_file(NAME).read_text("utf-8")
-    monkeypatch.setattr(solved_lessons, "output_file", lambda _: tmp_path / "output.txt")
-    assert refresh.main(["7"]) == 0
-    assert (tmp_path / "output.txt").read_text("utf-8") == committed
-    assert f"pytest --lesson {NAME}" in capsys.readouterr().out
+def test_it_restores_the_generated_files_of_a_lesson(tmp_path):
+    root = refresh.LESSONS.parent
+    for folder in ("lessons", "docs/notes", "tests/support", f"tests/teaching/solutions/{NAME}"):
+        shutil.copytree(root / folder, tmp_path / folder)
+    (tmp_path / "tests/__init__.py").touch()
+    (tmp_path / "tests/teaching/outputs").mkdir()
+    notes = tmp_path / f"docs/notes/{NAME}.md"
+    notes.write_text(notes.read_text("utf-8").replace("Common mistakes", "Outdated"), "utf-8")
+
+    printed = subprocess.check_output([sys.executable, "-m", refresh.__name__, "7"], cwd=tmp_path, text=True)
+    for file in (f"notebooks/{NAME}.ipynb", f"docs/notes/{NAME}.md", f"tests/teaching/outputs/{NAME}.txt"):
+        assert f"Wrote {file}" in printed
+        assert (tmp_path / file).read_text("utf-8") == (root / file).read_text("utf-8")

@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+import os
+import shutil
+import subprocess
+import sys
 from functools import cache
+from pathlib import Path
 from typing import get_args
 
 import pytest
@@ -101,6 +106,25 @@ def test_lessons_are_read_again_only_when_they_change(own, tmp_path):
     (own.folder / "check.py").write_text("import os\nos._exit(1)")
     with pytest.raises(course_outline.NoOutline, match="could not be read"):
         course_outline.cached_outline(tmp_path / "notebooks")
+
+
+@pytest.mark.slow
+def test_the_cache_does_not_outlive_the_code_that_built_it(own, tmp_path):
+    clone = tmp_path / "clone"
+    package = Path(sl.__file__).parent
+    shutil.copytree(package, clone / "superlearner", ignore=shutil.ignore_patterns("frontend"))
+    (clone / "lessons").mkdir()
+
+    def read():
+        code = f"from {course_outline.__name__} import *; print(cached_outline(Path(sys.argv[1])))"
+        command = [sys.executable, "-c", code, tmp_path / "notebooks"]
+        variables = os.environ | {"PYTHONPATH": str(clone)}
+        return subprocess.check_output(command, cwd=clone, env=variables, encoding="utf-8")
+
+    assert "renamed" not in read()
+    source = clone / "superlearner/teaching/site/outline.py"
+    source.write_text(source.read_text("utf-8").replace('"progressKey"', '"renamed"'), "utf-8")
+    assert "renamed" in read()
 
 
 @pytest.mark.slow
