@@ -15,12 +15,12 @@ from pathlib import Path
 import click
 
 from superlearner._util.dependencies import dependencies
-from superlearner._util.immutable import immutable
 from superlearner._util.install_command import install_command
 from superlearner._util.os_compat.features import linux_features
 from superlearner._util.os_compat.files import is_private
 from superlearner._util.paths import runtime_dir, used_dirs
 from superlearner.cli import self_test
+from superlearner.cli.doctor_check import Check
 from superlearner.cli.output import echo, json_option, print_json
 from superlearner.cli.remote import remote, remote_options
 from superlearner.core.health.thresholds import DISK_FULL_BELOW, DISK_LOW_BELOW
@@ -31,30 +31,6 @@ from superlearner.views.text.numbers import size
 NEWEST_TESTED = (3, 15)
 #: The plugin of jupyter-collaboration that runs cells. JupyterLab has room for only one, and prefers it to ours.
 _OTHER_EXECUTOR = "@jupyter/docprovider-extension:notebook-cell-executor"
-
-
-@immutable
-class Check:
-    """One finding."""
-
-    name: str
-    ok: bool
-    found: str
-    #: What to do when it is not ok.
-    advice: str = ""
-    #: Whether superlearner cannot work without it.
-    needed: bool = True
-
-    def line(self) -> str:
-        """Write the finding as one line.
-
-        >>> print(Check("Chromium", ok=False, found="not found", advice="apt-get install it", needed=False).line())
-        missing  Chromium: not found (optional) -> apt-get install it
-        """
-        if self.ok:
-            return f"ok       {self.name}: {self.found}"
-        optional = "" if self.needed else " (optional)"
-        return f"missing  {self.name}: {self.found}{optional} -> {self.advice}"
 
 
 def python() -> Iterator[Check]:

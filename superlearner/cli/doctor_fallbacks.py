@@ -11,7 +11,7 @@ from packaging.version import Version
 
 from superlearner._util.cpython_compat import features as cpython
 from superlearner._util.private_names import PrivateNames
-from superlearner.cli.doctor import Check
+from superlearner.cli.doctor_check import Check
 from superlearner.cluster.dask_compat import features as dask
 
 _ADVICE = "upgrade superlearner, or return to an earlier version of that dependency"

@@ -9,7 +9,7 @@ from dataclasses import replace
 from distributed import Client
 
 from superlearner import setting
-from superlearner.cli.doctor import Check
+from superlearner.cli.doctor_check import Check
 from superlearner.cli.doctor_fallbacks import check_fallbacks
 from superlearner.cluster.client.routes import NodeRoutes
 from superlearner.cluster.client.transport import ClusterTransport

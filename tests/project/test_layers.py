@@ -48,6 +48,7 @@ INNER_LAYERS = {
 CLIENT_LAYERS = (
     {"sandbox_handle", "chaos", "chaos_schedule", "declaration", "failed_calls"},
     {"actor", "actor_future", "actor_owner", "call_pipeline", "dask_arguments", "new_actor", "session_calls"},
+    {"proxy_handles"},
     {"manager"},
 )
 
@@ -224,6 +225,46 @@ def test_packages_import_each_other_without_cycles():
                 graph.setdefault(importer, set()).add(target)
     assert "superlearner.core" in graph["superlearner.cluster"]
     TopologicalSorter(graph).prepare()  # raises CycleError, which names the packages
+
+
+def cycle_through(module: str) -> set[str]:
+    """Return the modules that `module` imports and that import it, also indirectly, lazily or for types."""
+    graph = all_imports()
+    return {name for name in reachable(graph, module) if name in graph and module in reachable(graph, name)}
+
+
+@cache
+def all_imports() -> dict[str, set[str]]:
+    """Leaves out the package itself, which lazily exports names from every layer."""
+    return {dotted(path): dict(imported(path)).keys() - {"superlearner"} for path in MODULES}
+
+
+def reachable(graph: dict[str, set[str]], start: str) -> set[str]:
+    found: set[str] = set()
+    frontier = graph[start]
+    while frontier:
+        found |= frontier
+        frontier = {name for each in frontier for name in graph.get(each, ())} - found
+    return found
+
+
+@pytest.mark.parametrize(
+    "module",
+    [
+        "cli.doctor",
+        "cluster.client.failed_calls",
+        "cluster.client.history",
+        "cluster.client.manager",
+        "cluster.client.sandbox_handle",
+        "cluster.dask_compat.streams",
+        "teaching.definition.lesson_files",
+        "views.cluster_display",
+        "views.protocol.display",
+    ],
+)
+def test_module_is_in_no_import_cycle(module: str):
+    """Display hooks count here. A view states what it needs as a `Protocol`; see `views/subjects.py`."""
+    assert not cycle_through(f"superlearner.{module}")
 
 
 def test_client_imports_point_down_only():

@@ -25,6 +25,7 @@ from superlearner.views.protocol import display
 from superlearner.views.protocol.controls import RunControls
 from superlearner.views.protocol.model import label, view
 from superlearner.views.protocol.plots import plots
+from superlearner.views.protocol.saved import saved
 from superlearner.views.protocol.steps import Steps
 from superlearner.views.protocol.text import transcript
 
@@ -204,11 +205,11 @@ def test_a_refused_action_at_an_earlier_step_discards_nothing(action, argument):
 
 
 def test_saved_html_escapes_text_and_is_bounded():
-    page = display.saved(trace_of(sending(Effect("alpha", "print", "</script><img src=x>"))))
+    page = saved(trace_of(sending(Effect("alpha", "print", "</script><img src=x>"))))
     assert (page.count("</script>"), "<img" in page, len(page) < 60_000) == (1, False, True)
     noise = random.Random(0)
     huge = trace_of(*(sending(Effect("alpha", "print", noise.randbytes(500).hex())) for _ in range(400)))
-    assert "<script>" not in display.saved(huge)
+    assert "<script>" not in saved(huge)
 
 
 @pytest.mark.slow

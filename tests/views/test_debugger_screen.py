@@ -13,8 +13,8 @@ from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.definition.walkthroughs import walkthroughs_of
 from superlearner.testing import Network
 from superlearner.testing.network.simulation.violations import Contradiction
-from superlearner.views.protocol import display
 from superlearner.views.protocol.picture import captioned
+from superlearner.views.protocol.saved import saved
 from tests.support.testing import unguarded_store
 from tests.support.views import accessibility, lab
 from tests.support.views.debugger_page import PANE, mount, press
@@ -106,7 +106,7 @@ def test_each_caption_of_each_walkthrough_fits_one_screen(name, page):
     for id, walkthrough in walkthroughs_of(lesson).items():
         trace = walkthrough.play(lesson).trace
         page.goto("about:blank")
-        page.set_content(f"<body style='margin:0'>{display.saved(trace, walkthrough=walkthrough.title)}")
+        page.set_content(f"<body style='margin:0'>{saved(trace, walkthrough=walkthrough.title)}")
         for number in range(1, len(captioned(trace)) + 1):
             expect(debugger.locator(".position")).to_contain_text(f"Step {number} of")
             assert debugger.bounding_box()["height"] <= PANE["height"], (id, number)
@@ -136,7 +136,7 @@ def test_a_walkthrough_goes_from_caption_to_caption_and_can_be_taken_over(show):
 
 def test_a_saved_walkthrough_steps_on_a_phone(page):
     page.set_viewport_size({"width": 360, "height": 640})
-    page.set_content(display.saved(captioned_run().trace, walkthrough="Copies") * 2)
+    page.set_content(saved(captioned_run().trace, walkthrough="Copies") * 2)
     debugger = page.locator(".sl-debugger").nth(1)
     press(debugger, "Next")
     expect(debugger).to_contain_text("Beta has it.")

@@ -11,7 +11,7 @@ from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.definition.walkthroughs import walkthroughs_of
 from superlearner.testing import Network, VirtualCluster
 from superlearner.views import dashboard
-from superlearner.views.protocol import display
+from superlearner.views.protocol.saved import saved
 from superlearner.views.replay.recording import Recording
 from superlearner.views.replay.saved import saved as saved_replay
 from superlearner.views.replay.storyboard import Storyboard
@@ -74,7 +74,7 @@ def pages():
         wait_for(board.stage, has_failed_over)
     traits = recorded(board._playback.as_dict(), real=False) | {"selected": "hall"}
     return {
-        "walkthrough": document("A walkthrough", display.saved(captioned_run().trace, walkthrough="Copies")),
+        "walkthrough": document("A walkthrough", saved(captioned_run().trace, walkthrough="Copies")),
         "replay": document("A replay", saved_replay(Storyboard(recording).view())),
         "experiment": document(
             "An experiment", saved_replay(Storyboard(recording).view() | {"follow": True})
@@ -216,7 +216,7 @@ def test_a_phone_shows_the_cells_that_a_caption_names(page, name):
     lesson = find_lesson(name, lab.ROOT / "lessons")
     hidden = []
     for walkthrough in walkthroughs_of(lesson).values():
-        html = display.saved(walkthrough.play(lesson).trace, walkthrough=walkthrough.title)
+        html = saved(walkthrough.play(lesson).trace, walkthrough=walkthrough.title)
         hidden += show(page, document(name, html)).evaluate(HIDDEN_CELLS)
     assert hidden == []
 

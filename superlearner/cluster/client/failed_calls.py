@@ -141,8 +141,12 @@ class Retries:
     def __repr__(self) -> str:
         return f"<Retries: {len(self.retried):,} retried, {len(self.skipped):,} skipped>"
 
+    @property
+    def _skipped_text(self) -> str:
+        return _describe_skipped(self.skipped) if self.skipped else ""
 
-def describe_skipped(skipped: Sequence[FailedCall[Any]]) -> str:
+
+def _describe_skipped(skipped: Sequence[FailedCall[Any]]) -> str:
     """Name the calls that a list has not retried, each with the reason."""
     names = [f"{call.receiver}.{call._text}, as {call._risk}" for call in skipped[:_MAX_NAMED]]  # noqa: SLF001
     if len(skipped) > _MAX_NAMED:
@@ -180,7 +184,7 @@ class FailedCalls(list[FailedCall[Any]], HasMode[Mode]):
     def _repr_html_(self) -> str:
         from superlearner.views.controls.failed_calls import table
 
-        return table(self)
+        return table(self, self.unreadable)
 
 
 async def find(
@@ -252,7 +256,7 @@ async def find_and_retry(session: Session, actor: str | None, end: int) -> tuple
 
 async def _retry_and_warn(session: Session, calls: list[FailedCall[Any]]) -> Retries:
     if skipped := _skipped(calls):  # first, as an error would hide them
-        _warn(session, f"retry() skipped {describe_skipped(skipped)}")
+        _warn(session, f"retry() skipped {_describe_skipped(skipped)}")
     return await _retry(session, calls)
 
 

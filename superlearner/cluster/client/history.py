@@ -2,22 +2,18 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Iterator
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from superlearner._util.paths import local_path, state_dir
 from superlearner.cluster.client.names import warn_of_unknown
-from superlearner.cluster.storage.journal import read_changes, read_journal, read_recent_start, read_samples
+from superlearner.cluster.storage.journal import read_journal
+from superlearner.cluster.storage.journal_snapshots import metrics_since, snapshot_at, snapshots_since
 from superlearner.core.event_kinds import KINDS, validate_kind
-from superlearner.core.health.samples import expand_sample
 from superlearner.core.history import Event
 from superlearner.core.sandbox_references import SandboxLike, sandbox_id
 from superlearner.core.snapshot.cluster import ClusterSnapshot
-from superlearner.core.snapshot.legacy_journal import rows_for
-from superlearner.core.snapshot.rows import EventWithRows, with_rows
 from superlearner.errors import InvalidSpec, SuperlearnerError
 
 
@@ -41,7 +37,7 @@ class History:
 
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
         """Display the recorded run in a notebook."""
-        from superlearner.views.display import displayed
+        from superlearner.views.cluster_display import displayed
 
         return displayed(self)
 
@@ -81,31 +77,18 @@ class History:
             raise InvalidSpec(
                 f"{time!r} is not a valid time: pass Unix time in seconds, such as the `at` of an event."
             )
-        snapshot = ClusterSnapshot()
-        # Without the routine records, so that the result is the same after they are pruned.
-        for event in read_changes(self.path, time, routine=0):
-            # A snapshot includes the events at its own time. A node's event has the node's timestamp, and arrives
-            # slightly later.
-            if min(event.at, event.rows.at if isinstance(event, EventWithRows) else event.at) > time:
-                if event.kind == "cluster_started" and not snapshot.ended and time > snapshot.at:
-                    lost = replace(snapshot.cluster, control_plane="lost")
-                    snapshot = replace(snapshot, cluster=lost)
-                break
-            snapshot = _next(snapshot, event)
+        snapshot = snapshot_at(self.path, time)
         if not snapshot.seq:
             raise SuperlearnerError(f"{self.path} has no events before that time.")
         return snapshot
 
     def metrics(self, since: float = 0.0) -> dict[str, list[dict[str, Any]]]:
         """Return the recorded samples of each node after `since`, oldest first, as ``cluster.metrics()`` does."""
-        found: dict[str, list[dict[str, Any]]] = {}
-        for sample in read_samples(self.path, since):
-            found.setdefault(sample[1], []).append(expand_sample(sample))
-        return found
+        return metrics_since(self.path, since)
 
     def snapshots(self, since: float = 0.0) -> Iterator[tuple[Event, ClusterSnapshot]]:
         """Yield each event after `since` with the snapshot that follows it, in order."""
-        return _snapshots(self, since)
+        return snapshots_since(self.path, since)
 
     pictures = snapshots  # the released name
 
@@ -131,26 +114,3 @@ def open_history(path: str | Path | None = None) -> History:
             f"There is no journal at {found}. Pass a cluster's journal.sqlite, or the directory that contains it."
         )
     return History(found)
-
-
-def recent_snapshots(history: History, count: int) -> Iterator[tuple[Event, ClusterSnapshot]]:
-    """Yield the last `count` events and at most as many routine records, each with the snapshot that follows it."""
-    return _snapshots(history, read_recent_start(history.path, count), routine=count)
-
-
-def _snapshots(
-    history: History, since: float, routine: int | None = None
-) -> Iterator[tuple[Event, ClusterSnapshot]]:
-    snapshot = ClusterSnapshot()
-    with contextlib.suppress(SuperlearnerError):
-        snapshot = history.at(since)
-    for event in read_changes(history.path, since, routine=routine):
-        if event.seq > snapshot.seq:
-            snapshot = _next(snapshot, event)
-            yield event, snapshot
-
-
-def _next(snapshot: ClusterSnapshot, event: Event) -> ClusterSnapshot:
-    """Return the snapshot after `event`, even across a gap left by a full disk."""
-    update = event if isinstance(event, EventWithRows) else with_rows(event, rows_for(snapshot, event))
-    return snapshot.changed(update.rows, event.seq)

@@ -104,18 +104,13 @@ class Sandbox(SandboxHandle[Mode]):
         return Referent(self.id, session.cluster_id, address)
 
 
-def handle_of(subject: Any) -> Any:
-    """Return the handle of a proxy's sandbox, over the proxy's connection; any other value unchanged."""
-    if isinstance(subject, Actor) and isinstance(calls := subject._route(), SessionCalls):  # noqa: SLF001
-        return Sandbox(calls.session, subject.__sandbox__().id)
-    return subject
-
-
 class Manager(HasMode[Mode]):
     """Manages sandboxes; the base of `Cluster`, `LocalSandboxManager` and `DualSandboxManager`."""
 
     #: Whether its nodes and sandboxes are OS processes, not simulated ones.
     real = True
+    #: For the layers below, which know the manager's class only through its session.
+    _handle_class = Sandbox
 
     @classmethod
     def of(cls, session: Session) -> Self:
@@ -159,7 +154,7 @@ class Manager(HasMode[Mode]):
 
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
         """Display the live dashboard in a notebook."""
-        from superlearner.views.display import displayed
+        from superlearner.views.cluster_display import displayed
 
         return displayed(self)
 

@@ -103,7 +103,7 @@ class SandboxHandle(HasMode[Mode]):
 
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
         """Display the live panel in a notebook."""
-        from superlearner.views.display import displayed
+        from superlearner.views.cluster_display import displayed
 
         return displayed(self)
 

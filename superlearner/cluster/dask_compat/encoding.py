@@ -28,7 +28,7 @@ import msgpack
 from tornado.iostream import IOStream
 
 from superlearner.cluster.dask_compat.features import FAST_FRAMES
-from superlearner.cluster.dask_compat.streams import ReusedBuffer
+from superlearner.cluster.dask_compat.reused_buffer import ReusedBuffer
 from superlearner.sandbox.protocol.frames import packed, pieces
 
 if FAST_FRAMES.available:

@@ -19,7 +19,8 @@ from typing import Any
 
 import msgpack
 
-from superlearner.cluster.dask_compat.streams import ReusedBuffer, out_of_band
+from superlearner.cluster.dask_compat.reused_buffer import ReusedBuffer
+from superlearner.cluster.dask_compat.streams import out_of_band
 from superlearner.sandbox.pickling.parcel import Parcel
 from superlearner.sandbox.protocol.blob import Blob
 

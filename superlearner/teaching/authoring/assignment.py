@@ -14,8 +14,8 @@ from superlearner.teaching.authoring.mistake_examples import mistakes_with_examp
 from superlearner.teaching.authoring.withheld_predictions import WITHHELD, predictions_of, without_answers
 from superlearner.teaching.authoring.withheld_walkthroughs import without_walkthroughs
 from superlearner.teaching.authoring.written_solutions import written_solutions
-from superlearner.teaching.definition.lesson import RECORDINGS, InvalidLesson, Lesson
-from superlearner.teaching.definition.lesson_files import files_in, notebook_files
+from superlearner.teaching.definition.lesson import InvalidLesson, Lesson
+from superlearner.teaching.definition.lesson_files import RECORDINGS, files_in, notebook_files
 from superlearner.teaching.definition.lesson_text import Cell
 from superlearner.teaching.definition.notebook import PROOF
 from superlearner.teaching.definition.walkthroughs import walkthroughs_of

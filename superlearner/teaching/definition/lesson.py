@@ -45,13 +45,10 @@ from superlearner.teaching.definition.course import (
     is_called,
     reading_order,
 )
+from superlearner.teaching.definition.lesson_files import LESSONS_VARIABLE, RECORDINGS, notebook_files
 from superlearner.teaching.definition.lesson_modules import NOT_IN_CODE_VIEW, importing_from
 from superlearner.teaching.definition.lesson_text import Cell, UnreadableOptions, prose, read_cells
 
-#: Names the folder that holds the lessons, where it is neither above the working directory nor in the package.
-LESSONS_VARIABLE = "SUPERLEARNER_LESSONS"
-#: The file that only a lesson without solutions has. It holds the walkthroughs that needed them.
-RECORDINGS = "without_solutions.json"
 #: A line with a marker, in any comment style. One in quotes is a string or a mention.
 MARKER = re.compile(r"""(?:[^\w"'`]|_)*(BEGIN|END)\s+(SOLUTION|STARTER)(?:[^\w"'`]|_)*$""", re.IGNORECASE)
 #: Markers of other tools, which would not be cut: nbgrader's tests, and those of otter-grader.
@@ -248,8 +245,6 @@ class Lesson:
         return importing_from(self.folder.absolute(), self._is_imported_by_a_cell)
 
     def _is_imported_by_a_cell(self, module: str) -> bool:
-        from superlearner.teaching.definition.lesson_files import notebook_files  # it imports this module
-
         return any(name.startswith((f"{module}.py", f"{module}/")) for name in notebook_files(self))
 
     def _checks(self) -> ModuleType:

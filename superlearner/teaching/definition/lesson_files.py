@@ -7,15 +7,30 @@ import re
 import shutil
 from collections.abc import Iterable, Iterator
 from pathlib import Path, PurePosixPath
+from typing import Protocol
 
 from superlearner._util.simulated_mode import SIMULATED_VARIABLE
-from superlearner.teaching.definition.lesson import LESSONS_VARIABLE, RECORDINGS, Lesson
 from superlearner.teaching.definition.progress_path import CLASS_VARIABLE, PROGRESS_VARIABLE
 
+#: Names the folder that holds the lessons, where it is neither above the working directory nor in the package.
+LESSONS_VARIABLE = "SUPERLEARNER_LESSONS"
+#: The file that only a lesson without solutions has. It holds the walkthroughs that needed them.
+RECORDINGS = "without_solutions.json"
 _IMPORT = re.compile(r"^\s*(?:#\s*)?(?:from\s+(\w+)|import\s+([\w., ]+))", re.MULTILINE)
 
 
-def notebooks_of(lesson: Lesson) -> Path:
+class LessonSource(Protocol):
+    """What this module needs of a `Lesson`."""
+
+    @property
+    def folder(self) -> Path:
+        """The lesson's folder."""
+
+    def text(self) -> str:
+        """Return the content of its ``lesson.md``."""
+
+
+def notebooks_of(lesson: LessonSource) -> Path:
     """Return the folder into which `lesson` is built: ``notebooks``, next to the folder of lessons."""
     return lesson.folder.absolute().parent.parent / "notebooks"
 
@@ -38,7 +53,7 @@ def is_ignored(name: str) -> bool:
     )
 
 
-def notebook_files(lesson: Lesson) -> dict[str, Path]:
+def notebook_files(lesson: LessonSource) -> dict[str, Path]:
     """Return the files that belong next to the lesson's notebook, by their path from there.
 
     These are the files in the lesson's folder, and those in ``notebooks`` that its text names. A module counts only if
@@ -64,7 +79,7 @@ def notebook_files(lesson: Lesson) -> dict[str, Path]:
     return dict(sorted(chosen.items()))
 
 
-def clashes(lessons: Iterable[Lesson]) -> Iterator[tuple[str, Path, Path]]:
+def clashes(lessons: Iterable[LessonSource]) -> Iterator[tuple[str, Path, Path]]:
     """Yield each name that two different `notebook_files` have, with their paths: all notebooks share one folder."""
     first: dict[str, Path] = {}
     for lesson in lessons:
@@ -73,7 +88,7 @@ def clashes(lessons: Iterable[Lesson]) -> Iterator[tuple[str, Path, Path]]:
                 yield name, first[name], path
 
 
-def prepare_scratch(lesson: Lesson, work: Path, *, real: bool = False) -> dict[str, str]:
+def prepare_scratch(lesson: LessonSource, work: Path, *, real: bool = False) -> dict[str, str]:
     """Create `work` with copies of the `notebook_files`; return the environment for running the lesson there.
 
     The progress file is put next to that folder.

@@ -10,7 +10,8 @@ import hashlib
 import json
 
 from superlearner.teaching.definition.check import Prediction
-from superlearner.teaching.definition.lesson import RECORDINGS, Lesson
+from superlearner.teaching.definition.lesson import Lesson
+from superlearner.teaching.definition.lesson_files import RECORDINGS
 
 
 def usual_result(lesson: Lesson, prediction: Prediction) -> str | None:

@@ -6,14 +6,15 @@ import json
 from contextlib import suppress
 from html import escape
 
-from superlearner.teaching.definition.lesson import RECORDINGS, Lesson
+from superlearner.teaching.definition.lesson import Lesson
+from superlearner.teaching.definition.lesson_files import RECORDINGS
 from superlearner.teaching.definition.walkthroughs import walkthroughs_of
 from superlearner.teaching.questions.context import NoQuestion
 from superlearner.teaching.ui.choices import folded
 from superlearner.teaching.ui.feedback import Shown
 from superlearner.teaching.ui.replay import replace_widget
 from superlearner.views.display import kernel_shell
-from superlearner.views.protocol.display import saved
+from superlearner.views.protocol.saved import saved
 from superlearner.views.protocol.text import walkthrough_text
 
 

@@ -20,7 +20,7 @@ from superlearner.teaching.ui.feedback import still_image
 from superlearner.views.display import current_cell
 from superlearner.views.protocol import text as protocol_text
 from superlearner.views.protocol.controls import CheckControls
-from superlearner.views.protocol.display import saved
+from superlearner.views.protocol.saved import saved
 from superlearner.views.replay import saved as saved_replay
 from superlearner.views.replay.live import replay_widget
 from superlearner.views.replay.storyboard import Storyboard, transcript

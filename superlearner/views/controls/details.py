@@ -6,7 +6,7 @@ import time
 from collections.abc import Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
-from typing import Any, cast
+from typing import cast
 
 from superlearner.cluster.client.checkpoint_watch import CheckpointWatch
 from superlearner.cluster.wire.addresses import plain_address
@@ -21,6 +21,7 @@ from superlearner.views.controls.access import Access
 from superlearner.views.controls.actions import DOWN
 from superlearner.views.controls.failed_calls import MAX_SHOWN, panel_rows
 from superlearner.views.controls.payloads import CheckpointRow, Details, FailedCallRows
+from superlearner.views.controls.subjects import ControlledCluster
 from superlearner.views.stage.recent import place_of
 from superlearner.views.text import numbers as fmt
 from superlearner.views.text import sentences
@@ -77,7 +78,7 @@ def _lease(node: NodeInfo, snapshot: ClusterSnapshot) -> str:
 class SandboxDetails:
     """Reads the details of one selected sandbox or process, repeatedly."""
 
-    def __init__(self, cluster: Any, key: str, access: Access) -> None:
+    def __init__(self, cluster: ControlledCluster, key: str, access: Access) -> None:
         self._cluster = cluster
         self._key = key
         #: The key of the inspected process. For a sandbox, it stays the server that was found first, so that a
@@ -93,7 +94,7 @@ class SandboxDetails:
         self._story_ends_with: Event | None = None
         self._read_at = time.monotonic()
 
-    def is_open_for(self, cluster: Any, key: str) -> bool:
+    def is_open_for(self, cluster: ControlledCluster, key: str) -> bool:
         """Return whether a request continues the reads so far."""
         return cluster is self._cluster and key == self._key and time.monotonic() - self._read_at < IDLE
 

@@ -10,13 +10,14 @@ from superlearner.core.health.alerts import by_cause
 from superlearner.core.info import Migration
 from superlearner.errors import NoAlert
 from superlearner.views.controls import actions as act
+from superlearner.views.controls.subjects import ControlledCluster
 from superlearner.views.text.alerts import active
 from superlearner.views.text.numbers import count, seconds, size
 from superlearner.views.text.summary import names
 
 
 def execute(
-    cluster: Any, sandbox: str, action: act.Action, choice: str, *, who: str = ""
+    cluster: ControlledCluster, sandbox: str, action: act.Action, choice: str, *, who: str = ""
 ) -> str | act.Confirmation:
     """Execute an action and return a remark on its outcome, or a request for confirmation.
 
@@ -81,7 +82,7 @@ def _stored(checkpoint: Mapping[str, Any]) -> str:
     return " ".join([text, *warnings])
 
 
-def _acknowledge(cluster: Any, alert: str, who: str) -> str:
+def _acknowledge(cluster: ControlledCluster, alert: str, who: str) -> str:
     """Acknowledge an alert, and those with the same cause."""
     groups = by_cause(active(cluster.alerts()))
     group = next((group for group in groups if alert in {one.id for one in group}), ())
@@ -93,7 +94,7 @@ def _acknowledge(cluster: Any, alert: str, who: str) -> str:
     return "The alert stays active until its cause is resolved."
 
 
-def _drain(cluster: Any, node: str) -> str:
+def _drain(cluster: ControlledCluster, node: str) -> str:
     """Drain a node and report where its sandboxes went."""
     moved = set(cluster.drain(node))
     homes: dict[str | None, list[str]] = {}

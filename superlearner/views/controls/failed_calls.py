@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence, Sized
 from html import escape
-from typing import Any
+from typing import Any, Protocol
 
-from superlearner.cluster.client.failed_calls import FailedCall, FailedCalls, Retries, describe_skipped
 from superlearner.core.durability.failed_calls import FailedRecord, Page, Past
 from superlearner.sandbox.host.call_texts import stored_call_text
 from superlearner.views.text import numbers as fmt
@@ -18,9 +17,37 @@ _MAY_HAVE_RUN = "It may have run: check the receiver before you retry it."
 _HAS_SET_TIMER = "It has set another timer: a retry would double a periodic job."
 
 
-def table(calls: FailedCalls[Any]) -> str:
-    """Return a listing as HTML."""
-    notes = _unreadable(calls.unreadable)
+class ListedCall(Protocol):
+    """What the table shows of a `FailedCall`, which documents the members."""
+
+    sender: str
+    receiver: str
+    error: str
+    traceback: str
+    attempts: int
+    at: float
+    may_have_run: bool
+    is_timer: bool
+    has_set_timer: bool
+
+    @property
+    def _text(self) -> str: ...
+
+
+class RetriedCalls(Protocol):
+    """What the panel reports of `Retries`."""
+
+    @property
+    def retried(self) -> Sized:
+        """The calls that were sent again."""
+
+    @property
+    def _skipped_text(self) -> str: ...
+
+
+def table(calls: Sequence[ListedCall], unreadable: Mapping[str, str]) -> str:
+    """Return a listing as HTML, with the reason why each `unreadable` actor is missing from it."""
+    notes = _unreadable(unreadable)
     if not calls:
         return _paragraphs(["No failed calls were found.", *notes])
     if len(calls) > MAX_SHOWN:
@@ -31,7 +58,7 @@ def table(calls: FailedCalls[Any]) -> str:
     return f"<table><thead>{head}</thead><tbody>{body}</tbody></table>{_paragraphs(notes)}"
 
 
-def _cells(index: int, call: FailedCall[Any]) -> list[str]:
+def _cells(index: int, call: ListedCall) -> list[str]:
     text = f"{call.receiver}.{call._text}"  # noqa: SLF001
     sender = _sender(call.sender, is_timer=call.is_timer)
     error = escape(_error(call.error, may_have_run=call.may_have_run, has_set_timer=call.has_set_timer))
@@ -82,13 +109,13 @@ def _panel_row(record: FailedRecord) -> dict[str, Any]:
     }
 
 
-def retries_text(retries: Retries, unreadable: Mapping[str, str]) -> str:
+def retries_text(retries: RetriedCalls, unreadable: Mapping[str, str]) -> str:
     """Describe what the panel's button has retried."""
     sentences = [f"Retried {len(retries.retried):,} of the calls."]
     if retries.retried:
         sentences.append("Any that fail again return here.")
-    if retries.skipped:
-        sentences.append(f"Skipped {describe_skipped(retries.skipped)}")
+    if skipped := retries._skipped_text:  # noqa: SLF001
+        sentences.append(f"Skipped {skipped}")
     return " ".join([*sentences, *_unreadable(unreadable)])
 
 

@@ -18,6 +18,7 @@ from superlearner.examples import catalog
 from superlearner.views.controls.access import Access
 from superlearner.views.controls.details import SandboxDetails, node_details
 from superlearner.views.controls.failed_calls import retries_text
+from superlearner.views.controls.subjects import ControlledCluster, ControlledSandbox
 from superlearner.views.text.error_text import explain
 from superlearner.views.threads import in_background
 
@@ -34,7 +35,7 @@ class PanelRequests:
         self._slots = threading.Semaphore(MAX_PENDING)
         self._details: SandboxDetails | None = None
 
-    def receive(self, cluster: Any, request: Mapping[str, Any]) -> None:
+    def receive(self, cluster: ControlledCluster, request: Mapping[str, Any]) -> None:
         """Start to answer a request. Each has a thread, so that a frozen sandbox does not delay the next selection."""
 
         def reply(body: Mapping[str, Any]) -> None:
@@ -57,7 +58,7 @@ class PanelRequests:
                 {"error": "Earlier requests are still waiting for the cluster; nothing was done. Try again."}
             )
 
-    def _answer(self, cluster: Any, request: Mapping[str, Any]) -> Mapping[str, Any]:
+    def _answer(self, cluster: ControlledCluster, request: Mapping[str, Any]) -> Mapping[str, Any]:
         match request:
             case {"ask": "details", "key": str(key)} if key.startswith("@"):
                 return node_details(cluster.live_snapshot.snapshot, key[1:], real=cluster.real)
@@ -94,7 +95,7 @@ class PanelRequests:
             case _:
                 raise InvalidSpec("The dashboard sent an unknown request; nothing was done. Reload the page.")
 
-    def _send(self, operation: str, sandbox: Any, text: str, **receiver: str) -> dict[str, Any]:
+    def _send(self, operation: str, sandbox: ControlledSandbox, text: str, **receiver: str) -> dict[str, Any]:
         with self._access.calling(operation, target=sandbox.id, **receiver) as call:
             sent = send(sandbox, text, **receiver)
             call.outcome = sent.outcome

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
-from typing import Any, Self
+from typing import Any, Generic, Self, TypeVar
 
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
@@ -12,15 +12,18 @@ from superlearner.errors import InvalidSpec
 from superlearner.views.display import exportable
 from superlearner.views.live.audience import Audience
 from superlearner.views.live.base import ViewWidget, close_widget
+from superlearner.views.subjects import LiveCluster
 from superlearner.views.text.error_text import explain, stale_reason
 from superlearner.views.threads import DEBOUNCE, live
 
 #: The live boards by subject. A cell that is run again replaces its old board, which would otherwise draw forever.
-_LIVE: dict[tuple[str, str], Board] = {}
+_LIVE: dict[tuple[str, str], Board[Any]] = {}
 _LIVE_LOCK = threading.Lock()
 
+Cluster = TypeVar("Cluster", bound=LiveCluster)
 
-class Board:
+
+class Board(Generic[Cluster]):
     """Widgets that show one subject in a cluster, kept up to date until `close`.
 
     A subclass implements `draw`, which runs on the writer thread and reads only the cluster's `LiveSnapshot`.
@@ -29,7 +32,7 @@ class Board:
     #: Seconds for which changes are batched into one redraw.
     gather = DEBOUNCE
 
-    def __init__(self, subject: tuple[str, str], cluster: Any, box: Any, *views: ViewWidget) -> None:
+    def __init__(self, subject: tuple[str, str], cluster: Cluster, box: Any, *views: ViewWidget) -> None:
         self._subject = subject
         self._cluster = cluster
         self._views = views
@@ -72,7 +75,7 @@ class Board:
         # Started last, so that there is only ever one writer.
         self._live.start()
 
-    def watch(self, cluster: Any) -> None:
+    def watch(self, cluster: Cluster) -> None:
         """Switch to another cluster."""
         self._stop_watching()
         self._cluster = cluster
@@ -142,7 +145,7 @@ class Board:
         return self.text()
 
 
-def is_real(source: Any) -> bool:
+def is_real(source: object) -> bool:
     """Return whether `source` is real: its ``real`` attribute, or else whether it is one of the library's classes."""
     real = getattr(source, "real", None)
     if isinstance(real, bool):
@@ -152,7 +155,7 @@ def is_real(source: Any) -> bool:
     )
 
 
-def refuse_async(source: Any, what: str) -> None:
+def refuse_async(source: object, what: str) -> None:
     """Refuse an asynchronous cluster: boards make blocking calls from their own threads."""
     if getattr(source, "asynchronous", False):
         raise InvalidSpec(

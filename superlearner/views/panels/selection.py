@@ -10,7 +10,7 @@ import traitlets
 from superlearner.views.charts.chart import Chart
 from superlearner.views.charts.plot import Plot
 from superlearner.views.panels.metrics import METRICS, Metric, metric_plots
-from superlearner.views.panels.series import SeriesPanel
+from superlearner.views.panels.series import Charted, SeriesPanel
 
 _OF_SANDBOXES = ("calls", "latency", "queue", "sandbox_memory")
 _OF_NODE = ("cpu", "memory", "network", "delay")
@@ -60,7 +60,7 @@ class _FeaturingChart(Chart):
 class SelectionCharts(SeriesPanel):
     """Has a figure for every metric; inside a dashboard, it shows those that concern the selection."""
 
-    def __init__(self, subject: Any, only: str | None) -> None:
+    def __init__(self, subject: Charted, only: str | None) -> None:
         self._only = only or ""
         self._selected = self._only
         self._featured: list[int] = []

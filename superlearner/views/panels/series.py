@@ -8,16 +8,15 @@ from collections import deque
 from collections.abc import Iterable
 from itertools import takewhile
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeAlias
 
 import ipywidgets
 
 from superlearner._util.durations import Duration, in_seconds
-from superlearner.cluster.client.history import History
-from superlearner.cluster.client.manager import Sandbox, handle_of
+from superlearner.cluster.client.proxy_handles import handle_of
 from superlearner.core.health.samples import KEPT, CompactSample, expand_sample
 from superlearner.core.history import Event
-from superlearner.core.sandbox_references import SandboxLike, sandbox_id
+from superlearner.core.sandbox_references import Reference, SandboxLike, referent, sandbox_id
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import InvalidSpec
 from superlearner.views.charts.chart import Chart
@@ -25,44 +24,43 @@ from superlearner.views.charts.plot import Plot
 from superlearner.views.live.board import Board, is_real, refuse_async
 from superlearner.views.panels.metric_history import MetricHistory
 from superlearner.views.panels.metrics import choose_metrics, metric_plots
+from superlearner.views.subjects import LiveCluster, RecordedRun, SandboxOf
 from superlearner.views.text.series import series
 
 #: Seconds of the past that a live panel keeps.
 _RETENTION = 3600.0
+#: What has charts: a cluster, the handle or proxy of a sandbox, or a recorded run.
+Charted: TypeAlias = LiveCluster | Reference | RecordedRun
 
 
-class SeriesPanel(Board):
+class SeriesPanel(Board[Any]):
     """Charts of a cluster's metrics, with faults, migrations and alerts as shaded bands; see `series_panel`."""
 
     gather = 0.5
 
     def __init__(
         self,
-        cluster: Any,
+        cluster: Charted,
         metrics: Iterable[str] | None = None,
         *,
         sandboxes: Iterable[SandboxLike] | None = None,
         window: Duration = 60.0,
         owner: str = "",
     ) -> None:
-        cluster = handle_of(cluster)
-        if isinstance(cluster, Sandbox):
-            sandboxes = [cluster.id]
-            cluster = cluster.cluster
-        self._recorded = isinstance(cluster, History)
-        refuse_async(cluster, "The chart")
-        if not self._recorded and not hasattr(cluster, "live_snapshot"):
-            raise InvalidSpec(f"Cannot chart {cluster!r}: pass a cluster, a sandbox or open_history().")
+        source = _source(cluster)
+        if (sandbox := referent(cluster)) is not None:
+            sandboxes = [sandbox.id]
+        self._recorded = isinstance(source, RecordedRun)
         window = in_seconds(window, "window")
         if not 0 < window < math.inf:
             raise InvalidSpec(f"window={window!r} must be a positive number of seconds.")
         if isinstance(only := sandbox_id(sandboxes), str):
             sandboxes = [only]
         ids = None if sandboxes is None else sorted(map(sandbox_id, sandboxes))
-        self.real = is_real(cluster)
+        self.real = is_real(source)
         self._names = choose_metrics(metrics, physical=self.real and ids is None)
         self._window = None if self._recorded else window
-        self._history = _read(cluster, ids) if self._recorded else MetricHistory(ids)
+        self._history = _read(source, ids) if isinstance(source, RecordedRun) else MetricHistory(ids)
         self._pending: deque[Event] = deque()
         self._newest: Event | None = None
         self._collecting = threading.Lock()
@@ -70,10 +68,10 @@ class SeriesPanel(Board):
         self._plotted: tuple[str, ...] = ()
         #: The widget with the figures; `stage` is its name in an earlier release.
         self.chart = self.stage = self._new_chart()
-        place = cluster.path if self._recorded else cluster.address
+        place = source.path if isinstance(source, RecordedRun) else source.address
         super().__init__(
             ("series", f"{owner} {place} {self._names} {ids}"),
-            cluster,
+            source,
             ipywidgets.VBox([self.chart]).add_class("sl-series"),
         )
         if self._recorded:
@@ -197,7 +195,17 @@ class SeriesPanel(Board):
         return self.chart
 
 
-def _read(history: History, sandboxes: list[str] | None) -> MetricHistory:
+def _source(subject: Charted) -> LiveCluster | RecordedRun:
+    """Return what has the subject's samples: for a sandbox, its cluster."""
+    handle = handle_of(subject)
+    source: LiveCluster | RecordedRun = handle.cluster if isinstance(handle, SandboxOf) else handle
+    refuse_async(source, "The chart")
+    if not isinstance(source, RecordedRun) and not hasattr(source, "live_snapshot"):
+        raise InvalidSpec(f"Cannot chart {source!r}: pass a cluster, a sandbox or open_history().")
+    return source
+
+
+def _read(history: RecordedRun, sandboxes: list[str] | None) -> MetricHistory:
     metrics = MetricHistory(sandboxes, limit=KEPT)
     metrics.add_samples(history.metrics())
     for event in history.events():
@@ -206,7 +214,7 @@ def _read(history: History, sandboxes: list[str] | None) -> MetricHistory:
 
 
 def series_panel(
-    cluster: Any,
+    cluster: Charted,
     metrics: Iterable[str] | None = None,
     *,
     sandboxes: Iterable[SandboxLike] | None = None,

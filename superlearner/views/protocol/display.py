@@ -2,17 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from math import inf
 from typing import TYPE_CHECKING, Any
 
-from superlearner.core.checking.protocol_trace import ProtocolTrace
 from superlearner.views.display import kernel_shell, replace_in_cell
-from superlearner.views.protocol.model import view
-from superlearner.views.protocol.steps import Steps
-from superlearner.views.protocol.text import transcript, walkthrough_text
-from superlearner.views.web.page import document
-from superlearner.views.web.saved import embedded, preformatted
+from superlearner.views.protocol.text import transcript
 
 if TYPE_CHECKING:
     from superlearner.views.protocol.widget import DebuggerWidget
@@ -43,25 +36,3 @@ def _widget_class() -> type[DebuggerWidget] | None:
     except ModuleNotFoundError:
         return None
     return DebuggerWidget
-
-
-def saved(
-    trace: ProtocolTrace,
-    *,
-    walkthrough: str | None = None,
-    verdict: Mapping[str, Any] | None = None,
-    fallback: str = "",
-) -> str:
-    """Return a read-only debugger as a self-contained fragment of HTML; see `DebuggerWidget` for the options.
-
-    Where scripts do not run, it shows the HTML in `fallback`, and the text version.
-    """
-    shown = view(Steps(trace), walkthrough=walkthrough) | {"verdict": verdict}
-    text = transcript(trace) if walkthrough is None else walkthrough_text(trace, walkthrough)
-    return embedded("run", shown, fallback + preformatted(text))
-
-
-def page(trace: ProtocolTrace) -> str:
-    """Return a read-only debugger as a web page, however long the run is."""
-    body = embedded("run", view(Steps(trace)), preformatted(transcript(trace)), limit=inf)
-    return document("A run of a protocol", body)

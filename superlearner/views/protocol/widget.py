@@ -19,9 +19,9 @@ from superlearner.views.charts.chart import Chart
 from superlearner.views.display import exportable
 from superlearner.views.live.base import close_widget
 from superlearner.views.protocol.controls import RunControls, WalkthroughControls
-from superlearner.views.protocol.display import saved
 from superlearner.views.protocol.model import view
 from superlearner.views.protocol.plots import plots
+from superlearner.views.protocol.saved import saved
 from superlearner.views.protocol.steps import MAX_LANES, Steps
 from superlearner.views.protocol.text import transcript, walkthrough_text
 

@@ -10,9 +10,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
-from superlearner.cluster.client.history import History, open_history, recent_snapshots
-from superlearner.cluster.client.live_snapshot import LiveSnapshot
+from superlearner._util.paths import state_dir
 from superlearner.cluster.storage.journal import read_samples
+from superlearner.cluster.storage.journal_snapshots import metrics_since, recent_snapshots
 from superlearner.core.health.samples import KEPT as KEPT_SAMPLES
 from superlearner.core.health.samples import CompactSample, compact_sample
 from superlearner.core.history import Event
@@ -25,6 +25,7 @@ from superlearner.views.stage.aftermath import Aftermath
 from superlearner.views.stage.layout import TABLES, RowCache, State, stage
 from superlearner.views.stage.lesson_look import with_lesson_look
 from superlearner.views.stage.recent import RecentEvents, lost_its_state, place_of
+from superlearner.views.subjects import LiveState, RecordedRun
 from superlearner.views.text import sentences
 from superlearner.views.text.error_text import stale_headline
 from superlearner.views.text.placement import Scores, scores
@@ -146,7 +147,7 @@ class Playback:
         fresh = self.count - first
         return list(self.changes)[-fresh:] if fresh else []
 
-    def update(self, live: LiveSnapshot, *, real: bool, note: str, burst: int = BURST) -> dict[str, Any]:
+    def update(self, live: LiveState, *, real: bool, note: str, burst: int = BURST) -> dict[str, Any]:
         """Return the current stage and the changes since the last call; `note` says why it may be stale."""
         snapshot = live.snapshot  # read first, so that all events that led to it are present
         events = list(live.events)
@@ -275,22 +276,23 @@ def has_changed(view: Mapping[str, Any], before: Mapping[str, Any]) -> bool:
 
 
 def live_playback(
-    live: LiveSnapshot, snapshot: ClusterSnapshot, *, only: str | None = None, reader: bool = False
+    live: LiveState, snapshot: ClusterSnapshot, *, only: str | None = None, reader: bool = False
 ) -> Playback:
     """Return a record that leads to `snapshot`, from the local journal, or else from the scheduler's memory."""
     snapshots: list[tuple[Event, ClusterSnapshot]] = []
-    with suppress(SuperlearnerError):  # there is no journal
-        history = open_history()
-        snapshots = list(recent_snapshots(history, BACKFILL))
+    with suppress(SuperlearnerError):  # the journal cannot be read
+        journal = state_dir() / "journal.sqlite"
+        if journal.exists():
+            snapshots = list(recent_snapshots(journal, BACKFILL))
     if not snapshots or snapshots[-1][1].run != snapshot.run:  # it is another cluster's
         return _remembered(live, snapshot, only, reader=reader)
     known = (one for one in snapshots if one[1].run != snapshot.run or one[1].seq <= snapshot.seq)
     playback = _recorded(known, only, reader=reader) or Playback(snapshot, only=only, reader=reader)
-    playback.measure(history.metrics(snapshots[0][0].at))
+    playback.measure(metrics_since(journal, snapshots[0][0].at))
     return playback
 
 
-def _remembered(live: LiveSnapshot, snapshot: ClusterSnapshot, only: str | None, *, reader: bool) -> Playback:
+def _remembered(live: LiveState, snapshot: ClusterSnapshot, only: str | None, *, reader: bool) -> Playback:
     """Return the record of the events that the control plane remembers, up to `snapshot`."""
     history = None
     with suppress(SuperlearnerError):  # the present is still worth showing
@@ -308,9 +310,9 @@ def _remembered(live: LiveSnapshot, snapshot: ClusterSnapshot, only: str | None,
     return _recorded(snapshots(), only, reader=reader) or Playback(snapshot, only=only, reader=reader)
 
 
-def playback_of(history: History) -> dict[str, Any]:
+def playback_of(history: RecordedRun) -> dict[str, Any]:
     """Return the last `RECORDED` events of a history as plain data."""
-    playback = playback_from(recent_snapshots(history, RECORDED))
+    playback = playback_from(recent_snapshots(history.path, RECORDED))
     return playback | {"samples": read_samples(history.path, playback["start"]["at"])}
 
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from superlearner.cluster.client.live_snapshot import LiveSnapshot
 from superlearner.errors import SuperlearnerError
+from superlearner.views.subjects import LiveState
 from superlearner.views.text.numbers import clock
 from superlearner.views.text.summary import stopped
 
@@ -19,7 +19,7 @@ def explain(error: BaseException) -> str:
     return " ".join(filter(None, (error.what(), effect, error.next_step())))
 
 
-def stale_headline(live: LiveSnapshot) -> str:
+def stale_headline(live: LiveState) -> str:
     """Return what replaces the headline of a snapshot that is no longer current; empty if nothing does."""
     if live.snapshot.ended:
         return ""  # its own headline says so
@@ -30,7 +30,7 @@ def stale_headline(live: LiveSnapshot) -> str:
     return "The scheduler is not responding." if live.silence > SILENCE else ""
 
 
-def stale_reason(live: LiveSnapshot) -> str:
+def stale_reason(live: LiveState) -> str:
     """Return why a snapshot may be stale; empty if it is current."""
     snapshot = live.snapshot
     if snapshot.ended:

@@ -14,6 +14,7 @@ from superlearner.views.stage.captions import LAYERS
 from superlearner.views.stage.layout import State, text
 from superlearner.views.stage.playback import Playback
 from superlearner.views.stage.still import still
+from superlearner.views.subjects import LiveCluster
 from superlearner.views.text.status_marks import origin
 
 
@@ -33,10 +34,10 @@ class PictureWidget(ViewWidget):
         return still(self.view["state"], real=self.view["real"])
 
 
-class LivePicture(Board):
+class LivePicture(Board[LiveCluster]):
     """Follows one sandbox, and keeps what its failures leave behind in view. Only a traced one has saved values."""
 
-    def __init__(self, cluster: Any, layers: Sequence[str] = LAYERS) -> None:
+    def __init__(self, cluster: LiveCluster, layers: Sequence[str] = LAYERS) -> None:
         self._layers = list(layers)
         self._sandbox = ""
         self._label = ""

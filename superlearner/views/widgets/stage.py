@@ -10,10 +10,10 @@ import traitlets
 
 from superlearner._util.assets import asset
 from superlearner.cluster.client.checkpoint_watch import CheckpointWatch
-from superlearner.cluster.client.history import History
-from superlearner.cluster.client.manager import Sandbox, handle_of
+from superlearner.cluster.client.proxy_handles import handle_of
 from superlearner.core.health.samples import CompactSample
 from superlearner.core.history import Event
+from superlearner.core.sandbox_references import Reference, referent
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import NoSandbox
 from superlearner.views.controls.access import Access
@@ -22,16 +22,18 @@ from superlearner.views.controls.button_state import Press
 from superlearner.views.controls.controller import ButtonController
 from superlearner.views.controls.effects import execute
 from superlearner.views.controls.requests import PanelRequests
+from superlearner.views.controls.subjects import ControlledCluster
 from superlearner.views.display import WIDGET_VIEW
 from superlearner.views.live.base import ViewWidget, close_widget
 from superlearner.views.live.board import Board, is_real, refuse_async
 from superlearner.views.panels.selection import SelectionCharts
-from superlearner.views.panels.series import SeriesPanel
+from superlearner.views.panels.series import Charted, SeriesPanel
 from superlearner.views.stage import predictions
 from superlearner.views.stage.layout import text
 from superlearner.views.stage.playback import BURST, KEPT, Playback, has_changed, live_playback, playback_of
 from superlearner.views.stage.still import still
 from superlearner.views.stage.tree import TreeView, tree
+from superlearner.views.subjects import RecordedRun, SandboxOf
 from superlearner.views.text import placement
 from superlearner.views.text.alerts import alerts
 from superlearner.views.text.faults import faults
@@ -114,7 +116,7 @@ class StageWidget(ViewWidget):
         return still(self._shown(), real=self.view["real"])
 
 
-def _charts_of(stage: StageWidget, subject: Any, only: str | None = None) -> SeriesPanel:
+def _charts_of(stage: StageWidget, subject: Charted, only: str | None = None) -> SeriesPanel:
     """Open charts that follow the selection on `stage`."""
     charts = SelectionCharts(subject, only)
     stage.observe(lambda change: charts.follow(change["new"]), "selected")
@@ -132,7 +134,7 @@ class RecordedDashboard(StageWidget):
 
     _box = None
 
-    def __init__(self, history: History) -> None:
+    def __init__(self, history: RecordedRun) -> None:
         super().__init__(recorded(playback_of(history), real=True))
         self.charts = _charts_of(self, history)
         self._box = _linked(self, self.charts.widget)
@@ -157,10 +159,10 @@ class RecordedDashboard(StageWidget):
         return bundle
 
 
-class StageBoard(Board):
+class StageBoard(Board[ControlledCluster]):
     """A live stage. `only` is the id of the only sandbox to show; None shows the whole cluster."""
 
-    def __init__(self, subject: tuple[str, str], cluster: Any, only: str | None) -> None:
+    def __init__(self, subject: tuple[str, str], cluster: ControlledCluster, only: str | None) -> None:
         self.real = is_real(cluster)
         self._only = only
         self._playback = Playback(ClusterSnapshot(), only=only)
@@ -251,7 +253,7 @@ class StageBoard(Board):
         """Send the whole record, since the browser has missed changes and samples."""
         self._ask()
 
-    def watch(self, cluster: Any) -> None:
+    def watch(self, cluster: ControlledCluster) -> None:
         """Switch the stage and the charts to another cluster."""
         super().watch(cluster)
         if self._charts is not None:
@@ -394,7 +396,7 @@ class Dashboard(StageBoard):
     >>> Dashboard(superlearner.connect())      # doctest: +SKIP
     """
 
-    def __init__(self, cluster: Any) -> None:
+    def __init__(self, cluster: ControlledCluster) -> None:
         refuse_async(cluster, "The dashboard")
         super().__init__(("cluster", cluster.address), cluster, None)
 
@@ -443,13 +445,13 @@ class SandboxPanel(StageBoard):
     >>> panel = sandbox_panel(cluster.sandbox("shop"))      # doctest: +SKIP
     """
 
-    def __init__(self, sandbox: Any) -> None:
-        sandbox = handle_of(sandbox)
-        refuse_async(sandbox.cluster, "A panel")
-        super().__init__(("sandbox", f"{sandbox.cluster.address}/{sandbox.id}"), sandbox.cluster, sandbox.id)
+    def __init__(self, sandbox: Reference) -> None:
+        handle: SandboxOf[ControlledCluster] = handle_of(sandbox)
+        refuse_async(handle.cluster, "A panel")
+        super().__init__(("sandbox", f"{handle.cluster.address}/{handle.id}"), handle.cluster, handle.id)
 
 
-def sandbox_panel(sandbox: Any) -> SandboxPanel:
+def sandbox_panel(sandbox: Reference) -> SandboxPanel:
     """Return the live panel of `sandbox`: its supervision tree and its events.
 
     It stays live until ``close()`` is called, until the same panel is opened again, or until the kernel exits.
@@ -457,21 +459,21 @@ def sandbox_panel(sandbox: Any) -> SandboxPanel:
     return SandboxPanel(sandbox)
 
 
-def watch(sandbox: Any) -> StageBoard:
+def watch(sandbox: Reference | ControlledCluster) -> StageBoard:
     """Display the live panel of `sandbox` here, without charts and tables, and return it.
 
     Given a cluster, it shows all its nodes and sandboxes. Outside a notebook the panel's text is printed instead.
     """
     from IPython.display import display
 
-    sandbox = handle_of(sandbox)
-    panel = SandboxPanel(sandbox) if isinstance(sandbox, Sandbox) else Dashboard(sandbox)
+    subject = handle_of(sandbox)
+    panel = Dashboard(subject) if referent(subject) is None else SandboxPanel(subject)
     panel.stage.part = "events"
     display(panel)
     return panel
 
 
-def dashboard(subject: Any) -> Dashboard | RecordedDashboard:
+def dashboard(subject: ControlledCluster | RecordedRun) -> Dashboard | RecordedDashboard:
     """Return a dashboard for display in a notebook.
 
     Parameters
@@ -486,6 +488,6 @@ def dashboard(subject: Any) -> Dashboard | RecordedDashboard:
     >>> sl.dashboard(sl.connect())  # doctest: +SKIP
     >>> sl.dashboard(sl.open_history())  # doctest: +SKIP
     """
-    if isinstance(subject, History):
+    if isinstance(subject, RecordedRun):
         return RecordedDashboard(subject)
     return Dashboard(subject)

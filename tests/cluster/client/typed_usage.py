@@ -2,10 +2,20 @@
 
 from typing import Any, Literal, assert_type
 
-from superlearner import Actor, Cluster, DualSandboxManager, LocalSandboxManager, Sandbox, connect
+from superlearner import (
+    Actor,
+    Cluster,
+    DualSandboxManager,
+    LocalSandboxManager,
+    Sandbox,
+    connect,
+    dashboard,
+    open_history,
+)
 from superlearner.cluster.client.manager import Manager
 from superlearner.core.info import ClusterStatus, Migration, ProcessInfo
 from superlearner.testing.virtual.cluster import VirtualCluster
+from superlearner.views import series_panel, watch
 
 
 def real_or_simulated() -> None:
@@ -62,3 +72,12 @@ async def other_managers() -> None:
 
 def unknown_mode(flag: bool) -> None:
     assert_type(connect(asynchronous=flag).status(), Any)
+
+
+def views_accept_their_subjects(cluster: Cluster, actor: Actor) -> None:
+    for shown in (cluster, LocalSandboxManager(), VirtualCluster(), open_history()):
+        dashboard(shown)
+        series_panel(shown)
+    watch(cluster)
+    watch(cluster.sandbox("shop"))
+    series_panel(actor)

@@ -12,10 +12,10 @@ import pytest
 
 import superlearner as sl
 from superlearner.cluster.client import live_snapshot
-from superlearner.cluster.client.history import recent_snapshots
 from superlearner.cluster.control import snapshot_publisher
 from superlearner.cluster.storage import journal
 from superlearner.cluster.storage.journal import Journal
+from superlearner.cluster.storage.journal_snapshots import recent_snapshots
 from superlearner.core.control.events import CheckpointStored
 from superlearner.core.history import Event, is_routine
 from superlearner.core.snapshot.cluster import ClusterSnapshot
@@ -133,7 +133,7 @@ def test_next_scheduler_and_timeline_get_the_incidents(tmp_path, published):
     history = write(tmp_path / "journal", published + later)
     with closing(Journal(history.path)) as file:
         assert [event.kind for event in file.recall(1) if not is_routine(event)] == [last.kind]
-    shown = Counter(event.kind for event, _ in recent_snapshots(history, 5))
+    shown = Counter(event.kind for event, _ in recent_snapshots(history.path, 5))
     assert (shown["node_lost"], shown["slow_call"]) == (1, 5)
 
 

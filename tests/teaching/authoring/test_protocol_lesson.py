@@ -13,7 +13,8 @@ from superlearner import teaching
 from superlearner.cli.lessons import lessons
 from superlearner.teaching.authoring.new_lesson import create_lesson
 from superlearner.teaching.authoring.puzzle_check import puzzle_problems
-from superlearner.teaching.definition.lesson import LESSONS_VARIABLE, Lesson, find_lesson
+from superlearner.teaching.definition.lesson import Lesson, find_lesson
+from superlearner.teaching.definition.lesson_files import LESSONS_VARIABLE
 
 
 @pytest.fixture

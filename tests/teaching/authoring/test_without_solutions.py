@@ -29,14 +29,18 @@ from superlearner.teaching.authoring.spoilers import answers, give_aways, reveal
 from superlearner.teaching.definition.course import REAL_ONLY, added_folder
 from superlearner.teaching.definition.exercise_script import run_source, standalone, worked_solution
 from superlearner.teaching.definition.lesson import (
-    LESSONS_VARIABLE,
-    RECORDINGS,
     InvalidLesson,
     Lesson,
     NoWorkedSolution,
     find_lessons,
 )
-from superlearner.teaching.definition.lesson_files import files_in, notebook_files, prepare_scratch
+from superlearner.teaching.definition.lesson_files import (
+    LESSONS_VARIABLE,
+    RECORDINGS,
+    files_in,
+    notebook_files,
+    prepare_scratch,
+)
 from superlearner.teaching.definition.notebook import render
 from superlearner.teaching.definition.walkthroughs import walkthroughs_of
 from superlearner.teaching.definition.withheld_choices import usual_result

@@ -12,7 +12,8 @@ pytest.importorskip("anywidget")
 
 from superlearner.cli.app import main
 from superlearner.teaching.authoring.new_lesson import create_lesson
-from superlearner.teaching.definition.lesson import LESSONS_VARIABLE, Lesson
+from superlearner.teaching.definition.lesson import Lesson
+from superlearner.teaching.definition.lesson_files import LESSONS_VARIABLE
 
 MESSAGES = """
 from dataclasses import dataclass

@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 from superlearner.teaching.definition.lesson import (
-    LESSONS_VARIABLE,
     InvalidLesson,
     Lesson,
     LessonNotFound,
@@ -19,6 +18,7 @@ from superlearner.teaching.definition.lesson import (
     solved,
     starter,
 )
+from superlearner.teaching.definition.lesson_files import LESSONS_VARIABLE
 
 ROOT = Path(__file__).parents[3]
 LESSONS = ROOT / "lessons"

@@ -10,7 +10,8 @@ import pytest
 from superlearner.errors import InvalidSpec
 from superlearner.teaching.authoring.new_lesson import create_lesson
 from superlearner.teaching.definition.check import Prediction
-from superlearner.teaching.definition.lesson import LESSONS_VARIABLE, LessonNotFound, find_lesson
+from superlearner.teaching.definition.lesson import LessonNotFound, find_lesson
+from superlearner.teaching.definition.lesson_files import LESSONS_VARIABLE
 from superlearner.teaching.definition.progress_path import CLASS_VARIABLE
 from superlearner.teaching.ui.classroom import Classroom
 from superlearner.views.live.base import parts_of

@@ -1,0 +1,15 @@
+"""Lets an actor's proxy stand for the handle of its sandbox."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from superlearner.cluster.client.actor import Actor
+from superlearner.cluster.client.session_calls import SessionCalls
+
+
+def handle_of(subject: Any) -> Any:
+    """Return the handle of a proxy's sandbox, over the proxy's connection; any other value unchanged."""
+    if isinstance(subject, Actor) and isinstance(calls := subject._route(), SessionCalls):  # noqa: SLF001
+        return calls.session.manager._handle_class(calls.session, subject.__sandbox__().id)  # noqa: SLF001
+    return subject
