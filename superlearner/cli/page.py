@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
 from superlearner.cli.output import write_file
+
+if TYPE_CHECKING:
+    from superlearner.views.stage.playback_payloads import RunRecord
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -23,7 +26,7 @@ def page_options(command: F) -> F:
     return click.option("--open", "show", is_flag=True, help="Show the run in your browser.")(save(command))
 
 
-def write_page(record: Mapping[str, Any], *, real: bool, title: str, save: Path | None, show: bool) -> Path:
+def write_page(record: RunRecord, *, real: bool, title: str, save: Path | None, show: bool) -> Path:
     """Write the page, open it if wanted, and return its file: a private one, unless a name is given."""
     from superlearner.views.web.page import page, recorded
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import subprocess
 
@@ -13,7 +14,16 @@ from tests.support.project.browser_types import COMMAND, GENERATED, MODULES, ROO
 #: For each payload, a key that checked JavaScript reads or writes: its schema, its type, and the key.
 #: They are renamed all at once, so the keys must differ.
 KEYS = [
+    ("dashboard", "DashboardTraits", "part"),
+    ("dashboard", "PageRequest", "page"),
     ("details", "Details", "has_failed"),
+    ("details", "Create", "durable"),
+    ("playback", "Change", "hold"),
+    ("stage", "SandboxRow", "crashing"),
+    ("stream", "DeltaFrame", "delta"),
+    ("stream", "Reconnected", "reconnected"),
+    ("toolbar", "Button", "choices"),
+    ("toolbar", "Click", "press"),
 ]
 
 
@@ -53,5 +63,5 @@ def test_a_renamed_key_fails_the_check_of_the_javascript(tmp_path):
 
     assert "details.d.ts is out of date" in check()
     report = check("--write")
-    errors = [line for line in report.splitlines() if "error TS" in line or line.startswith(" ")]
-    assert [key for _, _, key in KEYS if not any(f"'{key}'" in line for line in errors)] == [], report
+    unknown = re.findall(r"""'"?(\w+)"?' (?:does not exist|is not assignable|is missing)""", report)
+    assert [key for _, _, key in KEYS if key not in unknown] == [], report

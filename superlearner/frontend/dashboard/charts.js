@@ -1,4 +1,5 @@
 // The charts of the selection on a page without a kernel. In a notebook, Bokeh draws them instead.
+import { NODE_METRICS as NODE, SANDBOX_METRICS as SANDBOX } from "../generated/playback_constants.js";
 import { html, isOutdated, setText, svg } from "../shared/elements.js";
 import { clock } from "./axis.js";
 import { concerning, nodeIn, sandboxIn } from "./keys.js";
@@ -20,16 +21,16 @@ import { lasting, often, percent, size, throughput, written } from "./units.js";
 /** @type {Record<"node" | "sandbox", Metric[]>} */
 export const METRICS = {
   node: [
-    { title: "CPU", lines: { used: 0 }, write: percent, least: 100 },
-    { title: "memory", lines: { used: 1 }, write: size, least: 2 ** 26 },
-    { title: "network", lines: { traffic: 2 }, write: throughput, least: 2 ** 20 },
-    { title: "loop delay", lines: { longest: 3 }, write: lasting, least: 0.1 },
+    { title: "CPU", lines: { used: NODE.cpu }, write: percent, least: 100 },
+    { title: "memory", lines: { used: NODE.memory }, write: size, least: 2 ** 26 },
+    { title: "network", lines: { traffic: NODE.network }, write: throughput, least: 2 ** 20 },
+    { title: "loop delay", lines: { longest: NODE.delay }, write: lasting, least: 0.1 },
   ],
   sandbox: [
-    { title: "calls", lines: { calls: 2, errors: 7 }, write: often, least: 10 },
-    { title: "latency", lines: { p99: 5, p50: 4 }, write: lasting, least: 0.01 },
-    { title: "queue", lines: { waiting: 8 }, write: String, least: 10 },
-    { title: "memory", lines: { used: 0 }, write: size, least: 2 ** 24, byGrowth: true },
+    { title: "calls", lines: { calls: SANDBOX.calls, errors: SANDBOX.error_rate }, write: often, least: 10 },
+    { title: "latency", lines: { p99: SANDBOX.p99, p50: SANDBOX.p50 }, write: lasting, least: 0.01 },
+    { title: "queue", lines: { waiting: SANDBOX.queue }, write: String, least: 10 },
+    { title: "memory", lines: { used: SANDBOX.memory }, write: size, least: 2 ** 24, byGrowth: true },
   ],
 };
 /** The points of a line, which are also the width of its coordinate system; the height is 100. */

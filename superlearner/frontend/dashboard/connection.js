@@ -4,8 +4,8 @@ import { startSubshell } from "../shared/subshell.js";
 import { save } from "./tables.js";
 
 /** @import { Playback } from "./playback.js" */
-/** @import { Answers } from "./details/types.js" */
-/** @import { Model } from "./types.js" */
+/** @import { Answers, Failure, Question } from "../generated/details.js" */
+/** @import { Answer, Message, Model, Received } from "./types.js" */
 
 /** The kernel statuses after which no updates arrive: a new kernel does not know this widget. */
 const KERNEL_ENDED = ["restarting", "autorestarting", "terminating", "dead"];
@@ -20,7 +20,7 @@ export class Connection {
     this.model = model;
     this.playback = playback;
     this.redraw = redraw;
-    /** @type {Map<string, (answer: object) => void>} The requests that await an answer. */
+    /** @type {Map<string, (answer: any) => void>} The requests that await an answer. */
     this.pending = new Map();
     this.isSelecting = false;
     /** When a view that seemed late made it ask for the record, by this machine's clock; 0 once that has come. */
@@ -40,7 +40,7 @@ export class Connection {
     if (!model.get("view").record) this.send({ record: true });
   }
 
-  /** @param {object} message */
+  /** @param {Message} message */
   send(message) {
     this.ready.then(() => this.model.send(message)).catch(console.warn); // the kernel may have ended
   }
@@ -54,15 +54,14 @@ export class Connection {
   }
 
   /**
-   * Send a request of the details panel. Every view of a widget gets the answer, so the id is random.
+   * Send a request of the details panel.
    * @template {keyof Answers} Kind
-   * @param {Kind} ask
-   * @param {object} fields
-   * @returns {Promise<Partial<Answers[Kind]> & {error?: string}>}
+   * @param {Question & {ask: Kind}} question
+   * @returns {Promise<Answer<Kind>>}
    */
-  ask(ask, fields) {
+  ask(question) {
     const id = uniqueId();
-    this.send({ ask, id, ...fields });
+    this.send({ ...question, id });
     return new Promise((resolve) => this.pending.set(id, resolve));
   }
 
@@ -71,7 +70,7 @@ export class Connection {
     // A view with `stale` has come from the kernel or the server, which will therefore still answer.
     if (this.model.get("past") && (this.playback.kernelEnded || !this.model.get("view").stale)) {
       const error = "The connection was lost, so the outcome is unknown. Check before you try again.";
-      for (const resolve of this.pending.values()) resolve({ error });
+      for (const resolve of this.pending.values()) resolve(/** @satisfies {Failure} */ ({ error }));
       this.pending.clear();
     }
     this.redraw();
@@ -97,7 +96,7 @@ export class Connection {
     this.send({ record: true });
   };
 
-  /** @param {{record?: object, now?: number, page?: string, answer?: string, body?: string}} reply */
+  /** @param {Received} reply */
   onReply = ({ record, now, page, answer = "", body = "" }) => {
     const { playback } = this;
     this.pending.get(answer)?.(JSON.parse(body));

@@ -5,7 +5,7 @@ import { clock } from "./axis.js";
 import { concerning } from "./keys.js";
 
 /** @import { Playback } from "./playback.js" */
-/** @import { Change } from "./types.js" */
+/** @import { ListedChange } from "./types.js" */
 
 const MAX_LINES = 100;
 
@@ -54,7 +54,7 @@ export class EventLog {
     if (!groups.length) list.append(html("li", { class: "soft" }, "No events since this view was opened."));
   }
 
-  /** Inside `draw`, the click handler would keep all the old lines alive. @param {Change[]} group */
+  /** Inside `draw`, the click handler would keep all the old lines alive. @param {ListedChange[]} group */
   line([first, ...more]) {
     const go = () => this.playback.go(first.at, first.n);
     const others = more.slice(-MAX_LINES).map(({ say }) => shortNames(say));

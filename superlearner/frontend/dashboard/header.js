@@ -8,6 +8,7 @@ import { plural } from "./units.js";
 /** @import { Playback } from "./playback.js" */
 /** @import { Selection } from "./selection.js" */
 /** @import { Toolbar } from "./toolbar.js" */
+/** @import { Problem } from "./types.js" */
 
 /** @type {(value: number | string, label: string) => (Node | string)[]} */
 const total = (value, label) => [html("b", {}, value.toLocaleString("en")), ` ${label}`];
@@ -100,6 +101,7 @@ export class Header {
         total(faults, plural(faults, "fault")),
       ].map((parts) => html("span", {}, ...parts)),
     );
+    /** @type {Problem[]} */
     const problems = [...state.alerts, ...(state.problems ?? [])];
     const count = problems.length;
     const isAnyActive = problems.some(({ tone }) => tone !== "well");

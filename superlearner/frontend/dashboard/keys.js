@@ -17,7 +17,7 @@ export function kindOf(key) {
  * so do those of the nodes on which it has run.
  * @param {string} key
  * @param {import("./types.js").Run} run
- * @returns {(event: {sandbox?: string, node?: string}) => boolean}
+ * @returns {(event: Pick<import("../generated/playback.js").Change, "sandbox" | "node">) => boolean}
  */
 export function concerning(key, run) {
   if (!key) return () => true;

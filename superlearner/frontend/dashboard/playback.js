@@ -3,7 +3,8 @@ import { OBSOLETE } from "../shared/backlog.js";
 import { merged } from "../stage/state.js";
 import { Run } from "./run.js";
 
-/** @import { Change, Model, Run as RunData, View } from "./types.js" */
+/** @import { Change, RunRecord } from "../generated/playback.js" */
+/** @import { Model, Run as RunData, View } from "./types.js" */
 
 /** The most seconds by which the live view may lag; in a burst of events, the pauses are shortened. */
 const LATE = 2;
@@ -18,8 +19,8 @@ const BEHIND = 12;
 /** Milliseconds between two frames. */
 const FRAME = { playing: 50, countdown: 200, idle: 1000 };
 
-/** @type {(record: any) => RunData} */
-const runOf = (record) => /** @type {any} */ (new Run(record));
+/** @type {(record: Partial<RunRecord>) => RunData} */
+const runOf = (record) => /** @type {any} */ (new Run(/** @type {any} */ (record)));
 
 /** The cluster's time when a view was sent. @param {View} view */
 const timeOf = ({ now, state }) => Math.max(now ?? 0, state.at);
@@ -248,7 +249,7 @@ export class Playback {
 
   /** Add an update to the run. Return false if changes were missed; the run then begins here. @param {View} view */
   extend(view) {
-    const { state, n, changes = [], samples = [], placed = [] } = view;
+    const { state, n = 0, changes = [], samples = [], placed = [] } = view;
     if (this.hasEnded && this.isLive) this.mode = "still";
     // For a real clock, the least latency gives the best estimate.
     this.skew = view.real ? Math.min(this.skew, skewOf(view)) : skewOf(view);
@@ -268,7 +269,7 @@ export class Playback {
     return !hasGap;
   }
 
-  /** @param {object} record */
+  /** @param {Partial<RunRecord>} record */
   replace(record) {
     this.run = runOf(record);
     if (!this.isLive) return;

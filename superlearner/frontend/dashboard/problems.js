@@ -4,6 +4,7 @@ import { sandboxIn } from "./keys.js";
 import { refill } from "./refill.js";
 
 /** @import { Toolbar } from "./toolbar.js" */
+/** @import { Problem } from "./types.js" */
 
 export class Faults {
   /** @param {Toolbar} toolbar */
@@ -42,7 +43,9 @@ export class Problems {
     const { problems = [], alerts } = toolbar.playback.state;
     const ownerOf = (key = "") => sandboxIn(key) || key;
     const owner = ownerOf(selection.key);
-    const listed = [...problems, ...alerts].filter(({ about }) => !owner || ownerOf(about) === owner);
+    /** @type {Problem[]} */
+    const all = [...problems, ...alerts];
+    const listed = all.filter(({ about }) => !owner || ownerOf(about) === owner);
     // A text may contain a count that keeps changing, which must not replace the links.
     const subjects = listed.map(({ key, about, known }) => [key, about, known]);
     refill(this.element, [subjects, owner, toolbar.canAct], () => {

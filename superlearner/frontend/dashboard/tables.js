@@ -1,7 +1,7 @@
 // Sortable, filterable tables of the current nodes, sandboxes and processes, collapsed by default.
 // @ts-nocheck
 import { html as make, setText as say } from "../shared/elements.js";
-import { NOTES, SANDBOX, WORDS } from "../stage/words.js";
+import { NOTES, nodeWord, sandboxWord } from "../stage/words.js";
 import { inOrder } from "../stage/state.js";
 import { METRICS } from "./charts.js";
 import { lasting, often, percent, size, written } from "./units.js";
@@ -24,14 +24,14 @@ function nodeRows({ nodes, sandboxes }, samples, at) {
   const carried = Object.values(sandboxes).map(one => one.node);
   return Object.entries(nodes).map(([name, node]) => {
     const measured = METRICS.node.map(({ write }, place) => cell(samples.figure("node", name, place, at), write));
-    const state = node.frozen ? "frozen" : WORDS[node.status] || node.status;
+    const state = node.frozen ? "frozen" : nodeWord(node.status);
     return { key: `@${name}`, cells: [cell(name), cell(state), ...measured, cell(carried.filter(node => node === name).length)] };
   });
 }
 function sandboxRows({ sandboxes }, samples, at) {
   return Object.entries(sandboxes).map(([id, one]) => {
     const [memory, processor, calls, latency] = [0, 1, 2, 3].map(place => samples.figure("sandbox", id, place, at));
-    return { key: id, cells: [cell(id), cell(SANDBOX[one.status] ?? one.status), cell(one.node), cell(one.epoch || null), cell(one.restarts ?? 0),
+    return { key: id, cells: [cell(id), cell(sandboxWord(one.status) || one.status), cell(one.node), cell(one.epoch || null), cell(one.restarts ?? 0),
       cell(calls, often), cell(latency, lasting), cell(processor === null ? null : processor * 100, percent), cell(memory, size)] };
   });
 }

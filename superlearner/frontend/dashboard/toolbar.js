@@ -7,7 +7,7 @@ import { BUSY } from "./selection.js";
 /** @import { Connection } from "./connection.js" */
 /** @import { Playback } from "./playback.js" */
 /** @import { Selection } from "./selection.js" */
-/** @import { Action } from "./types.js" */
+/** @import { Button, Click } from "../generated/toolbar.js" */
 
 /** Milliseconds for which the result of an action is shown, and the extra time for each of its characters. */
 const RESULT_TIME = 10_000;
@@ -102,7 +102,7 @@ export class Toolbar {
     return model.get("view").note;
   }
 
-  /** @param {Action[]} actions */
+  /** @param {Button[]} actions */
   forCluster(actions) {
     const { armed } = this.state;
     if (armed?.group === "Cluster") return this.confirmation(armed);
@@ -131,8 +131,8 @@ export class Toolbar {
   }
 
   /**
-   * @param {Pick<Action, "name" | "target" | "group">} action
-   * @param {{choice?: string, answer?: string}} [reply]
+   * @param {Pick<Button, "name" | "target" | "group">} action
+   * @param {Partial<Pick<Click, "choice" | "answer">>} [reply]
    */
   press({ name, target, group }, reply) {
     this.pressedFor = group === "Cluster" ? "" : this.selection.key;
@@ -146,7 +146,7 @@ export class Toolbar {
     this.draw();
   }
 
-  /** @param {Action} action */
+  /** @param {Button} action */
   button(action) {
     const { name, label, title, reason, choices } = action;
     const act = () => (choices.length && !reason ? this.showOptions(name) : this.press(action));
@@ -158,13 +158,13 @@ export class Toolbar {
     });
   }
 
-  /** The button of a fault or an alert. @type {(label: string, name: string, target: string) => Node | string} */
+  /** The button of a fault or an alert. @type {(label: string, name: Button["name"], target: string) => Node | string} */
   inline(label, name, target) {
     const press = () => this.press({ name, target, group: "Cluster" });
     return this.canAct ? button(label, press, { "data-action": name, "data-focus": target }) : "";
   }
 
-  /** @param {Action} action */
+  /** @param {Button} action */
   options(action) {
     const focus = { "data-focus": action.name };
     return [
@@ -174,7 +174,7 @@ export class Toolbar {
     ];
   }
 
-  /** @param {Action} action */
+  /** @param {Button} action */
   confirmation(action) {
     const { name, target, label, choice } = action;
     const reply = (/** @type {string} */ answer) => () => this.press(action, { answer, choice });

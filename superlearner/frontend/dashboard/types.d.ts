@@ -1,54 +1,38 @@
-// The data of `StageWidget`. Times are Unix times in seconds, on the cluster's clock.
-import type { State as StageState, View as StageView } from "../stage/types.js";
+// The dashboard's own types. Those of its data are generated from Python.
+import type {
+  DashboardTraits,
+  PageReply,
+  PageRequest,
+  RecordReply,
+  RecordRequest,
+} from "../generated/dashboard.js";
+import type { Answers, Asked, Failure, Question, Reply } from "../generated/details.js";
+import type { Change, Placed, RunRecord, RunView } from "../generated/playback.js";
+import type { AlertRow, Headline, State as StageState } from "../generated/stage.js";
+import type { Click } from "../generated/toolbar.js";
 
-export interface Problem {
-  /** The id of an alert. */
-  key?: string;
-  text: string;
-  /** `well` if it is over. */
-  tone?: string;
-  /** The key of its subject on the stage. */
-  about?: string;
-  /** Who has acknowledged the alert. */
-  known?: string;
+/** The stage of a run. Only that of a replay may lack these keys. */
+export type State = StageState & Required<Pick<StageState, "at" | "glance" | "alerts" | "faults">>;
+
+export interface View extends RunView {
+  state: RunView["state"] & State;
 }
 
-export interface State extends StageState {
-  at: number;
-  ended?: boolean;
-  glance: { text: string; tone?: string; about?: string; until?: number; advice?: string };
-  problems?: Problem[];
-  alerts: Problem[];
-  faults: { key: string; text: string }[];
-}
+/** A problem or an alert. Only an alert has a key. */
+export type Problem = Pick<Headline | AlertRow, "text" | "about"> & Partial<Headline & AlertRow>;
 
-export interface Change {
-  n: number;
-  at: number;
-  say: string;
-  sandbox?: string;
-  node?: string;
-  doing?: string[];
-  /** Seconds for which playback pauses after it. */
-  hold?: number;
+export interface ReceivedChange extends Change {
   /** When it arrived, or would have without an outage, by `performance.now()`. */
   came?: number;
 }
 
-export interface View {
-  live: boolean;
-  real: boolean;
-  note: string;
-  /** Replaces the headline while the cluster sends no updates. */
-  stale?: string;
-  state: State;
-  n: number;
-  now?: number;
-  at?: number;
-  record?: object;
-  changes?: Change[];
-  samples?: unknown[];
-  placed?: unknown[];
+export type ListedChange = Change & Required<Pick<Change, "say">>;
+
+/** A fault or an alert on the time axis. */
+export interface Band extends Pick<AlertRow, "text" | "past" | "about"> {
+  kind: string;
+  at: number;
+  end?: number;
 }
 
 /** The class in run.js. */
@@ -58,71 +42,52 @@ export interface Run {
   begin: number;
   first: number;
   count: number;
-  changes: Change[];
+  changes: ReceivedChange[];
   /** Increases when `homes` or `bands` change. */
   noted: number;
   homes: Record<string, { at: number; value: string }[]>;
-  bands: { kind: string; text: string; at: number; end?: number; past?: boolean; about?: string }[];
-  placed: Map<string, { at: number; scores: [node: string, score: number | null, reason: string][] }[]>;
+  bands: Band[];
+  placed: Map<string, { at: number; scores: Placed[2] }[]>;
   samples: {
     start: number;
     count: number;
     slowestOnly: boolean;
     of: Record<string, Map<string, unknown>>;
-    add(sample: unknown): void;
+    add(sample: RunRecord["samples"][number]): void;
     forget(before: number): void;
     figure(kind: string, name: string, place: number, at: number): number | null;
     steps(kind: string, name: string, place: number, from: number, step: number, count: number): Float64Array;
   };
-  add(change: Change): void;
-  place(placement: unknown): void;
+  add(change: ReceivedChange): void;
+  place(placement: Placed): void;
   moment(number: number): State;
   numberAt(at: number): number;
-  notable(number: number, direction: number): Change | null;
-  told(shown: number, most: number, wanted: (change: Change) => boolean): Change[][];
+  notable(number: number, direction: number): ListedChange | null;
+  told(shown: number, most: number, wanted: (change: Change) => boolean): ListedChange[][];
 }
 
-export interface Action {
-  name: string;
-  target: string;
-  group: string;
-  label: string;
-  title: string;
-  /** Why it is not available. */
-  reason: string;
-  choices: [value: string, label: string][];
-  /** The option that awaits confirmation. */
-  choice?: string;
-}
-
-export interface Traits {
-  view: View;
-  toolbar: {
-    turn: number;
-    for?: string;
-    buttons: Action[];
-    /** The action that awaits confirmation. */
-    armed: Action | null;
-    status: { text: string; tone: string };
-  };
-  selected: string;
-  past: string;
-  /** Why the server no longer accepts this page's token. */
+export interface Traits extends DashboardTraits {
+  view: DashboardTraits["view"] & View;
+  /** On a server's page: why the server no longer accepts its token. */
   refusal?: string;
-  marks?: StageView["marks"];
-  only?: string;
-  part?: string;
-  key?: string;
+  /** Whether the run can be saved as a page. */
   saves?: boolean;
 }
+
+/** What the page sends. */
+export type Message = Click | RecordRequest | PageRequest | (Question & Asked);
+/** What it receives besides traits: one of these. */
+export type Received = Partial<RecordReply & PageReply & Reply>;
+/** The answer to a kind of question, or why there is none. */
+export type Answer<Kind extends keyof Answers> = Partial<Answers[Kind] & Failure>;
 
 export interface Model {
   get<Name extends keyof Traits>(name: Name): Traits[Name];
   set<Name extends keyof Traits>(name: Name, value: Traits[Name]): void;
   save_changes(): void;
-  send(message: object): void;
-  on(event: string, listener: (message: object) => void): void;
-  off(event: string, listener: (message: object) => void): void;
+  send(message: Message): void;
+  on(event: string, listener: (message: Received) => void): void;
+  off(event: string, listener: (message: Received) => void): void;
   // biome-ignore lint/suspicious/noExplicitAny: JupyterLab's types are not installed.
   widget_manager?: any;
 }

@@ -1,11 +1,81 @@
 /* Generated from superlearner.views.controls.payloads by `python -m tests.support.project.browser_types`. Do not edit. */
 /**
+ * The answer to each kind of question, by its ``ask``.
+ */
+export interface Answers {
+  details: Details;
+  send: Sent;
+  settle: Settled;
+  retry: Retried;
+  examples: Examples;
+  create: Created;
+}
+
+/**
+ * What a `Question` is sent with. Every view of a widget gets the answer, so the id is random.
+ */
+export interface Asked {
+  ask: string;
+  id: string;
+}
+
+/**
+ * Calls an actor's method. The answer is `Sent`.
+ */
+export interface CallMethod {
+  ask: "send";
+  sandbox: string;
+  method: string;
+  /**
+   * The arguments, as Python literals.
+   */
+  text: string;
+}
+
+/**
+ * Calls a GenServer. The answer is `Sent`.
+ */
+export interface CallProcess {
+  ask: "send";
+  sandbox: string;
+  process: string;
+  /**
+   * The message, as a Python literal.
+   */
+  text: string;
+}
+
+/**
  * A checkpoint that can be restored.
  */
 export interface CheckpointRow {
   id: string;
   at: number;
   text: string;
+}
+
+/**
+ * Creates a sandbox.
+ */
+export interface Create {
+  ask: "create";
+  /**
+   * The name of an example, or an import path.
+   */
+  what: string;
+  name: string;
+  node: string;
+  durable: boolean;
+}
+
+/**
+ * The answer to `Create`.
+ */
+export interface Created {
+  /**
+   * The ids of the new sandboxes.
+   */
+  created: string[];
 }
 
 /**
@@ -54,6 +124,22 @@ export interface Details {
 }
 
 /**
+ * The answer to `ListExamples`.
+ */
+export interface Examples {
+  /**
+   * A description for each name.
+   */
+  examples: {
+    [k: string]: string;
+  };
+  /**
+   * Why the user may not create a sandbox; empty if that is allowed.
+   */
+  refusal: string;
+}
+
+/**
  * A stored call that has failed.
  */
 export interface FailedCallRow {
@@ -77,6 +163,13 @@ export interface FailedCallRows {
    */
   end: string;
   note: string;
+}
+
+/**
+ * The answer to any question that has failed. A server also sends it before it closes a page's connection.
+ */
+export interface Failure {
+  error: string;
 }
 
 /**
@@ -131,6 +224,13 @@ export interface LastException {
 }
 
 /**
+ * Asks which applications can be created by name.
+ */
+export interface ListExamples {
+  ask: "examples";
+}
+
+/**
  * A public method of an actor.
  */
 export interface Method {
@@ -143,6 +243,17 @@ export interface Method {
    * The first line of its docstring.
    */
   doc: string;
+}
+
+/**
+ * Asks for the `Details` of a node.
+ */
+export interface NodeQuestion {
+  ask: "details";
+  /**
+   * The key of the selection.
+   */
+  key: string;
 }
 
 /**
@@ -160,6 +271,39 @@ export interface PendingTimer {
 }
 
 /**
+ * The message that has an answer.
+ */
+export interface Reply {
+  /**
+   * The id of the question.
+   */
+  answer: string;
+  /**
+   * The answer as JSON, because Pyodide's comms drop the keys whose value is null.
+   */
+  body: string;
+}
+
+/**
+ * The answer to `RetryAll`.
+ */
+export interface Retried {
+  text: string;
+}
+
+/**
+ * Retries the failed calls that the page has listed, so that a double click retries nothing twice.
+ */
+export interface RetryAll {
+  ask: "retry";
+  sandbox: string;
+  /**
+   * That of the listing.
+   */
+  end: string;
+}
+
+/**
  * A method or handler that has not returned yet.
  */
 export interface RunningCall {
@@ -172,6 +316,66 @@ export interface RunningCall {
    * Where it is, formatted as in a traceback. A simulated plain method has no stack while it sleeps.
    */
   stack: string;
+}
+
+/**
+ * Asks for the `Details` of a sandbox or a process.
+ */
+export interface SandboxQuestion {
+  ask: "details";
+  /**
+   * The key of the selection.
+   */
+  key: string;
+  tab: string;
+  /**
+   * The paths of the open rows of the state.
+   */
+  expand: string[];
+  /**
+   * Whether the user is choosing a checkpoint, so that their list must stay the same.
+   */
+  choosing?: boolean;
+}
+
+/**
+ * The result of a call.
+ */
+export interface Sent {
+  ok: boolean;
+  /**
+   * The reply or the error.
+   */
+  text: string;
+  seconds: number;
+  /**
+   * The same call as a line of Python.
+   */
+  python: string;
+  /**
+   * ``ok``, or the code of the error.
+   */
+  outcome: string;
+}
+
+/**
+ * Retries or discards one failed call.
+ */
+export interface Settle {
+  ask: "settle";
+  sandbox: string;
+  call: string;
+  retry: boolean;
+}
+
+/**
+ * The answer to `Settle`.
+ */
+export interface Settled {
+  /**
+   * Whether the actor still had the call.
+   */
+  was_kept: boolean;
 }
 
 /**
@@ -194,3 +398,6 @@ export interface StateRow {
   expandable: boolean;
   expanded: boolean;
 }
+
+export type Question =
+  NodeQuestion | SandboxQuestion | CallMethod | CallProcess | Settle | RetryAll | ListExamples | Create;

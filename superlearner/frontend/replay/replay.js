@@ -10,7 +10,7 @@ import { seatMaps } from "./seats.js";
 import { Sequence } from "./sequence.js";
 
 /**
- * @typedef {import("../stage/types.js").State} State
+ * @typedef {import("../generated/stage.js").State} State
  * @typedef {import("./sequence.js").Step} Step
  * @typedef {object} View What `Storyboard.view` returns.
  * @property {string} title
@@ -341,7 +341,7 @@ export class Replay {
 
     const elapsed = (step?.at ?? 0) - (view.steps[0]?.at ?? 0);
     const violated = Boolean(view.violation) && top === view.opened;
-    const faults = state.faults.map(({ text }) => `▲ ${text}`).join(" ");
+    const faults = (state.faults ?? []).map(({ text }) => `▲ ${text}`).join(" ");
     this.root.dataset.mode = view.live ? "live" : mode;
     this.status.setAttribute("aria-live", mode === "follow" ? "off" : "polite");
     const empty = view.live ? "Waiting for the first event…" : "No message or event was recorded.";

@@ -1,7 +1,10 @@
 // Tells the kernel that a live view is on screen. Without heartbeats the kernel stops sending updates.
+import { HEARTBEAT_TIMEOUT } from "../generated/stream_constants.js";
 
-/** Milliseconds; a third of `TIMEOUT` in `superlearner.views.live.audience`. */
-const HEARTBEAT_INTERVAL = 15_000;
+/** @import { Heartbeat } from "../generated/stream.js" */
+
+/** Milliseconds. */
+const HEARTBEAT_INTERVAL = (1000 * HEARTBEAT_TIMEOUT) / 3;
 /** Milliseconds for which a view must stay on screen to count, so that scrolling past it sends nothing. */
 const SETTLE = 1000;
 
@@ -16,7 +19,7 @@ export function withHeartbeat(draw) {
     const beat = () => {
       if (!onScreen || document.hidden || !model.get("wants_heartbeat")) return;
       try {
-        model.send({ heartbeat: true });
+        model.send(/** @satisfies {Heartbeat} */ ({ heartbeat: true }));
       } catch {
         // JupyterLab throws once the kernel has restarted; the view stays on screen, but nothing listens.
       }

@@ -4,11 +4,13 @@ import { Backlog } from "./backlog.js";
 import { startSubshell } from "./subshell.js";
 
 /** @typedef {any} Model A widget's model; the types of ipywidgets are not installed. */
-/** @typedef {(string | [start: number, length: number])[]} Delta */
-/** @typedef {{number: number, at: number, text: string, model: string, slots: number}} Keyframe */
+/** @import { Delta, DeltaFrame, Keyframe, KeyframeRequest, Reconnected } from "../generated/stream.js" */
 
 /** Milliseconds until a request for a keyframe is repeated; they double each time. */
 const RETRY = 3000;
+
+/** Undefined if the traits are not streamed. @type {(model: Model) => Keyframe} */
+const keyframeOf = (model) => model.get("_keyframe");
 
 /** @type {(old: string, delta: Delta) => string} */
 function decode(old, delta) {
@@ -24,7 +26,7 @@ function decode(old, delta) {
  * @param {object} message
  */
 export function request(model, message) {
-  startSubshell(model.widget_manager, model.get("_keyframe").model)
+  startSubshell(model.widget_manager, keyframeOf(model).model)
     .then(() => model.send(message))
     .catch(console.warn); // the kernel may have ended
 }
@@ -35,7 +37,7 @@ class Receiver {
     this.model = model;
     this.backlog = new Backlog();
     /** The newest frame that has been decoded. @type {Keyframe} */
-    this.frame = model.get("_keyframe");
+    this.frame = keyframeOf(model);
     /** The timer of the next request for a keyframe; 0 while no delta is missing. */
     this.retry = 0;
     this.accept(this.frame);
@@ -44,7 +46,8 @@ class Receiver {
   /** Decode the frames that have arrived. */
   receive() {
     const { model } = this;
-    if (model.get("_keyframe").number > this.frame.number) this.accept(model.get("_keyframe"));
+    if (keyframeOf(model).number > this.frame.number) this.accept(keyframeOf(model));
+    /** @type {DeltaFrame[]} */
     const waiting = Array.from({ length: this.frame.slots }, (_, slot) => model.get(`_delta${slot}`))
       .filter((frame) => frame?.number > this.frame.number)
       .sort((a, b) => a.number - b.number);
@@ -72,7 +75,7 @@ class Receiver {
     if (!this.model.comm_live) return;
     this.retry = setTimeout(() => this.requestKeyframe(number, 2 * wait), wait);
     this.backlog.add(() => this.publish({ _behind: true }));
-    request(this.model, { keyframe: number });
+    request(this.model, /** @satisfies {KeyframeRequest} */ ({ keyframe: number }));
   }
 
   /**
@@ -82,7 +85,7 @@ class Receiver {
    */
   onConnection(_kernel, status) {
     if (status === "connected" && this.model.comm_live)
-      request(this.model, { reconnected: this.frame.number });
+      request(this.model, /** @satisfies {Reconnected} */ ({ reconnected: this.frame.number }));
   }
 
   /** @param {object} state */
@@ -94,9 +97,9 @@ class Receiver {
 
 /** The `initialize` of a streamed widget, which runs once for all its views. @param {{model: Model}} context */
 export async function initialize({ model: proxy }) {
-  if (!proxy.get("_keyframe")) return; // the static site sends whole traits
+  if (!keyframeOf(proxy)) return; // the static site sends whole traits
   // anywidget's proxy lacks `set_state`, which changes a trait without sending it back.
-  const receiver = new Receiver(await proxy.widget_manager.get_model(proxy.get("_keyframe").model));
+  const receiver = new Receiver(await proxy.widget_manager.get_model(keyframeOf(proxy).model));
   proxy.on("change", () => receiver.receive());
   receiver.receive();
   const connection = proxy.widget_manager.kernel?.connectionStatusChanged;

@@ -1,4 +1,5 @@
 // Arranges the whole picture: the scheduler above its nodes, and a partition as sides with a gap between them.
+import { FEW } from "../generated/stage_constants.js";
 import { callers, faultyLinks, migrations, sharedStores } from "./flows.js";
 import { matches } from "./listing.js";
 import { nodeCard } from "./nodes.js";
@@ -8,10 +9,9 @@ import { entry, inOrder, labelOf, shows } from "./state.js";
 import { joined } from "./words.js";
 
 /** @import { Optional, Part } from "./patch.js" */
-/** @import { Frame, Side, State, View } from "./types.js" */
+/** @import { AlertRow, Headline, Side, State } from "../generated/stage.js" */
+/** @import { Frame, View } from "./types.js" */
 
-/** With more sandboxes than this, only the selected one is followed, as in `superlearner.views.stage.captions`. */
-const FEW = 4;
 /** In pixels: the narrowest column, the extra width of each further side, and the default height. */
 const COLUMN = 160;
 const RIFT = 40;
@@ -27,6 +27,7 @@ export function clusterPicture(state, view) {
   const frame = { ...view, state, selected, followed, several: ids.length > 1, flagged: flagged(state) };
 
   const names = Object.keys(state.nodes).sort(inOrder);
+  /** @type {Side[]} */
   const sides = state.sides?.length ? state.sides : [{ nodes: names, scheduler: true, clients: true }];
   const { columns, rows, isStacked } = grid(sides, view.width);
   // On a phone the page scrolls anyway.
@@ -63,7 +64,7 @@ function columnWidths({ vacant = [] }, row) {
 
 /** @param {State} state */
 function flagged({ alerts = [], problems = [] }) {
-  /** @type {(rows: {about?: string | string[]}[], word: string) => [string, string][]} */
+  /** @type {(rows: (Headline | AlertRow)[], word: string) => [string, string][]} */
   const named = (rows, word) =>
     rows.flatMap(({ about }) => about ?? []).map((key) => [key.split("/")[0], word]);
   return new Map([...named(problems, "▲ in trouble"), ...named(alerts, "▲ alert")]);

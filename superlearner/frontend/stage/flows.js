@@ -4,7 +4,8 @@ import { entry, labelOf, metric, shows } from "./state.js";
 import { callersText, joined } from "./words.js";
 
 /** @import { Optional, Part } from "./patch.js" */
-/** @import { Frame, Link } from "./types.js" */
+/** @import { Callers, FaultyLink } from "../generated/stage.js" */
+/** @import { Frame } from "./types.js" */
 
 /** The most dots for waiting calls, and the most migrations that get an arrow. */
 const MAX_DOTS = 12;
@@ -17,11 +18,13 @@ const MAX_MIGRATIONS = 3;
 export function callers(frame, id, arrow) {
   const { state, now, several } = frame;
   // A node's queue lacks the calls that cannot reach it, so an empty one does not show that nobody waits.
+  /** @type {Callers} */
   const measured = {
     rate: metric(frame, id, "calls") ?? 0,
     waiting: metric(frame, id, "queue") || undefined,
   };
   const isHeard = !state.nodes[state.sandboxes[id].node ?? ""]?.unheard;
+  /** @type {Callers} */
   const known = entry(state.callers, id) ?? (isHeard ? measured : {});
   const text = shows(state, "callers") && callersText(known, now);
   if (!text) return null;
@@ -38,7 +41,7 @@ export function callers(frame, id, arrow) {
 
 /**
  * An arrow between two named ends. It spans their columns if `columns` has both.
- * @type {(link: Omit<Link, "text">, classes: string, middle: Part, columns: string[]) => Part}
+ * @type {(link: Pick<FaultyLink, "from" | "to" | "one_way">, classes: string, middle: Part, columns: string[]) => Part}
  */
 function arrow({ from, to, one_way }, classes, middle, columns) {
   const start = columns.indexOf(from);

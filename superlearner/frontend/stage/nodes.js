@@ -1,11 +1,13 @@
 // A node's card: its status and lease, its sandboxes, and the checkpoints that it holds.
+import { NODE_METRICS } from "../generated/playback_constants.js";
 import { listing } from "./listing.js";
 import { caption, part, selectable } from "./patch.js";
 import { labelOf, shows } from "./state.js";
 import { duration, joined, leaseStatus, nodeStatus } from "./words.js";
 
 /** @import { Part } from "./patch.js" */
-/** @import { Frame, NodeRow } from "./types.js" */
+/** @import { NodeRow } from "../generated/stage.js" */
+/** @import { Frame } from "./types.js" */
 
 /** The pixels that a column needs besides its sandboxes: the scheduler, a title, a checkpoint and callers. */
 const FRAME_HEIGHT = 110;
@@ -20,8 +22,8 @@ function leaseLeft({ status, killed, expired, lease }, now) {
 
 /** @type {(frame: Frame, name: string) => string} */
 function load({ samples, now }, name) {
-  const cpu = samples?.figure("node", name, 0, now) ?? null;
-  const memory = samples?.figure("node", name, 1, now);
+  const cpu = samples?.figure("node", name, NODE_METRICS.cpu, now) ?? null;
+  const memory = samples?.figure("node", name, NODE_METRICS.memory, now);
   return joined([
     cpu !== null && `CPU ${Math.round(cpu)} %`,
     memory && `${Math.round(memory / 2 ** 20)} MiB`,
@@ -42,7 +44,7 @@ function checkpoints({ state, followed, several, chosen, selected, now, recorded
     );
     const age = state.nodes[node].unheard
       ? "last reported"
-      : `${duration((recorded ? state.at : now) - held.at)} old`;
+      : `${duration(((recorded && state.at) || now) - held.at)} old`;
     const wasRestored = restored?.source === node && restored.at === held.at;
     return part(
       wasRestored ? "checkpoint yours" : "checkpoint",

@@ -1,8 +1,9 @@
 // A sandbox's supervision tree: a pill for each worker, and a box for each supervisor.
+import { PREDICTION_WORDS } from "../generated/stage_words_constants.js";
 import { caption, part, selectable } from "./patch.js";
 import { entry, processesOf, shows } from "./state.js";
 import { brackets } from "./ties.js";
-import { joined, NOTES, PREDICTIONS } from "./words.js";
+import { joined, NOTES } from "./words.js";
 
 /** @import { Optional, Part } from "./patch.js" */
 /** @import { Branch, Frame } from "./types.js" */
@@ -86,7 +87,7 @@ function process(frame, id, branch, ties) {
   const { name, status, value, was, type, strategy, restarts, mailbox } = branch.row;
   const { actor } = frame.state.sandboxes[id];
   const isAlive = status === "up" || status === "suspended";
-  const prediction = PREDICTIONS[entry(entry(frame.marks, id), name) ?? ""];
+  const prediction = entry(PREDICTION_WORDS, entry(entry(frame.marks, id), name) ?? "");
   const remark = joined([
     NOTES[status],
     strategy,

@@ -2,7 +2,7 @@
 import { caption, part, selectable } from "./patch.js";
 import { actorState, processTree } from "./processes.js";
 import { entry, labelOf, metric, processesOf, shows, whyOf } from "./state.js";
-import { duration, FATES, joined, rounded, sandboxStatus } from "./words.js";
+import { duration, fateText, joined, rounded, sandboxStatus } from "./words.js";
 
 /** @import { Optional, Part } from "./patch.js" */
 /** @import { Frame } from "./types.js" */
@@ -18,7 +18,7 @@ const FAILED = ["stuck", "ended", "gone", "failed", "lost"];
 
 /** The most notable fact in the latest sample, which need not be a problem. @type {(frame: Frame, id: string) => string} */
 function fact(frame, id) {
-  const errors = metric(frame, id, "errors");
+  const errors = metric(frame, id, "error_rate");
   if (errors) return `${rounded(errors)} errors/s`;
   const queue = metric(frame, id, "queue") ?? 0;
   if (queue >= LONG_QUEUE) return `${queue} queued`;
@@ -122,7 +122,7 @@ export function sandboxCard(frame, id, isFolded) {
 /** An instance that no longer owns its sandbox. @type {(frame: Frame, id: string, isFolded: boolean) => Part} */
 export function oldCard(frame, id, isFolded) {
   const { epoch, fate = "lost", values = [] } = frame.state.left[id];
-  const word = part(fate === "lost" ? "remark alarm" : "remark", FATES[fate]);
+  const word = part(fate === "lost" ? "remark alarm" : "remark", fateText(fate));
   const pills = isFolded
     ? []
     : values.map(([name, value]) =>

@@ -3,7 +3,8 @@ import { html } from "../shared/elements.js";
 import { clusterPicture } from "./cluster.js";
 import { patch } from "./patch.js";
 
-/** @import { State, View } from "./types.js" */
+/** @import { State } from "../generated/stage.js" */
+/** @import { View } from "./types.js" */
 
 /** Milliseconds before the stage shrinks to the height that it needs. */
 const KEEP = 10_000;

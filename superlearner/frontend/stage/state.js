@@ -1,20 +1,19 @@
 // Reads and updates the stage's data. Nothing here touches the page.
+import { SANDBOX_METRICS } from "../generated/playback_constants.js";
+import { TABLES } from "../generated/stage_constants.js";
 import { shortNames } from "../shared/names.js";
 
-/** @import { Branch, ProcessRow, State, View } from "./types.js" */
-
-const TABLES = ["nodes", "sandboxes", "processes", "left"];
-/** Positions in a sample, as in `superlearner.core.health.samples`. */
-const SANDBOX_METRICS = { cpu: 1, calls: 2, errors: 7, queue: 8 };
+/** @import { ProcessRow, SandboxRow, State, TimedRows } from "../generated/stage.js" */
+/** @import { Branch, View } from "./types.js" */
 
 /** Natural sort order: shop-2 comes before shop-10. */
 export const { compare: inOrder } = new Intl.Collator("en", { numeric: true });
 
 /**
  * The state after a change, as in `superlearner.views.stage.playback.merged`.
- * @template {object} S
+ * @template {State} S
  * @param {S} state
- * @param {{at: number, rows?: object}} change
+ * @param {TimedRows} change
  * @returns {S}
  */
 export function merged(state, change) {
@@ -31,7 +30,7 @@ export function merged(state, change) {
   return /** @type {S} */ (later);
 }
 
-/** Why a sandbox is down; empty for one that is restarting. @param {{status: string, why?: string}} sandbox */
+/** Why a sandbox is down; empty for one that is restarting. @param {SandboxRow} sandbox */
 export const whyOf = ({ status, why = "" }) => (["failed", "stopped", "lost"].includes(status) ? why : "");
 
 /** @type {(state: State, layer: string) => boolean} */

@@ -3,14 +3,14 @@ import { part } from "./patch.js";
 import { joined } from "./words.js";
 
 /** @import { Optional } from "./patch.js" */
-/** @import { Tie } from "./types.js" */
+/** @import { TieRow } from "../generated/stage.js" */
 
 /** The most brackets of one tree; the notes of its processes cover all. */
 const MAX_TIES = 8;
 
 /**
  * Return a function that draws the brackets beside one row.
- * @param {Tie[]} ties
+ * @param {TieRow[]} ties
  * @param {string[]} keys The rows of the tree, from top to bottom.
  * @returns {(key: string) => Optional}
  */

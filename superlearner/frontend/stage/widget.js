@@ -4,6 +4,8 @@ import { withHeartbeat } from "../shared/heartbeat.js";
 import { initialize } from "../shared/stream.js";
 import { Scene } from "./scene.js";
 
+/** @import { PictureView } from "../generated/stage.js" */
+
 /** Milliseconds between redraws, for leases, ages and waits. */
 const TICK = 200;
 /** The most seconds by which those advance without an update: a simulated clock may have stopped. */
@@ -15,10 +17,12 @@ function render({ model, el }) {
   const root = el.appendChild(html("div", { class: "sl-viewer sl-stage bare" }, scene.element));
   let clock = { at: 0, seen: 0 };
   const draw = () => {
+    /** @type {Partial<PictureView>} Empty until the kernel has drawn. */
     const { state, live } = model.get("view");
     if (!state || document.hidden) return;
-    if (state.at !== clock.at) clock = { at: state.at, seen: performance.now() };
-    const now = state.at + Math.min(MAX_ADVANCE, (performance.now() - clock.seen) / 1000);
+    const { at = 0 } = state;
+    if (at !== clock.at) clock = { at, seen: performance.now() };
+    const now = at + Math.min(MAX_ADVANCE, (performance.now() - clock.seen) / 1000);
     root.classList.toggle("past", !live || Boolean(model.get("past")));
     scene.draw(state, { width: root.clientWidth, now });
   };

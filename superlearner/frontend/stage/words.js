@@ -1,17 +1,10 @@
-// The words on the stage. `superlearner.views.stage.captions` has those of its text version and its still image.
-import { shows } from "./state.js";
+// The phrases on the stage. `superlearner.views.stage.captions` builds the same for its text version and still image.
+import { FATE_WORDS, NODE_WORDS, SANDBOX_WORDS } from "../generated/stage_words_constants.js";
+import { entry, shows } from "./state.js";
 
-/** @import { Callers, Frame, NodeRow, SandboxRow } from "./types.js" */
+/** @import { Callers, Fate, NodeRow, SandboxRow } from "../generated/stage.js" */
+/** @import { Frame } from "./types.js" */
 
-/** By a node's status. @type {Record<string, string>} */
-export const WORDS = {
-  up: "",
-  suspected: "? silent",
-  down: "✕ lost",
-  fenced: "■ fenced",
-  draining: "draining",
-  joining: "joining",
-};
 /** By a process's status. @type {Record<string, string>} */
 export const NOTES = {
   died: "✕ died",
@@ -21,29 +14,21 @@ export const NOTES = {
   suspended: "‖ suspended",
   gone: "",
 };
-/** By a sandbox's status. @type {Record<string, string>} */
-export const SANDBOX = {
-  stuck: "? not responding",
-  ended: "✕ OS process exited",
-  gone: "✕ lost",
-  starting: "starting",
-  restarting: "starting",
-  failed: "✕ failed",
-  stopped: "■ stopped",
-  lost: "? waiting for a node",
-  suspended: "‖ suspended",
-};
-/** By the fate of an old instance. @type {Record<string, string>} */
-export const FATES = { lost: "✕ lost", silent: "as last reported", fenced: "■ fenced", moved: "moved away" };
-/** By the outcome of a prediction. @type {Record<string, [symbol: string, words: string]>} */
-export const PREDICTIONS = {
-  predicted: ["◉", "predicted"],
-  true: ["✓", "as predicted"],
-  false: ["≠", "not as predicted"],
-};
 
 /** Join the parts that are present. @type {(parts: unknown[], separator?: string) => string} */
 export const joined = (parts, separator = " · ") => parts.filter(Boolean).join(separator);
+
+/** A symbol and its word. @param {string[]} [pair] */
+const marked = (pair = []) => joined(pair, " ");
+
+/** @param {string} status */
+export const nodeWord = (status) => marked(entry(NODE_WORDS, status)) || status;
+
+/** Empty for one that is running or migrating. @param {string} status */
+export const sandboxWord = (status) => marked(entry(SANDBOX_WORDS, status));
+
+/** @param {Fate} fate */
+export const fateText = (fate) => marked(FATE_WORDS[fate]);
 
 /** @param {number} seconds */
 export function duration(seconds) {
@@ -57,11 +42,11 @@ export const rounded = (rate) => (rate < 10 ? Number(rate.toFixed(1)) : Math.rou
 
 /** Empty while all is well. @param {NodeRow} node */
 export function nodeStatus({ status, killed, frozen, unheard, outage }) {
-  if (killed) return "✕ killed";
+  if (killed) return marked(NODE_WORDS.killed);
   if (status === "down" && unheard) return frozen ? "frozen, declared lost" : "declared lost";
-  if (frozen) return "frozen";
+  if (frozen) return marked(NODE_WORDS.frozen);
   if (status === "up" && outage) return `was ${outage}, rejoined`;
-  return WORDS[status] ?? status;
+  return status === "up" ? "" : nodeWord(status);
 }
 
 /**
@@ -81,14 +66,14 @@ export function leaseStatus({ state, now }, { status, lease, expired, unheard, k
 /** Empty while all is well. @param {SandboxRow} sandbox */
 export function sandboxStatus({ status, phase, frozen, crashing }) {
   if (phase) return "‖ paused";
-  if (frozen) return "frozen";
-  return SANDBOX[status] ?? (crashing ? "✕ crash loop" : "");
+  if (frozen) return marked(SANDBOX_WORDS.frozen);
+  return sandboxWord(status) || (crashing ? marked(SANDBOX_WORDS.crashing) : "");
 }
 
 /** @type {(callers: Callers, now: number) => string} */
 export function callersText({ waiting, since, waited, rate = 0, noun = "call" }, now) {
   const seconds = typeof since === "number" ? now - since : waited;
-  const wait = seconds === undefined ? "" : ` for ${duration(seconds)}`;
+  const wait = typeof seconds === "number" ? ` for ${duration(seconds)}` : "";
   if (waiting === 1) return `1 ${noun} waits${wait}`;
   if (waiting) return `${waiting} ${noun}s wait${wait && ", the first"}${wait}`;
   const shown = rounded(rate);

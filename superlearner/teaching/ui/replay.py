@@ -24,6 +24,7 @@ from superlearner.views.protocol.saved import saved
 from superlearner.views.replay import saved as saved_replay
 from superlearner.views.replay.live import replay_widget
 from superlearner.views.replay.storyboard import Storyboard, transcript
+from superlearner.views.stage.payloads import StateExtras
 
 #: The widget in each cell's output, by cell and purpose. Running the cell again closes it.
 _widgets: dict[tuple[str | None, str], Any] = {}
@@ -167,9 +168,9 @@ def storyboard(
     run: RecordedRun, caller: str, layers: Sequence[str] | None = None, *, seats: bool = True
 ) -> Storyboard:
     """Return the storyboard of a run's own sandboxes."""
-    stage: dict[str, Any] = {"notes": run.notes}
+    stage: StateExtras = {"notes": dict(run.notes)}
     if layers is not None:
-        stage["layers"] = layers
+        stage["layers"] = list(layers)
     return Storyboard(
         run.recording,
         prefix=run.id,

@@ -11,12 +11,12 @@ from superlearner.core.health.alerts import Alert
 from superlearner.core.info import NodeInfo, ProcessInfo, SandboxInfo
 from superlearner.core.link_faults import SCHEDULER, FaultRecord, frozen
 from superlearner.core.scheduling.rebalance import Suggestion
+from superlearner.views.stage.headline import names
 from superlearner.views.text import numbers as fmt
 from superlearner.views.text.alerts import active
 from superlearner.views.text.faults import describe_fault
 from superlearner.views.text.sandboxes import moving
 from superlearner.views.text.status_marks import mark
-from superlearner.views.text.summary import names
 
 ActionName = Literal[
     "kill_process", "suspend", "resume", "checkpoint", "restore", "restart", "move", "kill_sandbox", "destroy",

@@ -7,11 +7,13 @@ double click nor a second window repeats an action. Urgent actions are always ac
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import asdict, field, replace
-from typing import Any, Literal
+from dataclasses import field, replace
+from typing import Literal
 
 from superlearner._util.immutable import immutable
 from superlearner.views.controls.actions import INLINE_GROUPS, URGENT, Action
+from superlearner.views.controls.toolbar_payloads import Button, Click, ToolbarState
+from superlearner.views.messages import is_message
 from superlearner.views.text.status_marks import Tone
 
 _ANSWERS: dict[str, Literal["", "yes", "no"]] = {"yes": "yes", "no": "no"}
@@ -38,19 +40,12 @@ class Press:
     answer: Literal["", "yes", "no"] = ""
 
     @classmethod
-    def from_message(cls, message: Any) -> Press | None:
+    def from_message(cls, message: object) -> Press | None:
         """Parse a message from the browser; return None if it is not a click."""
-        match message:
-            case {
-                "press": str(name),
-                "target": str(target),
-                "turn": int(turn),
-                "choice": str(choice),
-                "answer": str(reply),
-            }:
-                return cls(name, target, turn, choice, _ANSWERS.get(reply, ""))
-            case _:
-                return None
+        if not is_message(message, Click):
+            return None
+        answer = _ANSWERS.get(message["answer"], "")
+        return cls(message["press"], message["target"], message["turn"], message["choice"], answer)
 
 
 @immutable
@@ -122,7 +117,7 @@ class ButtonState:
         return replace(self, running=running, armed=then, turn=self.turn + 1, status=status)
 
 
-def as_dict(state: ButtonState, offered: Sequence[Action], *, real: bool, note: str = "") -> dict[str, Any]:
+def as_dict(state: ButtonState, offered: Sequence[Action], *, real: bool, note: str = "") -> ToolbarState:
     """Return the buttons as plain data, for a widget's trait; `note` is the running action's progress."""
     status = f"{state.status.text} {note}".rstrip() if state.running else state.status.text
     return {
@@ -136,10 +131,22 @@ def as_dict(state: ButtonState, offered: Sequence[Action], *, real: bool, note: 
     }
 
 
-def _button(action: Action) -> dict[str, Any]:
-    choices = [list(choice) for choice in action.choices]
-    more = {"choices": choices, "dangerous": action.dangerous, "urgent": action.urgent}
-    return asdict(action) | more
+def _button(action: Action) -> Button:
+    return {
+        "name": action.name,
+        "group": action.group,
+        "label": action.label,
+        "target": action.target,
+        "doing": action.doing,
+        "title": action.title,
+        "reason": action.reason,
+        "shown": action.shown,
+        "choices": [list(choice) for choice in action.choices],
+        "affected": action.affected,
+        "choice": action.choice,
+        "dangerous": action.dangerous,
+        "urgent": action.urgent,
+    }
 
 
 def text(status: str, offered: Sequence[Action]) -> str:

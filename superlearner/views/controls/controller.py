@@ -7,12 +7,12 @@ import time
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
-from typing import Any
 
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.views.controls import actions as act
 from superlearner.views.controls import button_state
 from superlearner.views.controls.details import process_at
+from superlearner.views.controls.toolbar_payloads import ToolbarState
 from superlearner.views.text.error_text import explain
 from superlearner.views.text.numbers import seconds
 
@@ -80,7 +80,7 @@ class ButtonController:
             self._state = self._state.done(action, status, then=then)
         self._changed()
 
-    def as_dict(self, snapshot: ClusterSnapshot, note: str, *, real: bool) -> dict[str, Any]:
+    def as_dict(self, snapshot: ClusterSnapshot, note: str, *, real: bool) -> ToolbarState:
         """Return the buttons as plain data; `note` says why `snapshot` may be stale."""
         with self._lock:
             state = self._state

@@ -6,7 +6,6 @@ import time
 from collections.abc import Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
-from typing import cast
 
 from superlearner.cluster.client.checkpoint_watch import CheckpointWatch
 from superlearner.cluster.wire.addresses import plain_address
@@ -20,7 +19,7 @@ from superlearner.errors import SuperlearnerError, UnknownNode
 from superlearner.views.controls.access import Access
 from superlearner.views.controls.actions import DOWN
 from superlearner.views.controls.failed_calls import MAX_SHOWN, panel_rows
-from superlearner.views.controls.payloads import CheckpointRow, Details, FailedCallRows
+from superlearner.views.controls.payloads import CheckpointRow, Details
 from superlearner.views.controls.subjects import ControlledCluster
 from superlearner.views.stage.recent import place_of
 from superlearner.views.text import numbers as fmt
@@ -165,7 +164,7 @@ class SandboxDetails:
                 max_size = 0 if self._access.refusal("call_actor") else SHOWN_BYTES
                 with self._reading("list_failed_calls"):
                     page = self._sandbox._failed_page(PageRequest(max_size=max_size, limit=MAX_SHOWN))  # noqa: SLF001
-                return {"failed": cast("FailedCallRows", panel_rows(page))}
+                return {"failed": panel_rows(page)}
             case "Story":
                 return {"why": why_here(story), "story": _story_lines(story)}
             case "Options":

@@ -11,9 +11,9 @@ from superlearner.core.info import Migration
 from superlearner.errors import NoAlert
 from superlearner.views.controls import actions as act
 from superlearner.views.controls.subjects import ControlledCluster
+from superlearner.views.stage.headline import names
 from superlearner.views.text.alerts import active
 from superlearner.views.text.numbers import count, seconds, size
-from superlearner.views.text.summary import names
 
 
 def execute(

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence, Sized
 from html import escape
-from typing import Any, Protocol
+from typing import Protocol
 
 from superlearner.core.durability.failed_calls import FailedRecord, Page, Past
 from superlearner.sandbox.host.call_texts import stored_call_text
+from superlearner.views.controls.payloads import FailedCallRow, FailedCallRows
 from superlearner.views.text import numbers as fmt
 
 #: The number of calls that are shown.
@@ -87,7 +88,7 @@ def _paragraphs(texts: Iterable[str]) -> str:
     return "".join(f"<p>{escape(text)}</p>" for text in texts)
 
 
-def panel_rows(page: Page) -> dict[str, Any]:
+def panel_rows(page: Page) -> FailedCallRows:
     """Return the first page of an actor's failed calls for its details."""
     rows = list(map(_panel_row, page.records))
     total = len(rows) + page.remaining
@@ -96,7 +97,7 @@ def panel_rows(page: Page) -> dict[str, Any]:
     return {"calls": rows, "total": total, "end": str(page.end), "note": note}
 
 
-def _panel_row(record: FailedRecord) -> dict[str, Any]:
+def _panel_row(record: FailedRecord) -> FailedCallRow:
     past = Past(*record.past)
     return {
         "id": record.id,

@@ -5,7 +5,10 @@ The browser's types are generated from this module, as ``generated/details.d.ts`
 
 from __future__ import annotations
 
+from typing import Literal, NotRequired
+
 from superlearner._util.typed_dict import TypedDict
+from superlearner.cluster.client.literal_calls import Sent
 from superlearner.core.inspection import Inspection, LastException
 
 
@@ -65,3 +68,143 @@ class Details(TypedDict, total=False):
     options: dict[str, list[tuple[str, str]]]
     #: The sandboxes of other nodes whose latest checkpoint a node holds.
     replicas: list[str]
+
+
+class NodeQuestion(TypedDict):
+    """Asks for the `Details` of a node."""
+
+    ask: Literal["details"]
+    #: The key of the selection.
+    key: str
+
+
+class SandboxQuestion(NodeQuestion):
+    """Asks for the `Details` of a sandbox or a process."""
+
+    tab: str
+    #: The paths of the open rows of the state.
+    expand: list[str]
+    #: Whether the user is choosing a checkpoint, so that their list must stay the same.
+    choosing: NotRequired[bool]
+
+
+class CallMethod(TypedDict):
+    """Calls an actor's method. The answer is `Sent`."""
+
+    ask: Literal["send"]
+    sandbox: str
+    method: str
+    #: The arguments, as Python literals.
+    text: str
+
+
+class CallProcess(TypedDict):
+    """Calls a GenServer. The answer is `Sent`."""
+
+    ask: Literal["send"]
+    sandbox: str
+    process: str
+    #: The message, as a Python literal.
+    text: str
+
+
+class Settle(TypedDict):
+    """Retries or discards one failed call."""
+
+    ask: Literal["settle"]
+    sandbox: str
+    call: str
+    retry: bool
+
+
+class RetryAll(TypedDict):
+    """Retries the failed calls that the page has listed, so that a double click retries nothing twice."""
+
+    ask: Literal["retry"]
+    sandbox: str
+    #: That of the listing.
+    end: str
+
+
+class ListExamples(TypedDict):
+    """Asks which applications can be created by name."""
+
+    ask: Literal["examples"]
+
+
+class Create(TypedDict):
+    """Creates a sandbox."""
+
+    ask: Literal["create"]
+    #: The name of an example, or an import path.
+    what: str
+    name: str
+    node: str
+    durable: bool
+
+
+Question = (
+    NodeQuestion | SandboxQuestion | CallMethod | CallProcess | Settle | RetryAll | ListExamples | Create
+)
+
+
+class Asked(TypedDict):
+    """What a `Question` is sent with. Every view of a widget gets the answer, so the id is random."""
+
+    ask: str
+    id: str
+
+
+class Settled(TypedDict):
+    """The answer to `Settle`."""
+
+    #: Whether the actor still had the call.
+    was_kept: bool
+
+
+class Retried(TypedDict):
+    """The answer to `RetryAll`."""
+
+    text: str
+
+
+class Examples(TypedDict):
+    """The answer to `ListExamples`."""
+
+    #: A description for each name.
+    examples: dict[str, str]
+    #: Why the user may not create a sandbox; empty if that is allowed.
+    refusal: str
+
+
+class Created(TypedDict):
+    """The answer to `Create`."""
+
+    #: The ids of the new sandboxes.
+    created: list[str]
+
+
+class Failure(TypedDict):
+    """The answer to any question that has failed. A server also sends it before it closes a page's connection."""
+
+    error: str
+
+
+class Answers(TypedDict):
+    """The answer to each kind of question, by its ``ask``."""
+
+    details: Details
+    send: Sent
+    settle: Settled
+    retry: Retried
+    examples: Examples
+    create: Created
+
+
+class Reply(TypedDict):
+    """The message that has an answer."""
+
+    #: The id of the question.
+    answer: str
+    #: The answer as JSON, because Pyodide's comms drop the keys whose value is None.
+    body: str

@@ -1,24 +1,41 @@
 """Answers the details panel, in the widget and on the served page.
 
-The page sends ``{"ask": kind, "id": ..., ...}`` and gets ``{"answer": id, "body": JSON}``. Only an open panel asks,
-so a closed one costs the cluster nothing.
+The page sends a `Question` and gets a `Reply`. Only an open panel asks, so a closed one costs the cluster nothing.
 """
 
 from __future__ import annotations
 
 import json
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import asdict
-from typing import Any
 
-from superlearner.cluster.client.literal_calls import send
+from superlearner.cluster.client.literal_calls import Sent, send
 from superlearner.errors import InvalidSpec
 from superlearner.examples import catalog
 from superlearner.views.controls.access import Access
 from superlearner.views.controls.details import SandboxDetails, node_details
 from superlearner.views.controls.failed_calls import retries_text
+from superlearner.views.controls.payloads import (
+    Asked,
+    CallMethod,
+    CallProcess,
+    Create,
+    Created,
+    Details,
+    Examples,
+    Failure,
+    ListExamples,
+    NodeQuestion,
+    Reply,
+    Retried,
+    RetryAll,
+    SandboxQuestion,
+    Settle,
+    Settled,
+)
 from superlearner.views.controls.subjects import ControlledCluster, ControlledSandbox
+from superlearner.views.messages import is_message
 from superlearner.views.text.error_text import explain
 from superlearner.views.threads import in_background
 
@@ -29,24 +46,23 @@ MAX_PENDING = 8
 class PanelRequests:
     """The requests of one view. `reply` sends a message to its page, from any thread."""
 
-    def __init__(self, reply: Callable[[dict[str, str]], object], access: Access) -> None:
+    def __init__(self, reply: Callable[[Reply], object], access: Access) -> None:
         self._reply = reply
         self._access = access
         self._slots = threading.Semaphore(MAX_PENDING)
         self._details: SandboxDetails | None = None
 
-    def receive(self, cluster: ControlledCluster, request: Mapping[str, Any]) -> None:
+    def receive(self, cluster: ControlledCluster, request: Asked) -> None:
         """Start to answer a request. Each has a thread, so that a frozen sandbox does not delay the next selection."""
 
-        def reply(body: Mapping[str, Any]) -> None:
-            # As text: Pyodide's comms drop the keys whose value is None.
+        def reply(body: object) -> None:
             self._reply({"answer": request["id"], "body": json.dumps(body, default=asdict)})
 
         def work() -> None:
             try:
                 body = self._answer(cluster, request)
             except Exception as error:
-                body = {"error": explain(error)}
+                body = Failure(error=explain(error))
             finally:
                 self._slots.release()
             reply(body)
@@ -55,48 +71,58 @@ class PanelRequests:
             in_background(work)
         else:
             reply(
-                {"error": "Earlier requests are still waiting for the cluster; nothing was done. Try again."}
+                Failure(
+                    error="Earlier requests are still waiting for the cluster; nothing was done. Try again."
+                )
             )
 
-    def _answer(self, cluster: ControlledCluster, request: Mapping[str, Any]) -> Mapping[str, Any]:
-        match request:
-            case {"ask": "details", "key": str(key)} if key.startswith("@"):
-                return node_details(cluster.live_snapshot.snapshot, key[1:], real=cluster.real)
-            case {"ask": "details", "key": str(key), "tab": str(tab), "expand": list(expand)}:
-                details = self._details
-                if details is None or not details.is_open_for(cluster, key):
-                    details = self._details = SandboxDetails(cluster, key, self._access)
-                return details.read(tab, expand, choosing=bool(request.get("choosing")))
-            case {"ask": "send", "sandbox": str(id), "method": str(method), "text": str(text)}:
-                return self._send("call_actor", cluster.sandbox(id), text, method=method)
-            case {"ask": "send", "sandbox": str(id), "process": str(process), "text": str(text)}:
-                return self._send("send_message", cluster.sandbox(id), text, process=process)
-            case {"ask": "settle", "sandbox": str(id), "call": str(call), "retry": bool(retry)}:
-                operation = "retry_failed_call" if retry else "discard_failed_call"
-                with self._access.calling(operation, target=id, call=call):
-                    return {"was_kept": cluster.sandbox(id)._settle_call(call, retry=retry)}  # noqa: SLF001
-            case {"ask": "retry", "sandbox": str(id), "end": str(end)} if end.isdecimal():
-                # Only the calls that the page has listed, so that a double click retries nothing twice.
-                with self._access.calling("retry_failed_calls", target=id):
-                    return {"text": retries_text(*cluster._retry_failed_calls(id, int(end)))}  # noqa: SLF001
-            case {"ask": "examples"}:
-                return {"examples": catalog.EXAMPLES, "refusal": self._access.refusal("create_sandbox")}
-            case {
-                "ask": "create",
-                "what": str(what),
-                "name": str(name),
-                "node": str(node),
-                "durable": bool(durable),
-            }:
-                with self._access.calling(
-                    "create_sandbox", application=what, id=name, node=node, durable=durable
-                ):
-                    return {"created": catalog.create(cluster, what, name, node=node, durable=durable)}
-            case _:
-                raise InvalidSpec("The dashboard sent an unknown request; nothing was done. Reload the page.")
+    def _answer(self, cluster: ControlledCluster, request: object) -> object:
+        """Return one of the `Answers`."""
+        if is_message(request, NodeQuestion) and request["key"].startswith("@"):
+            return node_details(cluster.live_snapshot.snapshot, request["key"][1:], real=cluster.real)
+        if is_message(request, SandboxQuestion):
+            return self._read(cluster, request)
+        if is_message(request, CallMethod):
+            sandbox = cluster.sandbox(request["sandbox"])
+            return self._send("call_actor", sandbox, request["text"], method=request["method"])
+        if is_message(request, CallProcess):
+            sandbox = cluster.sandbox(request["sandbox"])
+            return self._send("send_message", sandbox, request["text"], process=request["process"])
+        if is_message(request, Settle):
+            return self._settle(cluster, request["sandbox"], request["call"], retry=request["retry"])
+        if is_message(request, RetryAll) and request["end"].isdecimal():
+            return self._retry_all(cluster, request["sandbox"], int(request["end"]))
+        if is_message(request, ListExamples):
+            return Examples(examples=catalog.EXAMPLES, refusal=self._access.refusal("create_sandbox"))
+        if is_message(request, Create):
+            return self._create(
+                cluster, request["what"], request["name"], node=request["node"], durable=request["durable"]
+            )
+        raise InvalidSpec("The dashboard sent an unknown request; nothing was done. Reload the page.")
 
-    def _send(self, operation: str, sandbox: ControlledSandbox, text: str, **receiver: str) -> dict[str, Any]:
+    def _read(self, cluster: ControlledCluster, question: SandboxQuestion) -> Details:
+        details = self._details
+        if details is None or not details.is_open_for(cluster, question["key"]):
+            details = self._details = SandboxDetails(cluster, question["key"], self._access)
+        return details.read(question["tab"], question["expand"], choosing=question.get("choosing", False))
+
+    def _send(self, operation: str, sandbox: ControlledSandbox, text: str, **receiver: str) -> Sent:
         with self._access.calling(operation, target=sandbox.id, **receiver) as call:
             sent = send(sandbox, text, **receiver)
             call.outcome = sent.outcome
-        return asdict(sent)
+        return sent
+
+    def _settle(self, cluster: ControlledCluster, id: str, call: str, *, retry: bool) -> Settled:
+        operation = "retry_failed_call" if retry else "discard_failed_call"
+        with self._access.calling(operation, target=id, call=call):
+            return {"was_kept": cluster.sandbox(id)._settle_call(call, retry=retry)}  # noqa: SLF001
+
+    def _retry_all(self, cluster: ControlledCluster, id: str, end: int) -> Retried:
+        with self._access.calling("retry_failed_calls", target=id):
+            return {"text": retries_text(*cluster._retry_failed_calls(id, end))}  # noqa: SLF001
+
+    def _create(
+        self, cluster: ControlledCluster, what: str, name: str, *, node: str, durable: bool
+    ) -> Created:
+        with self._access.calling("create_sandbox", application=what, id=name, node=node, durable=durable):
+            return {"created": catalog.create(cluster, what, name, node=node, durable=durable)}

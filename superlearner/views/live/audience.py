@@ -14,10 +14,10 @@ from typing import Any
 import traitlets
 
 from superlearner.views.display import kernel_shell
+from superlearner.views.live.payloads import HEARTBEAT_TIMEOUT
 from superlearner.views.live.stream import StreamedWidget
 
-#: Seconds without a heartbeat after which a view pauses.
-TIMEOUT = 45.0
+TIMEOUT = HEARTBEAT_TIMEOUT
 
 
 class WatchedWidget(StreamedWidget):

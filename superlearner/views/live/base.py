@@ -15,7 +15,7 @@ from superlearner.views.live.audience import WatchedWidget
 class ViewWidget(WatchedWidget):
     """Shows one immutable view. Only the writer thread of `Updater` sets `view`, and always as a whole."""
 
-    view = traitlets.Dict().tag(sync=True)
+    view: Any = traitlets.Dict().tag(sync=True)
     #: Why the view is no longer live, such as "ended at 12:03:04", which greys it out. Empty while it is live.
     past = traitlets.Unicode("").tag(sync=True)
     #: The key of the selection; empty for none.

@@ -9,8 +9,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import defaultdict
 
-#: Literal text, or the start and the length of a range of old tokens. The parts are joined with commas.
-Delta = list[str | tuple[int, int]]
+from superlearner.views.live.payloads import Delta
 
 #: The fewest tokens that are worth copying.
 _MIN_MATCH = 3

@@ -17,6 +17,8 @@ from uuid import uuid4
 import anywidget
 
 from superlearner.views.live.delta import encode
+from superlearner.views.live.payloads import DeltaFrame, Frame, Keyframe, KeyframeRequest, Reconnected
+from superlearner.views.messages import is_message
 
 #: Deltas take turns in this many keys of the widget's state, where they wait while the page loads the widget's script.
 #: Custom messages would be lost during that time.
@@ -84,25 +86,29 @@ class StreamedWidget(anywidget.AnyWidget):  # type: ignore[misc]
             if 2 * len(_to_json(delta)) > len(text):
                 self._send_update(self._keyframe())
             else:
-                self._send_update({f"_delta{self._frame_number % SLOTS}": self._frame(delta=delta)})
+                frame: DeltaFrame = {**self._frame(), "delta": delta}
+                self._send_update({f"_delta{self._frame_number % SLOTS}": frame})
 
-    def _resend(self, _widget: Any, message: Any, _buffers: Any) -> None:
+    def _resend(self, _widget: Any, message: object, _buffers: Any) -> None:
         """Answer a page that lacks a frame. Requests that have queued up share one keyframe."""
         with self._sending:
             is_due = time.monotonic() - self._resent_at >= _RESEND_INTERVAL
-            match message:
-                case {"reconnected": int(number)} if number < self._frame_number:  # it does not ask again
-                    self._send_update(self._keyframe())
-                case {"keyframe": int(number)} if is_due or number > self._resent_number:
-                    self._resent_at = time.monotonic()
-                    self._resent_number = self._frame_number
-                    self._send_update(self._keyframe())
+            if is_message(message, Reconnected) and message["reconnected"] < self._frame_number:
+                self._send_update(self._keyframe())  # it does not ask again
+            elif is_message(message, KeyframeRequest) and (
+                is_due or message["keyframe"] > self._resent_number
+            ):
+                self._resent_at = time.monotonic()
+                self._resent_number = self._frame_number
+                self._send_update(self._keyframe())
 
-    def _keyframe(self) -> dict[str, Any]:
-        return {"_keyframe": self._frame(text=self._sent_text, model=self._model_id, slots=SLOTS)}
+    def _keyframe(self) -> dict[str, Keyframe]:
+        return {
+            "_keyframe": {**self._frame(), "text": self._sent_text, "model": self._model_id, "slots": SLOTS}
+        }
 
-    def _frame(self, **content: Any) -> dict[str, Any]:
-        return {"number": self._frame_number, "at": round(time.time(), 2), **content}
+    def _frame(self) -> Frame:
+        return {"number": self._frame_number, "at": round(time.time(), 2)}
 
     def _send_update(self, state: dict[str, Any]) -> None:
         self._send({"method": "update", "state": state, "buffer_paths": []})

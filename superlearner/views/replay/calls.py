@@ -9,6 +9,7 @@ from typing import Literal, NamedTuple
 
 from superlearner.core.message_reports import MessageReport
 from superlearner.views.replay.steps import CLIENT, OUTSIDE, Position
+from superlearner.views.stage.payloads import Callers
 
 #: A sentence mentions a wait of at least this many seconds.
 LONG_WAIT = 0.5
@@ -148,7 +149,7 @@ def _add_delivery(call: Call, delivery: Observation, reply: Observation | None) 
         call.target = delivery.report.target
 
 
-def waiting_at(calls: Iterable[Call], positions: Iterable[Position]) -> Iterator[dict[str, dict[str, float]]]:
+def waiting_at(calls: Iterable[Call], positions: Iterable[Position]) -> Iterator[dict[str, Callers]]:
     """Yield for each position, by sandbox, how many callers outside it are waiting, and since when."""
     changes: list[tuple[Position, bool, int, str]] = []
     for number, call in enumerate(calls):

@@ -6,12 +6,11 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from itertools import takewhile
 from operator import eq
-from typing import Any
 
 from superlearner._util.value_text import cut
 from superlearner.core.message_reports import MessageReport
 from superlearner.views.replay.steps import Position, ReplayStep
-from superlearner.views.stage.layout import State
+from superlearner.views.stage.payloads import ProcessRow, ProcessState, State
 
 #: The characters of a state that a closed card shows.
 _PREVIEW_LENGTH = 60
@@ -30,7 +29,7 @@ def with_cards(
         )
     )
     last: dict[str, MessageReport] = {}
-    cards: dict[str, dict[str, Any]] = {}
+    cards: dict[str, ProcessState] = {}
     for state, following in zip(states, [*steps[1:], None], strict=False):
         before: dict[str, MessageReport] = {}
         while due and (following is None or due[0][0] < following.start):
@@ -40,15 +39,15 @@ def with_cards(
             before.setdefault(report.source, last.get(report.source, report))
             last[report.source] = report
         cards |= {pid: card(last[pid], earlier) for pid, earlier in before.items()}
-        rows = {
-            key: row | cards[row["pid"]]
+        rows: dict[str, ProcessRow] = {
+            key: {**row, **cards[row["pid"]]}
             for key, row in state["processes"].items()
             if row.get("pid") in cards and row["status"] in {"up", "suspended"}
         }
         yield state | {"processes": state["processes"] | rows}
 
 
-def card(report: MessageReport, before: MessageReport) -> dict[str, Any]:
+def card(report: MessageReport, before: MessageReport) -> ProcessState:
     """Return a state's ``value``. If that is not all of it, add its ``fields``, of which the first have ``changed``."""
     if not report.fields:
         return {"value": OMITTED}
@@ -92,13 +91,13 @@ def _from_change(text: str, old: str) -> str:
 
 def without_values(state: State) -> State:
     """Return a stage without the states of its processes, and without its checkpoints."""
-    hidden = {"fields", "changed", "saved"}
-
-    def bare(row: dict[str, Any]) -> dict[str, Any]:
-        return {
-            name: OMITTED if name == "value" else value for name, value in row.items() if name not in hidden
-        }
-
-    return state | {
-        table: {key: bare(row) for key, row in state[table].items()} for table in ("processes", "sandboxes")
-    }
+    processes = {key: row.copy() for key, row in state["processes"].items()}
+    for process in processes.values():
+        process.pop("fields", None)
+        process.pop("changed", None)
+        if "value" in process:
+            process["value"] = OMITTED
+    sandboxes = {id: row.copy() for id, row in state["sandboxes"].items()}
+    for sandbox in sandboxes.values():
+        sandbox.pop("saved", None)
+    return state | {"processes": processes, "sandboxes": sandboxes}

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from superlearner.views.replay.calls import LONG_WAIT, Call, sandbox_of
 from superlearner.views.replay.steps import ReplayStep
-from superlearner.views.stage.layout import State
+from superlearner.views.stage.payloads import Outbox, State
 from superlearner.views.text import numbers as fmt
 
 
@@ -32,13 +32,14 @@ def with_pending_calls(
         rows = {
             id: state["sandboxes"][id] | {"outbox": _describe(call, waited)}
             for id, call in oldest.items()
-            if state["sandboxes"].get(id, {}).get("status") == "running"
+            if id in state["sandboxes"]
+            and state["sandboxes"][id]["status"] == "running"
             and (waited := step.end.at - call.attempts[0].sent.at) >= LONG_WAIT
         }
         yield state | {"sandboxes": state["sandboxes"] | rows} if rows else state
 
 
-def _describe(call: Call, waited: float) -> dict[str, str]:
+def _describe(call: Call, waited: float) -> Outbox:
     """Give no count: a sender holds back further calls to a receiver that does not respond."""
     what = f"{sandbox_of(call.target)}.{fmt.shorten(call.request.text, 40)}"
     return {"brief": "call pending", "text": f"the stored call {what} has waited {fmt.seconds(waited)}"}

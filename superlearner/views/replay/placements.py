@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from superlearner.core.history import Event
 from superlearner.views.replay.steps import ReplayStep
-from superlearner.views.stage.layout import State
+from superlearner.views.stage.payloads import State
 
 _EMPTY = "empty: sandboxes are placed when they start, and none was placed since it joined"
 

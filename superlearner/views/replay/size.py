@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from superlearner.views.replay.cards import OMITTED, without_values
 from superlearner.views.replay.gaps import KEPT_AT_EACH_END, most_important
 from superlearner.views.replay.steps import ReplayStep
-from superlearner.views.stage.layout import State
+from superlearner.views.stage.payloads import State
 
 #: Maximum bytes of a replay's compressed data, and of its text. A notebook may have each twice, and two viewers.
 MAX_PACKED = 330_000

@@ -14,7 +14,7 @@ from superlearner.core.history import Event
 from superlearner.views.replay.calls import Call, sandbox_of
 from superlearner.views.replay.events import lane_of
 from superlearner.views.replay.steps import DiagramMark, Position, ReplayStep
-from superlearner.views.stage.layout import State
+from superlearner.views.stage.payloads import State
 
 #: The label of the mark at which an ``init`` begins.
 INIT = "init"

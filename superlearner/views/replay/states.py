@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from math import inf
-from typing import Any, NamedTuple, TypeVar
+from typing import NamedTuple, TypeVar
 
 from superlearner.core import link_faults
 from superlearner.core.history import Event
@@ -22,9 +22,10 @@ from superlearner.errors import MissedEvents
 from superlearner.views.replay.calls import Call, sandbox_of
 from superlearner.views.replay.steps import CLIENT, Position, ReplayStep
 from superlearner.views.replay.ties import ties_in
-from superlearner.views.stage.aftermath import Aftermath, without
-from superlearner.views.stage.layout import TABLES, RowCache, State, sandbox_tables, stage
-from superlearner.views.stage.playback import difference
+from superlearner.views.stage.aftermath import Aftermath
+from superlearner.views.stage.layout import RowCache, sandbox_tables, stage
+from superlearner.views.stage.payloads import TABLES, ChangedRows, ProcessRow, Replicas, State
+from superlearner.views.stage.playback import difference, untyped
 from superlearner.views.stage.recent import RecentEvents, place_of
 
 T = TypeVar("T")
@@ -36,7 +37,7 @@ _PROMPT_WITHIN = 0.25
 
 class _Update(NamedTuple):
     order: Position
-    rows: dict[str, Any]
+    rows: ChangedRows
     #: A process tree that follows the step which changed it.
     trailing: bool = False
     #: An exit, a suspension or a fencing to show at its own time, although a partition may have delayed the event.
@@ -59,7 +60,7 @@ class States:
         self.names: dict[str, str] = {}
         self._traced: set[str] = set()
         #: Each sandbox's checkpoint marks over time. They are kept apart from its row, as they have their own times.
-        self._saved: dict[str, list[tuple[float, list[dict[str, Any]]]]] = {}
+        self._saved: dict[str, list[tuple[float, list[Replicas]]]] = {}
         #: By lane: whether the process is suspended, from each position on.
         self._suspended: dict[str, list[tuple[Position, bool]]] = {}
         #: The active faults, from each time on.
@@ -161,10 +162,10 @@ class States:
             nodes = self._nodes.setdefault(id, [(-inf, None)])
             if row is not None and row["node"] != nodes[-1][1]:
                 nodes.append((order.at, row["node"]))
-        for key, row in rows.get("processes", {}).items():
-            if row is not None:
-                lane = f"{key.partition('/')[0]}/{row['name']}"
-                insort(self._suspended.setdefault(lane, []), (order, row["status"] == "suspended"))
+        for key, process in rows.get("processes", {}).items():
+            if process is not None:
+                lane = f"{key.partition('/')[0]}/{process['name']}"
+                insort(self._suspended.setdefault(lane, []), (order, process["status"] == "suspended"))
 
     def is_blocked(self, source: str, target: str, at: float) -> bool:
         """Return whether a fault is known to obstruct the messages from one lane to another."""
@@ -221,15 +222,24 @@ class States:
         state = stage(snapshot, self._recent, known=self._row_cache)
         for id in state["left"].keys() - self._traced:
             state["left"][id]["values"] = []
-        kept = {name: state[name] for name in (*TABLES, "faults", "reach", "sides", "links")}
-        return kept | self._adapted(state, at)
+        kept: State = {
+            "nodes": state["nodes"],
+            "sandboxes": state["sandboxes"],
+            "processes": state["processes"],
+            "left": state["left"],
+            "faults": state["faults"],
+            "reach": state["reach"],
+            "sides": state["sides"],
+            "links": state["links"],
+        }
+        return self._adapted(kept, at)
 
     def _adapted(self, state: State, at: float) -> State:
-        """Return the sandboxes of a stage as a replay has them, and note their checkpoint marks."""
+        """Return a new stage with its sandboxes as a replay has them, and note their checkpoint marks."""
         self._take_saved(state, at)
-        return {
-            # A sample of the outbox would be out of date; see `pending_calls`.
-            "sandboxes": {id: without(row, "outbox") for id, row in state["sandboxes"].items()},
+        for row in state["sandboxes"].values():
+            row.pop("outbox", None)  # a sample of it would be out of date; see `pending_calls`
+        return state | {
             "processes": {key: self._process(key, row) for key, row in state["processes"].items()},
             "ties": [
                 tie
@@ -239,15 +249,19 @@ class States:
             ],
         }
 
-    def _process(self, key: str, row: dict[str, Any]) -> dict[str, Any]:
+    def _process(self, key: str, row: ProcessRow) -> ProcessRow:
         """Drop a value that may be stale: a predecessor's, or the periodic sample of an untraced sandbox."""
         sandbox = key.partition("/")[0]
         pid = row.get("pid")
         if pid:
             self.names.setdefault(pid, f"{sandbox}/{row['name']}")
+        if sandbox in self._traced and self._pids.get(key, pid) == pid:
+            return row
+        row = row.copy()
+        row.pop("value", None)
         if sandbox not in self._traced:
-            return without(without(row, "was"), "value")
-        return row if self._pids.get(key, pid) == pid else without(row, "value")
+            row.pop("was", None)
+        return row
 
     def at(self, steps: Sequence[ReplayStep], until: float) -> Iterator[State]:
         """Yield the stage after each step, ignoring what happened after the time `until`."""
@@ -259,7 +273,8 @@ class States:
         state = self.first
         versions: dict[tuple[str, str], int] = {}
         for step, following in zip(steps, [*steps[1:], None], strict=False):
-            state = state | {name: dict(state[name]) for name in TABLES}
+            state = state.copy()
+            untyped(state).update({name: dict(untyped(state)[name]) for name in TABLES})
             while waiting and (
                 following is None
                 or due(waiting[0]) <= step.end
@@ -282,11 +297,11 @@ def _with_sandbox(state: State, id: str, own: State) -> State:
     """Return a stage in which one sandbox is as on its `own` stage."""
     prefix = f"{id}/"
     processes = {key: row for key, row in state["processes"].items() if not key.startswith(prefix)}
-    ties = [tie for tie in state["ties"] if not tie.source.startswith(prefix)]
+    ties = [tie for tie in state["ties"] if not tie["source"].startswith(prefix)]
     return state | {
         "sandboxes": state["sandboxes"] | own["sandboxes"],
         "processes": processes | own["processes"],
-        "ties": sorted(ties + own["ties"], key=lambda tie: sandbox_of(tie.source)),
+        "ties": sorted(ties + own["ties"], key=lambda tie: sandbox_of(tie["source"])),
     }
 
 
@@ -294,14 +309,14 @@ def _as_of(history: Sequence[tuple[float, T]], at: float) -> T:
     return next(value for since, value in reversed(history) if since <= at)
 
 
-def _newest(marks: Sequence[dict[str, Any]]) -> float:
-    return max((float(mark["at"]) for mark in marks), default=-inf)
+def _newest(marks: Sequence[Replicas]) -> float:
+    return max((mark["at"] for mark in marks), default=-inf)
 
 
 def _apply(update: _Update, state: State, versions: dict[tuple[str, str], int]) -> None:
     """Change `state` in place, except for rows that an event later in the log has set."""
-    for name, value in update.rows.items():
-        table, rows = (state[name], value) if name in TABLES else (state, {name: value})
+    for name, value in untyped(update.rows).items():
+        table, rows = (untyped(state)[name], value) if name in TABLES else (untyped(state), {name: value})
         for key, row in rows.items():
             if versions.get((name, key), -1) <= update.order.events:
                 versions[name, key] = update.order.events
@@ -318,9 +333,8 @@ def _show_stop(event: Event, state: State) -> None:
     sandboxes = state["sandboxes"]
     processes = state["processes"]
     if event.kind == "node_fenced" and event.node in nodes:
-        nodes[event.node] = {key: value for key, value in nodes[event.node].items() if key != "lease"} | {
-            "status": "fenced"
-        }
+        nodes[event.node] = nodes[event.node] | {"status": "fenced"}
+        nodes[event.node].pop("lease", None)
         state["left"] |= {
             id: old | {"fate": "fenced"}
             for id, old in state["left"].items()
@@ -332,8 +346,11 @@ def _show_stop(event: Event, state: State) -> None:
             for id, row in sandboxes.items()
             if (row["node"], row["status"]) == (event.node, "running")
         }
-    elif (row := sandboxes.get(event.sandbox)) and (row["epoch"], row["status"]) == (event.epoch, "running"):
-        sandboxes[event.sandbox] = row | {"status": "ended"}
+    elif event.sandbox in sandboxes:
+        sandbox = sandboxes[event.sandbox]
+        if (sandbox["epoch"], sandbox["status"]) != (event.epoch, "running"):
+            return
+        sandboxes[event.sandbox] = sandbox | {"status": "ended"}
         processes |= {
             key: row | {"status": "gone"}
             for key, row in processes.items()

@@ -38,8 +38,8 @@ from superlearner.views.replay.ties import with_ties
 from superlearner.views.replay.timing import corrected_positions
 from superlearner.views.replay.transit import note_transits, note_unawaited
 from superlearner.views.stage import captions
-from superlearner.views.stage.layout import State
 from superlearner.views.stage.lesson_look import MAIN, main_label, short_names
+from superlearner.views.stage.payloads import State, StateExtras
 from superlearner.views.stage.playback import difference, merged
 from superlearner.views.text.status_marks import origin
 from superlearner.views.web.saved import packed
@@ -74,7 +74,7 @@ class Storyboard:
         prefix: str = "",
         caller: str = "the client",
         until: float = inf,
-        stage: Mapping[str, Any] | None = None,
+        stage: StateExtras | None = None,
         seats: bool = False,
         groups: Mapping[str, str] | None = None,
         only: Callable[[], frozenset[str] | None] = lambda: None,
@@ -83,7 +83,7 @@ class Storyboard:
         self._title = title
         self._prefix = prefix
         self._until = until
-        self._stage = dict(stage or {})
+        self._stage: StateExtras = stage.copy() if stage else {}
         self._seats = seats
         self._groups = groups or {}
         #: The list that `_states` follows; a recording replaces it when it drops events.
@@ -136,7 +136,7 @@ class Storyboard:
                 "real": self._recording.real,
                 "live": live,
                 "note": self._note(reports, calls, dropped),
-                "start": self._stage | start | self._labels(states) | {"vacant": self._vacant(states)},
+                "start": self._start(start, states),
                 "lanes": lanes,
                 "opened": folded.index(keep) if keep else 0,
                 "steps": self._plain_steps(folded, states, calls, places, explaining),
@@ -240,12 +240,21 @@ class Storyboard:
                 counts[sandbox_of(report.target)] += int(report.text)
         return counts
 
+    def _start(self, start: State, states: Sequence[State]) -> State:
+        """Add to the first stage what holds for all `states`."""
+        whole: State = {**self._stage, **start}
+        if self._prefix:
+            whole["labels"] = {self._prefix: main_label(self._prefix, states)}
+        return whole | {"vacant": self._vacant(states)}
+
     def _vacant(self, states: Sequence[State]) -> list[str]:
         """Return the nodes that never have anything to show but their status."""
         nodes = {name for state in states for name in state["nodes"]}
         for state in states:
             nodes -= {name for name in nodes if captions.note(state, f"@{name}")}
-            for row in [*state["sandboxes"].values(), *state["left"].values(), *state.get("tasks", ())]:
+            nodes -= {old["node"] for old in state["left"].values()}
+            nodes -= {task["node"] for task in state.get("tasks", ())}
+            for row in state["sandboxes"].values():
                 nodes -= {row["node"], row.get("target")}
                 if captions.shows(self._stage, "checkpoints"):
                     nodes -= {name for saved in row.get("saved", ()) for name in saved["nodes"]}
@@ -358,14 +367,12 @@ class Storyboard:
 
     def _visible(self, state: State, at: float) -> State:
         return state | {
-            table: {key: row for key, row in state[table].items() if self._shown(key, at)}
-            for table in ("sandboxes", "processes", "left")
+            "sandboxes": {id: row for id, row in state["sandboxes"].items() if self._shown(id, at)},
+            "processes": {key: row for key, row in state["processes"].items() if self._shown(key, at)},
+            "left": {id: row for id, row in state["left"].items() if self._shown(id, at)},
         }
 
     # -- Names
-
-    def _labels(self, states: Sequence[State]) -> State:
-        return {"labels": {self._prefix: main_label(self._prefix, states)}} if self._prefix else {}
 
     def _shorten(self, text: str) -> str:
         return short_names(text, self._prefix) if self._prefix else text

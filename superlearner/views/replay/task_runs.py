@@ -11,7 +11,7 @@ from superlearner.core.history import Event
 from superlearner.core.message_reports import MessageReport
 from superlearner.views.replay.calls import Call
 from superlearner.views.replay.steps import DiagramMark, Position, ReplayStep
-from superlearner.views.stage.layout import State
+from superlearner.views.stage.payloads import State, TaskRow
 
 _NEVER = Position(inf, 0)
 
@@ -87,7 +87,7 @@ def with_tasks(
             for lane, run in shown.items()
             if step.end <= run.ended or (run.is_lost and not _is_up(run.node, state))
         }
-        tasks = [
+        tasks: list[TaskRow] = [
             {"name": name(lane), "node": run.node, "lost": run.is_lost and run.ended <= step.end}
             for lane, run in shown.items()
         ]
@@ -95,5 +95,5 @@ def with_tasks(
 
 
 def _is_up(name: str, state: State) -> bool:
-    node = state["nodes"].get(name, {})
-    return node.get("status") == "up" and not node.get("killed") and not node.get("unheard")
+    node = state["nodes"].get(name)
+    return node is not None and node["status"] == "up" and not node.get("killed") and not node.get("unheard")

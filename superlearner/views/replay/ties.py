@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, NamedTuple
+from typing import Literal, NamedTuple
 
 from superlearner.core.snapshot.trees import Tree
-from superlearner.views.stage.layout import State
+from superlearner.views.stage.payloads import ProcessRow, State, TieRow
 from superlearner.views.stage.recent import place_of
 
 #: The most names in the note of one process.
@@ -23,12 +23,16 @@ _WORDS = {
 class Tie(NamedTuple):
     """A link, or a monitor that `source` has on `target`. Both are keys of the stage's processes."""
 
-    kind: str
+    kind: Literal["link", "monitor"]
     source: str
     target: str
 
+    def row(self, *, broken: bool = False) -> TieRow:
+        """Return it as a row of the stage."""
+        return {"kind": self.kind, "source": self.source, "target": self.target, "broken": broken}
 
-def ties_in(id: str, tree: Tree) -> list[Tie]:
+
+def ties_in(id: str, tree: Tree) -> list[TieRow]:
     """Return the ties within a sandbox, except those of supervision, which its tree shows already."""
     keys = {one.pid: f"{id}/{place_of(path)}" for path, one in tree.items() if one.pid}
     ties = set()
@@ -38,7 +42,7 @@ def ties_in(id: str, tree: Tree) -> list[Tie]:
             linked = (keys.keys() & one.links) - {parent and parent.pid}
             ties |= {Tie("link", *sorted([keys[one.pid], keys[pid]])) for pid in linked}
             ties |= {Tie("monitor", keys[one.pid], keys[pid]) for pid in keys.keys() & one.monitors}
-    return sorted(ties)
+    return [tie.row() for tie in sorted(ties)]
 
 
 def with_ties(states: Iterable[State], notes: Mapping[str, str]) -> Iterator[State]:
@@ -50,26 +54,27 @@ def with_ties(states: Iterable[State], notes: Mapping[str, str]) -> Iterator[Sta
     for state in states:
         rows = state["processes"]
         pids = {tie: old for tie, old in pids.items() if _is_broken(tie, old, rows)}
-        for tie in state["ties"]:
+        for row in state["ties"]:
+            tie = Tie(row["kind"], row["source"], row["target"])
             if all(running := _running(tie, rows)):
                 pids[tie] = running
-        drawn = [tie._asdict() | {"broken": not all(_running(tie, rows))} for tie in pids]
+        drawn = [tie.row(broken=not all(_running(tie, rows))) for tie in pids]
         yield state | {"ties": drawn, "notes": _noted(state.get("notes", notes), drawn, rows)}
 
 
-def _running(tie: Tie, rows: Mapping[str, Any]) -> list[str | None]:
+def _running(tie: Tie, rows: Mapping[str, ProcessRow]) -> list[str | None]:
     """Return the pid at each end; None where no process runs."""
-    ends = (rows.get(key, {}) for key in (tie.source, tie.target))
-    return [row.get("pid") if row.get("status") in {"up", "suspended"} else None for row in ends]
+    ends = (rows.get(key) for key in (tie.source, tie.target))
+    return [row.get("pid") if row and row["status"] in {"up", "suspended"} else None for row in ends]
 
 
-def _is_broken(tie: Tie, old: list[str | None], rows: Mapping[str, Any]) -> bool:
+def _is_broken(tie: Tie, old: list[str | None], rows: Mapping[str, ProcessRow]) -> bool:
     running = _running(tie, rows)
     return tie.source in rows and tie.target in rows and None in running and set(running) <= {None, *old}
 
 
 def _noted(
-    notes: Mapping[str, str], ties: Iterable[dict[str, Any]], rows: Mapping[str, Any]
+    notes: Mapping[str, str], ties: Iterable[TieRow], rows: Mapping[str, ProcessRow]
 ) -> dict[str, str]:
     others: dict[tuple[str, str], list[str]] = {}
     for tie in ties:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import field, replace
-from typing import Any, Literal, TypeVar
+from typing import Literal, TypeVar
 
 from superlearner._util.immutable import immutable
 from superlearner.core.history import Event
@@ -12,6 +12,7 @@ from superlearner.core.info import ProcessInfo
 from superlearner.core.link_faults import frozen, silencing
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.trees import Path, Tree
+from superlearner.views.stage.payloads import Fate, OldInstanceRow
 from superlearner.views.text.sentences import was_intended
 
 T = TypeVar("T")
@@ -27,12 +28,11 @@ class OldInstance:
 
     node: str
     epoch: int
-    #: ``silent``: its node is cut off or frozen, so it may still exist.
-    fate: Literal["lost", "silent", "fenced", "moved"]
+    fate: Fate
     #: Its processes, as last reported.
     tree: Tree = field(default_factory=dict)
 
-    def row(self) -> dict[str, Any]:
+    def row(self) -> OldInstanceRow:
         """Return it as a row of the stage."""
         workers = [one for one in self.tree.values() if one.type != "supervisor"][:MAX_PROCESSES]
         values = [[one.name or one.id, one.value] for one in workers]

@@ -1,51 +1,43 @@
-"""The words that the stage's text version and its still image share; ``frontend/stage/words.js`` has the same.
+"""The phrases that the stage's text version and its still image share.
 
-Besides its tables, a state may have these keys, which all three renderings respect:
-
-``layers``
-    Those of `LAYERS` that are shown; all by default. A replay also has ``placement``, if it is listed.
-``labels``
-    Short names by sandbox id.
-``callers``
-    By sandbox id, as far as measured: how many are ``waiting``, ``since`` when or how long the first had
-    ``waited``, their ``rate``, and their ``noun``.
-``selected``
-    The key of the selection; in the browser, that is part of the view.
-``notes``
-    A few words about ``@node``, ``sandbox`` or ``sandbox/process``.
+``frontend/stage/words.js`` builds the same ones for the browser, and ``tests/views/test_stage_words.py`` compares them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Iterator
 
 from superlearner.core.link_faults import SCHEDULER
 from superlearner.core.scheduling.quorum import has_quorum
+from superlearner.views.stage.payloads import (
+    FEW,
+    LAYERS,
+    FaultyLink,
+    NodeRow,
+    OldInstanceRow,
+    SandboxRow,
+    State,
+    StateExtras,
+)
+from superlearner.views.stage.words import FATE_WORDS, NODE_WORDS, SANDBOX_WORDS
 
-Row = Mapping[str, Any]
-LAYERS = ("supervisors", "epochs", "checkpoints", "registry", "leases", "callers")
-#: With more sandboxes than this, the registry and the checkpoints are shown only for the selected one.
-FEW = 4
-FATES = {"lost": "✕ lost", "silent": "as last reported", "fenced": "■ fenced", "moved": "moved away"}
 
-
-def shows(state: Row, layer: str) -> bool:
+def shows(state: StateExtras, layer: str) -> bool:
     """Return whether a layer is shown."""
     return layer in state.get("layers", LAYERS)
 
 
-def label(state: Row, id: str) -> str:
+def label(state: State, id: str) -> str:
     """Return the name under which a sandbox is shown."""
-    return str(state.get("labels", {}).get(id, id))
+    return state.get("labels", {}).get(id, id)
 
 
-def note(state: Row, key: str) -> str:
+def note(state: State, key: str) -> str:
     """Return the note on a node, a sandbox or a process; empty if there is none."""
-    return str(state.get("notes", {}).get(key, ""))
+    return state.get("notes", {}).get(key, "")
 
 
-def followed(state: Row) -> Row:
+def followed(state: State) -> dict[str, SandboxRow]:
     """Return the sandboxes whose registry entries and checkpoints are shown."""
     sandboxes = state["sandboxes"]
     selected = state.get("selected", "").partition("/")[0]
@@ -65,24 +57,24 @@ def duration(seconds: float) -> str:
     return f"{int(seconds / 60)} min" if seconds < 7200 else f"{int(seconds / 3600)} h"
 
 
-def status_label(node: Row) -> str:
+def status_label(node: NodeRow) -> str:
     """Return a node's status.
 
     >>> status_label({"status": "suspected", "frozen": True}), status_label({"status": "suspected"})
     ('frozen', 'silent')
     """
     if node.get("killed"):
-        return "killed"
+        return NODE_WORDS["killed"][1]
     if node["status"] == "down" and node.get("unheard"):
         return "frozen, declared lost" if node.get("frozen") else "declared lost"
     if node.get("frozen"):
-        return "frozen"
+        return NODE_WORDS["frozen"][1]
     if node["status"] == "up" and node.get("outage"):
         return f"was {node['outage']}, rejoined"
-    return {"suspected": "silent", "down": "lost"}.get(node["status"], str(node["status"]))
+    return NODE_WORDS.get(node["status"], ("", node["status"]))[1]
 
 
-def lease(state: Row, node: Row, now: float) -> str:
+def lease(state: State, node: NodeRow, now: float) -> str:
     """Return the state of a lease that is not being renewed, or that outlasts another without a majority."""
     if not shows(state, "leases"):
         return ""
@@ -96,27 +88,37 @@ def lease(state: Row, node: Row, now: float) -> str:
     return "lease still renewed" if node["status"] == "up" and is_in_touch and stands_out else ""
 
 
-def sandbox_status(sandbox: Row) -> str:
-    """Return a sandbox's status."""
+def sandbox_status(sandbox: SandboxRow) -> str:
+    """Return a sandbox's status. The browser shows a migration as an arrow, beside a sandbox that is "paused".
+
+    >>> sandbox_status({"node": "beta", "epoch": 1, "status": "running", "crashing": True})
+    'crash loop'
+    """
     if sandbox.get("target"):
         return f"migrating to {sandbox['target']}"
-    if sandbox.get("frozen"):
-        return "frozen"
-    words = {"ended": "its OS process exited", "gone": "lost with its node", "stuck": "not responding"}
-    return words.get(sandbox["status"], str(sandbox["status"]))
+    status = "frozen" if sandbox.get("frozen") else sandbox["status"]
+    if status not in SANDBOX_WORDS and sandbox.get("crashing"):
+        status = "crashing"
+    return SANDBOX_WORDS.get(status, ("", status))[1]
 
 
-def sandbox_notes(state: Row, id: str) -> list[str]:
+def fate(old: OldInstanceRow) -> str:
+    """Return what has become of an old instance, after its symbol."""
+    return " ".join(FATE_WORDS[old.get("fate", "lost")]).lstrip()
+
+
+def sandbox_notes(state: State, id: str) -> list[str]:
     """Return the lines below a sandbox's processes."""
     sandbox = state["sandboxes"][id]
-    unheard = state["nodes"].get(sandbox["node"], {}).get("unheard")
+    node = state["nodes"].get(sandbox["node"] or "")
+    unheard = node and node.get("unheard")
     restored = sandbox.get("restored", {}).get("text") if shows(state, "checkpoints") else ""
     outbox = sandbox.get("outbox", {}).get("text")
-    notes = [unheard and "as last reported", restored, sandbox.get("moved"), outbox, note(state, id)]
+    notes = ["as last reported" if unheard else "", restored, sandbox.get("moved"), outbox, note(state, id)]
     return list(filter(None, notes))
 
 
-def registry(state: Row) -> str:
+def registry(state: State) -> str:
     """Return where the scheduler believes the sandboxes to be."""
     if not shows(state, "registry"):
         return ""
@@ -125,7 +127,7 @@ def registry(state: Row) -> str:
     )
 
 
-def reach(state: Row) -> str:
+def reach(state: State) -> str:
     """Return how many nodes the scheduler considers reachable; empty if the scheduler is not shown."""
     reachable, known = state.get("reach", (0, 0))
     if not known or state.get("ended") or not (shows(state, "registry") or shows(state, "leases")):
@@ -135,7 +137,7 @@ def reach(state: Row) -> str:
     return f"reaches {reachable} of {known} nodes{'' if has_quorum(reachable, known) else ': no majority'}"
 
 
-def checkpoint_marks(state: Row, node: str, now: float) -> Iterator[str]:
+def checkpoint_marks(state: State, node: str, now: float) -> Iterator[str]:
     """Yield a line for each checkpoint that a node holds; if one of several can be selected, only for that one."""
     if not shows(state, "checkpoints"):
         return
@@ -151,16 +153,16 @@ def checkpoint_marks(state: Row, node: str, now: float) -> Iterator[str]:
                 yield f"{whose}{what} · {age}"
 
 
-def shared_stores(state: Row) -> Iterator[str]:
+def shared_stores(state: State) -> Iterator[str]:
     """Yield a line for each restore from storage that all nodes share."""
     for id, sandbox in followed(state).items():
-        restored = sandbox.get("restored", {})
-        if restored.get("shared") and shows(state, "checkpoints"):
+        restored = sandbox.get("restored")
+        if restored and restored.get("shared") and shows(state, "checkpoints"):
             what = restored["value"] or "the checkpoint"
             yield f"{restored['source']}, shared by all nodes: had {what} for {label(state, id)}"
 
 
-def callers(state: Row, id: str, now: float) -> str:
+def callers(state: State, id: str, now: float) -> str:
     """Return what is known of a sandbox's callers.
 
     >>> callers({"callers": {"shop": {"waiting": 9, "since": 1.0, "noun": "customer"}}}, "shop", now=3.2)
@@ -173,24 +175,26 @@ def callers(state: Row, id: str, now: float) -> str:
         return ""
     noun = known.get("noun", "call")
     waiting = known.get("waiting")
-    waited = known.get("waited") if known.get("since") is None else now - known["since"]
+    since = known.get("since")
+    waited = known.get("waited") if since is None else now - since
     wait = "" if waited is None else f" for {duration(waited)}"
     if waiting == 1:
         return f"1 {noun} waits{wait}"
     if waiting:
         return f"{waiting} {noun}s wait{wait and ', the first'}{wait}"
-    rate = round(known.get("rate") or 0, 1)
+    measured = known.get("rate") or 0
+    rate = round(measured, 1 if measured < 10 else 0)
     if not rate:
         return ""
-    return f"{rate:g} {noun}{'' if rate == 1 else 's'} a second{', nobody waits' if waiting == 0 else ''}"
+    return f"{rate:.12g} {noun}{'' if rate == 1 else 's'} a second{', nobody waits' if waiting == 0 else ''}"
 
 
-def link(faulty: Row) -> str:
+def link(faulty: FaultyLink) -> str:
     """Return a faulty link in one line."""
     return f"{faulty['from']} {'→' if faulty['one_way'] else '↔'} {faulty['to']}: {faulty['text']}"
 
 
-def migrations(state: Row) -> Iterator[str]:
+def migrations(state: State) -> Iterator[str]:
     """Yield a line for each migration in progress."""
     for id, one in state["sandboxes"].items():
         if "phase" in one:

@@ -6,12 +6,12 @@ A value is shown only for the very checkpoint with which it was taken.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from superlearner.core.history import Event
 from superlearner.core.info import SandboxInfo
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.saved_values import Saved
+from superlearner.views.stage.payloads import NodeRow, Replicas, Restore
 from superlearner.views.text.numbers import seconds
 
 #: The sources of a restore that are not nodes.
@@ -30,7 +30,7 @@ def value_of(values: Mapping[str, str]) -> str:
     return ", ".join(value if len(shown) == 1 else f"{name} {value}" for name, value in shown.items())
 
 
-def replicas(row: SandboxInfo, snapshot: ClusterSnapshot, nodes: Mapping[str, Any]) -> list[dict[str, Any]]:
+def replicas(row: SandboxInfo, snapshot: ClusterSnapshot, nodes: Mapping[str, NodeRow]) -> list[Replicas]:
     """Return the newest checkpoint that each of the stage's `nodes` is known to hold, grouped by checkpoint."""
     registered = row.checkpoint
     watched = snapshot.saved.get(row.id)
@@ -54,9 +54,9 @@ def replicas(row: SandboxInfo, snapshot: ClusterSnapshot, nodes: Mapping[str, An
                 held[name] = max(held.get(name, newest), newest, key=_version)
 
     values = {_version(one): one.values for one in (watched.restored, *watched.replicas.values()) if one}
-    groups: dict[tuple[int, int], dict[str, Any]] = {}
+    groups: dict[tuple[int, int], Replicas] = {}
     for name, saved in sorted(held.items()):
-        group = {"nodes": [], "at": saved.at, "value": value_of(values.get(_version(saved), {}))}
+        group: Replicas = {"nodes": [], "at": saved.at, "value": value_of(values.get(_version(saved), {}))}
         groups.setdefault(_version(saved), group)["nodes"].append(name)
     return list(groups.values())
 
@@ -65,12 +65,12 @@ def _version(saved: Saved) -> tuple[int, int]:
     return saved.epoch, saved.seq
 
 
-def _may_hold(node: Mapping[str, Any] | None) -> bool:
+def _may_hold(node: NodeRow | None) -> bool:
     """Return whether a node may still have its replicas: one that is cut off keeps them, but a dead one does not."""
     return node is not None and (node["status"] != "down" or bool(node.get("unheard")))
 
 
-def restore(event: Event, snapshot: ClusterSnapshot) -> dict[str, Any]:
+def restore(event: Event, snapshot: ClusterSnapshot) -> Restore:
     """Describe the restore of a ``sandbox_restarted`` event. Journals of earlier releases name no source."""
     detail = event.detail
     if not detail["restored"]:

@@ -22,24 +22,40 @@ from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.trees import Tree
 from superlearner.views.stage import captions
 from superlearner.views.stage.checkpoints import replicas, restore
+from superlearner.views.stage.headline import Facts, problems, summarise
 from superlearner.views.stage.network import cut_links, faulty_links, sides
+from superlearner.views.stage.payloads import (
+    AlertRow,
+    Arrival,
+    Callers,
+    NodeRow,
+    OldInstanceRow,
+    Outbox,
+    ProcessRow,
+    SandboxRow,
+    State,
+)
 from superlearner.views.stage.recent import RecentEvents, place_of
 from superlearner.views.text.alerts import PAST_RULE, active
 from superlearner.views.text.faults import describe_fault, endpoints
 from superlearner.views.text.nodes import is_withheld
 from superlearner.views.text.numbers import count, seconds, size
 from superlearner.views.text.sentences import reason
-from superlearner.views.text.summary import problems, summarise
 
-#: The stage at one instant: tables of rows by key. A process's key is ``sandbox/path/from/the/root``.
-State = dict[str, Any]
-TABLES = ("nodes", "sandboxes", "processes", "left")
 #: A cache of process rows by sandbox, with the inputs from which they were built.
-RowCache = dict[str, tuple[tuple[object, ...], dict[str, Any]]]
+RowCache = dict[str, tuple[tuple[object, ...], dict[str, ProcessRow]]]
 #: The maximum number of other subjects with the same cause that an alert lists by name.
 MAX_NAMED = 5
 #: Seconds without a reply from which a call is shown as waiting.
 LONG_WAIT = 0.5
+
+
+class ListedProcess(ProcessRow):
+    """A process as the text version and the still image list it."""
+
+    note: str
+    #: Its tooltip; empty if that is its label.
+    description: str
 
 
 def stage(
@@ -55,6 +71,7 @@ def stage(
     nodes = {row.name: _node(row, snapshot, recent) for row in snapshot.nodes()}
     dead = {name for name, node in nodes.items() if node["status"] == "down" and "unheard" not in node}
     split = sides(list(nodes), snapshot.faults, dead=dead, known=snapshot.cluster.known)
+    sandboxes = {row.id: _sandbox(row, snapshot, recent, nodes) for row in shown}
     state: State = {
         "at": snapshot.at,
         "ended": snapshot.ended,
@@ -63,7 +80,7 @@ def stage(
         "callers": dict(_waiting(shown, snapshot, nodes)),
         "sides": split,
         "links": list(faulty_links(snapshot.faults, split)),
-        "sandboxes": {row.id: _sandbox(row, snapshot, recent, nodes) for row in shown},
+        "sandboxes": sandboxes,
         "left": {
             row.id: old.row()
             for row in shown
@@ -79,11 +96,11 @@ def stage(
                 if alert.state == "firing" and (only is None or alert.sandbox in {None, only})
             )
         ],
+        "processes": _processes(snapshot, sandboxes, recent, {} if known is None else known),
     }
-    state["processes"] = _processes(snapshot, state["sandboxes"], recent, {} if known is None else known)
-    summary = recent.summary(snapshot.at, state["sandboxes"])
-    facts = state | {
-        "recent": summary,
+    facts: Facts = {
+        **state,
+        "recent": recent.summary(snapshot.at, sandboxes),
         "findings": snapshot.findings(),
         "external": snapshot.cluster.external,
         "erring": [row.id for row in shown if _metrics(row, snapshot).get("error_rate")],
@@ -93,11 +110,12 @@ def stage(
 
 
 def sandbox_tables(
-    id: str, snapshot: ClusterSnapshot, recent: RecentEvents, nodes: Mapping[str, Any], known: RowCache
+    id: str, snapshot: ClusterSnapshot, recent: RecentEvents, nodes: Mapping[str, NodeRow], known: RowCache
 ) -> State:
     """Return only the rows of one sandbox and its processes, for a stage that has these `nodes`."""
     sandboxes = {id: _sandbox(snapshot.sandbox_rows[id], snapshot, recent, nodes)}
-    return {"sandboxes": sandboxes, "processes": _processes(snapshot, sandboxes, recent, known)}
+    processes = _processes(snapshot, sandboxes, recent, known)
+    return {"nodes": {}, "sandboxes": sandboxes, "processes": processes, "left": {}}
 
 
 def _metrics(row: SandboxInfo, snapshot: ClusterSnapshot) -> Mapping[str, Any]:
@@ -109,8 +127,8 @@ def _metrics(row: SandboxInfo, snapshot: ClusterSnapshot) -> Mapping[str, Any]:
 
 
 def _waiting(
-    shown: Iterable[SandboxInfo], snapshot: ClusterSnapshot, nodes: Mapping[str, Any]
-) -> Iterator[tuple[str, dict[str, Any]]]:
+    shown: Iterable[SandboxInfo], snapshot: ClusterSnapshot, nodes: Mapping[str, NodeRow]
+) -> Iterator[tuple[str, Callers]]:
     """Yield the sandboxes whose calls were waiting at their node's last sample."""
     for row in shown:
         metrics = _metrics(row, snapshot)
@@ -118,25 +136,28 @@ def _waiting(
             yield row.id, {"waiting": metrics["in_flight"], "waited": round(metrics["oldest"], 1)}
 
 
-def _alert(group: Sequence[Alert]) -> dict[str, Any]:
+def _alert(group: Sequence[Alert]) -> AlertRow:
     """Return the row of alerts with one cause."""
     first = group[0]
     others = [alert.about for alert in group[1:]]
     more = f" and {len(others) - MAX_NAMED} more" if len(others) > MAX_NAMED else ""
     also = f" Also: {', '.join(others[:MAX_NAMED])}{more}." if others else ""
-    known = first.acknowledged and first.acknowledged.by
-    past = {"past": True} if first.rule == PAST_RULE else {}
-    about = {"about": first.sandbox or f"@{first.node}"} if first.sandbox or first.node else {}
-    return {"key": first.id, "text": f"{first.summary}{also}", "known": known, **past, **about}
+    known = first.acknowledged.by if first.acknowledged else None
+    row: AlertRow = {"key": first.id, "text": f"{first.summary}{also}", "known": known}
+    if first.rule == PAST_RULE:
+        row["past"] = True
+    if first.sandbox or first.node:
+        row["about"] = first.sandbox or f"@{first.node}"
+    return row
 
 
-def _node(row: NodeInfo, snapshot: ClusterSnapshot, recent: RecentEvents) -> dict[str, Any]:
+def _node(row: NodeInfo, snapshot: ClusterSnapshot, recent: RecentEvents) -> NodeRow:
     is_frozen = frozen(row.name, snapshot.faults)
     apart = cut_off(row.name, snapshot.faults)
     status = "fenced" if recent.gone.get(row.name) == "fenced" else row.status
     if row.name in recent.gone and status != "fenced":
         status = "down"
-    fields: dict[str, Any] = {"status": status}
+    fields: NodeRow = {"status": status}
     if row.name in recent.aftermath.killed:
         fields["killed"] = True
     elif is_frozen or status == "suspected" or (row.name, SCHEDULER) in cut_links(snapshot.faults):
@@ -161,8 +182,8 @@ def _node(row: NodeInfo, snapshot: ClusterSnapshot, recent: RecentEvents) -> dic
 
 
 def _sandbox(
-    row: SandboxInfo, snapshot: ClusterSnapshot, recent: RecentEvents, nodes: Mapping[str, Any]
-) -> dict[str, Any]:
+    row: SandboxInfo, snapshot: ClusterSnapshot, recent: RecentEvents, nodes: Mapping[str, NodeRow]
+) -> SandboxRow:
     status: str = row.status
     if status == "running":
         # If it hung before the first known event, only the latest sample shows that. A sample without processes
@@ -175,7 +196,7 @@ def _sandbox(
             status = "stuck"
     if (old := recent.aftermath.left.get(row.id)) and (old.node, old.epoch) == (row.node, row.epoch):
         status = "gone"  # its node has just been lost, and it has no other yet
-    fields: dict[str, Any] = {"node": row.node, "epoch": row.epoch, "status": status}
+    fields: SandboxRow = {"node": row.node, "epoch": row.epoch, "status": status}
     if _is_actor(snapshot.tree_rows.get(row.id, {})):
         fields["actor"] = True
     if status == "running" and (outbox := _outbox(row, snapshot)):
@@ -184,7 +205,8 @@ def _sandbox(
         fields["restarts"] = row.restarts
     if row.move is not None:
         fields |= {"phase": row.move.phase, "source": row.move.source, "target": row.move.target}
-        fields |= {"size": size(row.move.bytes)} if row.move.bytes else {}
+        if row.move.bytes:
+            fields["size"] = size(row.move.bytes)
     if any(one.kind == "pause_sandbox" and one.detail.get("sandbox") == row.id for one in snapshot.faults):
         fields["frozen"] = True
     if row.id in recent.failures and recent.failing(row.id, snapshot.at):
@@ -192,13 +214,13 @@ def _sandbox(
     if saved := replicas(row, snapshot, nodes):
         fields["saved"] = saved
     if status == "running" and (event := recent.aftermath.arrival(row.id, snapshot.at)):
-        fields |= _arrival(event, snapshot)
+        fields = {**fields, **_arrival(event, snapshot)}
     if row.reason is not None and row.status not in {"running", "migrating"}:
         fields["why"] = str(row.reason)
     return fields
 
 
-def _outbox(row: SandboxInfo, snapshot: ClusterSnapshot) -> dict[str, str] | None:
+def _outbox(row: SandboxInfo, snapshot: ClusterSnapshot) -> Outbox | None:
     """Describe an actor's pending stored calls, briefly and in full, unless they are only passing through."""
     metrics = _metrics(row, snapshot)
     if metrics.get("outbox_age", 0) < LONG_WAIT:
@@ -217,7 +239,7 @@ def _is_actor(tree: Tree) -> bool:
     return any(process.name == ACTOR_PROCESS for process in tree.values())
 
 
-def _arrival(event: Event, snapshot: ClusterSnapshot) -> dict[str, Any]:
+def _arrival(event: Event, snapshot: ClusterSnapshot) -> Arrival:
     """Return the fields that say how a sandbox came to run where it does."""
     detail = event.detail
     if event.kind == "sandbox_restarted":
@@ -252,9 +274,9 @@ _INHERITED_STATUS = {
 
 
 def _processes(
-    snapshot: ClusterSnapshot, sandboxes: Mapping[str, Any], recent: RecentEvents, known: RowCache
-) -> dict[str, Any]:
-    rows: dict[str, Any] = {}
+    snapshot: ClusterSnapshot, sandboxes: Mapping[str, SandboxRow], recent: RecentEvents, known: RowCache
+) -> dict[str, ProcessRow]:
+    rows: dict[str, ProcessRow] = {}
     for id, sandbox in sandboxes.items():
         whole = _INHERITED_STATUS.get(sandbox["status"])
         exits = recent.exits.get(id) or {}
@@ -270,7 +292,7 @@ def _processes(
     return rows
 
 
-def _add_exit(rows: dict[str, Any], key: str, exited: ProcessInfo) -> None:
+def _add_exit(rows: dict[str, ProcessRow], key: str, exited: ProcessInfo) -> None:
     """Show what a process had when it exited, and keep one that died and was not replaced."""
     if key in rows and exited.value:
         rows[key] = rows[key] | {"was": exited.value}
@@ -284,11 +306,11 @@ def _tree(
     whole: str | None,
     exits: Mapping[str, str],
     before: tuple[Any, ...],
-    cached: Mapping[str, Any],
-) -> dict[str, Any]:
+    cached: Mapping[str, ProcessRow],
+) -> dict[str, ProcessRow]:
     """Return the rows of one tree, reusing the objects of unchanged processes."""
     same = before[0] or {} if before[1] == whole else {}
-    rows: dict[str, Any] = {}
+    rows: dict[str, ProcessRow] = {}
     for path, process in tree.items():
         place = place_of(path)
         key = f"{id}/{place}"
@@ -298,12 +320,17 @@ def _tree(
     return rows
 
 
-def _process(process: ProcessInfo, how: str | None) -> dict[str, Any]:
+def _process(process: ProcessInfo, how: str | None) -> ProcessRow:
     status = how or process.status
-    fields: dict[str, Any] = {"name": process.name or process.id, "status": stage_status(status)}
-    for name in ("pid", "strategy", "restarts", "value"):
-        if value := getattr(process, name):
-            fields[name] = value
+    fields: ProcessRow = {"name": process.name or process.id, "status": stage_status(status)}
+    if process.pid:
+        fields["pid"] = process.pid
+    if process.strategy:
+        fields["strategy"] = process.strategy
+    if process.restarts:
+        fields["restarts"] = process.restarts
+    if process.value:
+        fields["value"] = process.value
     if process.type != "worker":
         fields["type"] = process.type
     if process.mailbox > 1:
@@ -316,7 +343,7 @@ def stage_status(status: str) -> str:
     return "up" if status in {"waiting", "running"} else status
 
 
-def trees(state: Mapping[str, Any]) -> dict[str, list[tuple[int, dict[str, Any]]]]:
+def trees(state: State) -> dict[str, list[tuple[int, ListedProcess]]]:
     """Return the processes of each sandbox with their depth, parents before their children."""
     below: dict[str, list[str]] = {}
     for key in state["processes"]:
@@ -324,11 +351,13 @@ def trees(state: Mapping[str, Any]) -> dict[str, list[tuple[int, dict[str, Any]]
         parent = f"{id}/{path.rpartition('/')[0]}" if path else id
         below.setdefault(parent, []).append(key)
 
-    def walk(key: str, depth: int) -> Iterator[tuple[int, dict[str, Any]]]:
+    def walk(key: str, depth: int) -> Iterator[tuple[int, ListedProcess]]:
         for child in below.get(key, ()):
-            process = state["processes"][child]
-            if note := captions.note(state, child):
-                process = process | {"note": note}
+            process: ListedProcess = {
+                **state["processes"][child],
+                "note": captions.note(state, child),
+                "description": "",
+            }
             is_actor = state["sandboxes"][child.partition("/")[0]].get("actor")
             has_supervisors = captions.shows(state, "supervisors") and not is_actor
             shown = process.get("type") != "supervisor" or has_supervisors
@@ -382,18 +411,17 @@ def _network_text(state: State) -> Iterator[str]:
     yield from captions.shared_stores(state)
 
 
-def _epoch(state: State, instance: Mapping[str, Any]) -> str:
+def _epoch(state: State, instance: SandboxRow | OldInstanceRow) -> str:
     return f", epoch {instance['epoch']}" if captions.shows(state, "epochs") else ""
 
 
-def _old_text(state: State, id: str, old: Mapping[str, Any]) -> str:
+def _old_text(state: State, id: str, old: OldInstanceRow) -> str:
     values = "".join(f", {name} had {value}" for name, value in old.get("values", ()) if value)
-    fate = captions.FATES[old.get("fate", "lost")]
-    return f"  old instance of {captions.label(state, id)}: {fate}{_epoch(state, old)}{values}"
+    return f"  old instance of {captions.label(state, id)}: {captions.fate(old)}{_epoch(state, old)}{values}"
 
 
 def _sandbox_text(
-    state: State, id: str, processes: Iterable[tuple[int, dict[str, Any]]], now: float
+    state: State, id: str, processes: Iterable[tuple[int, ListedProcess]], now: float
 ) -> list[str]:
     sandbox = state["sandboxes"][id]
     why = f" ({sandbox['why']})" if sandbox.get("why") else ""
@@ -404,9 +432,9 @@ def _sandbox_text(
         words = [
             process.get("strategy"),
             process["status"] if process["status"] != "up" else process.get("value", "running"),
-            process.get("restarts") and f"restarted {process['restarts']}×",
+            f"restarted {process['restarts']}×" if process.get("restarts") else "",
             process.get("was") and f"was {process['was']}",
-            process.get("note"),
+            process["note"],
             process.get("pid"),
         ]
         lines.append(f"    {'  ' * depth}{process['name']}: {', '.join(filter(None, words))}")

@@ -6,7 +6,7 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 
-from superlearner.views.stage.layout import State
+from superlearner.views.stage.payloads import State
 
 #: The short id of the sandbox whose id is a notebook's prefix itself.
 MAIN = "sandbox"

@@ -9,11 +9,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import Container, Iterable, Iterator, Sequence
 
 from superlearner.core.link_faults import CLIENT, SCHEDULER, FaultRecord, Link
 from superlearner.core.scheduling.quorum import has_quorum
+from superlearner.views.stage.payloads import FaultyLink, Side
 from superlearner.views.text.numbers import size
 
 _ENDS = {"*": "all others", CLIENT: "clients"}
@@ -30,7 +30,7 @@ def cut_links(faults: Iterable[FaultRecord]) -> set[Link]:
 
 def sides(
     nodes: Sequence[str], faults: Iterable[FaultRecord], *, dead: Container[str], known: int
-) -> list[dict[str, Any]]:
+) -> list[Side]:
     """Return the groups between which no message passes in either direction; none if the network is in one piece.
 
     `dead` nodes do not count towards a majority of the `known` ones.
@@ -50,7 +50,7 @@ def sides(
     if len(groups) < 2:
         return []
 
-    found = []
+    found: list[Side] = []
     for group in sorted(groups, key=lambda group: min(map(ends.index, group))):
         members = [name for name in nodes if name in group]
         alive = sum(name not in dead for name in members)
@@ -69,9 +69,7 @@ def sides(
     return found
 
 
-def faulty_links(
-    faults: Iterable[FaultRecord], split: Sequence[Mapping[str, Any]]
-) -> Iterator[dict[str, Any]]:
+def faulty_links(faults: Iterable[FaultRecord], split: Sequence[Side]) -> Iterator[FaultyLink]:
     """Yield the faulty links, except those that the gaps between the sides in `split` already show."""
     groups = [
         {*side["nodes"], *([SCHEDULER] if side["scheduler"] else []), *([CLIENT] if side["clients"] else [])}

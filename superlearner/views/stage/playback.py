@@ -8,7 +8,7 @@ import time
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from typing import Any
+from typing import Any, cast
 
 from superlearner._util.paths import state_dir
 from superlearner.cluster.storage.journal import read_samples
@@ -22,8 +22,10 @@ from superlearner.core.snapshot.legacy_journal import rows_for
 from superlearner.core.snapshot.rows import EventWithRows
 from superlearner.errors import MissedEvents, SuperlearnerError
 from superlearner.views.stage.aftermath import Aftermath
-from superlearner.views.stage.layout import TABLES, RowCache, State, stage
+from superlearner.views.stage.layout import RowCache, stage
 from superlearner.views.stage.lesson_look import with_lesson_look
+from superlearner.views.stage.payloads import TABLES, ChangedRows, Headline, State, TimedRows
+from superlearner.views.stage.playback_payloads import Change, Placed, RunRecord, RunView, TimeMark
 from superlearner.views.stage.recent import RecentEvents, lost_its_state, place_of
 from superlearner.views.subjects import LiveState, RecordedRun
 from superlearner.views.text import sentences
@@ -54,9 +56,6 @@ RECORDED = 10_000
 BACKFILL = 500
 #: Seconds after which an unchanged view is sent again, so that a browser can tell quiet from silence.
 HEARTBEAT = 3.0
-Change = dict[str, Any]
-#: The time, sandbox and scores of a placement.
-Placed = tuple[float, str | None, Scores]
 
 
 class Playback:
@@ -147,7 +146,7 @@ class Playback:
         fresh = self.count - first
         return list(self.changes)[-fresh:] if fresh else []
 
-    def update(self, live: LiveState, *, real: bool, note: str, burst: int = BURST) -> dict[str, Any]:
+    def update(self, live: LiveState, *, real: bool, note: str, burst: int = BURST) -> RunView:
         """Return the current stage and the changes since the last call; `note` says why it may be stale."""
         snapshot = live.snapshot  # read first, so that all events that led to it are present
         events = list(live.events)
@@ -189,7 +188,10 @@ class Playback:
             sentence = sentences.describe(event, companion)
             labels = self.state.get("labels", {}) | state.get("labels", {})  # a destroyed sandbox has none
             change |= {"kind": event.kind, "say": f"{sentence.symbol} {_relabel(sentence.text, labels)}"}
-            change |= {name: about for name in ("sandbox", "node") if (about := getattr(event, name))}
+            if event.sandbox:
+                change["sandbox"] = event.sandbox
+            if event.node:
+                change["node"] = event.node
             if details := sentences.crash_details(event):
                 change["doing"] = details
             if event.cause and event.kind in GROUPED and not lost_its_state(event):
@@ -222,14 +224,14 @@ class Playback:
 
     def _is_listed(self, event: Event) -> bool:
         """Return whether an event is listed; the process starts of a starting sandbox are not."""
-        sandbox = self.state["sandboxes"].get(event.sandbox)
+        sandbox = self.state["sandboxes"].get(event.sandbox or "")
         if event.kind == "process_started" and (sandbox is None or sandbox["status"] != "running"):
             return False
         if self._only and self._only not in self.state["sandboxes"] and event.node and not event.sandbox:
             return False  # what happens to a node does not concern a sandbox that does not exist
         return sentences.is_notable(event) and (self._only is None or event.sandbox in {None, self._only})
 
-    def as_dict(self) -> dict[str, Any]:
+    def as_dict(self) -> RunRecord:
         """Return the record as plain data."""
         return {
             "start": self.start,
@@ -244,9 +246,10 @@ class Playback:
         self._row_cache = {id: known for id, known in self._row_cache.items() if id in state["sandboxes"]}
         state = with_lesson_look(state, self._only)
         if labels := state.get("labels"):
-            state["glance"] = _relabel_line(state["glance"], labels)
-            for name in ("problems", "alerts", "faults"):
-                state[name] = [_relabel_line(line, labels) for line in state[name]]
+            state["glance"] = _relabel_headline(state["glance"], labels)
+            state["problems"] = [_relabel_headline(line, labels) for line in state["problems"]]
+            state["alerts"] = [row | {"text": _relabel(row["text"], labels)} for row in state["alerts"]]
+            state["faults"] = [row | {"text": _relabel(row["text"], labels)} for row in state["faults"]]
         return state
 
 
@@ -259,20 +262,24 @@ def _relabel(text: str, labels: Mapping[str, str]) -> str:
     return re.sub(r"(?<![\w.-])[\w-]+", lambda word: labels.get(word[0], word[0]), text) if labels else text
 
 
-def _relabel_line(line: dict[str, Any], labels: Mapping[str, str]) -> dict[str, Any]:
-    return line | {key: _relabel(line[key], labels) for key in ("text", "advice") if key in line}
+def _relabel_headline(line: Headline, labels: Mapping[str, str]) -> Headline:
+    line = line | {"text": _relabel(line["text"], labels)}
+    return line | {"advice": _relabel(line["advice"], labels)} if "advice" in line else line
 
 
-def has_changed(view: Mapping[str, Any], before: Mapping[str, Any]) -> bool:
+def has_changed(view: RunView, before: RunView) -> bool:
     """Return whether a result of `Playback.update` differs from the last one sent, or is due as a heartbeat.
 
     >>> has_changed({"n": 1, "now": 7.0, "changes": []}, {"n": 1, "now": 5.0, "changes": [{"n": 1}]})
     False
     """
-    passing = {"changes": (), "samples": (), "placed": (), "now": 0.0}
+
+    def lasting(one: RunView) -> RunView:
+        return one | {"changes": [], "samples": [], "placed": [], "now": 0.0}
+
     fresh = view.get("changes") or view.get("samples") or view.get("placed")
     is_due = abs(view.get("now", 0.0) - before.get("now", 0.0)) >= HEARTBEAT
-    return bool(fresh) or is_due or {**view, **passing} != {**before, **passing}
+    return bool(fresh) or is_due or lasting(view) != lasting(before)
 
 
 def live_playback(
@@ -310,13 +317,13 @@ def _remembered(live: LiveState, snapshot: ClusterSnapshot, only: str | None, *,
     return _recorded(snapshots(), only, reader=reader) or Playback(snapshot, only=only, reader=reader)
 
 
-def playback_of(history: RecordedRun) -> dict[str, Any]:
+def playback_of(history: RecordedRun) -> RunRecord:
     """Return the last `RECORDED` events of a history as plain data."""
     playback = playback_from(recent_snapshots(history.path, RECORDED))
     return playback | {"samples": read_samples(history.path, playback["start"]["at"])}
 
 
-def playback_from(snapshots: Iterable[tuple[Event, ClusterSnapshot]]) -> dict[str, Any]:
+def playback_from(snapshots: Iterable[tuple[Event, ClusterSnapshot]]) -> RunRecord:
     """Return a run as plain data, given each event with the snapshot after it."""
     return (_recorded(snapshots) or Playback(ClusterSnapshot())).as_dict()
 
@@ -352,7 +359,7 @@ def inferred_snapshots(events: Iterable[Event]) -> Iterator[tuple[Event, Cluster
         yield event, snapshot
 
 
-def difference(before: State, after: State, *, whole: bool = False) -> dict[str, Any]:
+def difference(before: State, after: State, *, whole: bool = False) -> ChangedRows:
     """Return the rows that differ between two stages, with None for a removed one; `whole` includes unchanged rows.
 
     >>> empty = {"at": 1.0, "nodes": {}, "sandboxes": {}, "processes": {}, "left": {}}
@@ -361,8 +368,8 @@ def difference(before: State, after: State, *, whole: bool = False) -> dict[str,
     ({'nodes': {'alpha': {'status': 'up'}}}, True)
     """
     rows: dict[str, Any] = {}
-    for name, value in after.items():
-        old = before.get(name)
+    for name, value in untyped(after).items():
+        old = untyped(before).get(name)
         if name == "at" or (not (whole and name in TABLES) and (value is old or value == old)):
             continue
         if name in TABLES and old is not None:
@@ -374,20 +381,27 @@ def difference(before: State, after: State, *, whole: bool = False) -> dict[str,
             rows[name] = changed | {key: None for key in old if key not in value}
         else:
             rows[name] = value
-    return rows
+    return cast("ChangedRows", rows)
 
 
-def merged(state: State, change: Mapping[str, Any]) -> State:
+def merged(state: State, change: TimedRows) -> State:
     """Return the stage after a change."""
-    later = state | {"at": change["at"]}
-    for name, value in change.get("rows", {}).items():
+    later = untyped(state | {"at": change["at"]})
+    for name, value in untyped(change.get("rows", {})).items():
         later[name] = value
         if name in TABLES:
-            later[name] = {key: row for key, row in {**state[name], **value}.items() if row is not None}
-    return later
+            later[name] = {
+                key: row for key, row in {**untyped(state)[name], **value}.items() if row is not None
+            }
+    return cast("State", later)
 
 
-def _mark(event: Event, snapshot: ClusterSnapshot) -> dict[str, Any] | None:
+def untyped(state: State | ChangedRows) -> dict[str, Any]:
+    """Return the same object, for code that treats all its keys alike."""
+    return cast("dict[str, Any]", state)
+
+
+def _mark(event: Event, snapshot: ClusterSnapshot) -> TimeMark | None:
     """Return an event's marker on the time axis: a label and the nodes that it concerns."""
     detail = event.detail
     what = event.name or event.sandbox or event.node
@@ -402,7 +416,7 @@ def _mark(event: Event, snapshot: ClusterSnapshot) -> dict[str, Any] | None:
             )
             words = {"pause_node": "frozen", "partition": "cut", "": f"{what or 'scheduler'} killed"}
             word = words.get(kind, kind)
-            return {"word": word, "nodes": nodes, "end": not kind or kind in {"cut", "partition"}}
+            return {"word": word, "nodes": [*nodes], "end": not kind or kind in {"cut", "partition"}}
         case "process_exited" if event.node and event.reason is not None and detail.get("path"):
             how = sentences.describe(event)
             return (

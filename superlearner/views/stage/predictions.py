@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-#: The word for each mark.
-WORDS = {"predicted": "predicted", "true": "as predicted", "false": "not as predicted"}
+from superlearner.views.stage.words import PREDICTION_WORDS
+
 #: By sandbox and process name. Live views read this on every redraw.
 MARKS: dict[str, dict[str, str]] = {}
 
@@ -17,7 +17,7 @@ def describe(marks: dict[str, dict[str, str]]) -> str:
     return "\n".join(
         f"You have made a prediction about {name} in {sandbox}."
         if mark == "predicted"
-        else f"For {name} in {sandbox}, the outcome was {WORDS[mark]}."
+        else f"For {name} in {sandbox}, the outcome was {PREDICTION_WORDS[mark][1]}."
         for sandbox, processes in marks.items()
         for name, mark in processes.items()
     )

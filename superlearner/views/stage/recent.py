@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import field, replace
 from math import inf
-from typing import Any
+from typing import TypedDict
 
 from superlearner._util.immutable import immutable
 from superlearner.core.history import Event
@@ -23,6 +23,23 @@ CRASH_WINDOW = 60.0
 STORM = 10
 #: The maximum number of exited processes remembered for a sandbox.
 MAX_EXITS = 1000
+
+
+class RecentSummary(TypedDict):
+    """The recent failures and losses, for the headline. `RecentEvents` explains the first four."""
+
+    fresh: list[str]
+    gave_up: dict[str, str]
+    lost_nodes: dict[str, str]
+    again: bool
+    #: Whether many processes have died within `CRASH_WINDOW` seconds.
+    storm: bool
+    #: Whether anything has been wrong.
+    trouble: bool
+    #: The sentence about a restart; empty if there is none to report.
+    news: str
+    #: Why each process in a crash loop has last exited, by its key.
+    failing: dict[str, str]
 
 
 @immutable
@@ -57,7 +74,7 @@ class RecentEvents:
     #: The latest restart: its sandbox, its time, and a sentence.
     restart: tuple[str, float, str] = ("", -inf, "")
 
-    def summary(self, now: float, shown: Mapping[str, Any]) -> dict[str, Any]:
+    def summary(self, now: float, shown: Collection[str]) -> RecentSummary:
         """Return the recent failures and losses of the `shown` sandboxes."""
         since = now - RECENT_SECONDS
         sandbox, restarted, news = self.restart

@@ -17,7 +17,8 @@ from textwrap import wrap
 from typing import Any
 
 from superlearner.views.stage import captions
-from superlearner.views.stage.layout import State, text, trees
+from superlearner.views.stage.layout import ListedProcess, text, trees
+from superlearner.views.stage.payloads import OldInstanceRow, SandboxRow, Side, State
 from superlearner.views.text.numbers import ending, shorten
 from superlearner.views.text.status_marks import origin
 
@@ -49,12 +50,12 @@ _ORIGIN = 90
 _MAX_PROCESSES = 14
 
 #: The processes of one sandbox with their depths, parents first, as `superlearner.views.stage.layout.trees` lists them.
-Processes = Sequence[tuple[int, Mapping[str, Any]]]
+Processes = Sequence[tuple[int, ListedProcess]]
 
 
 def still(state: State, *, real: bool) -> str:
     """Return the stage as a complete SVG document."""
-    sides = state.get("sides") or [{"nodes": list(state["nodes"]), "scheduler": True}]
+    sides = state.get("sides") or [Side(nodes=list(state["nodes"]), scheduler=True, clients=True)]
     rows = ceil(len(state["nodes"]) / _COLUMNS) or 1
     columns = [ceil(len(side["nodes"]) / rows) or 1 for side in sides]
     width = sum(map(_span, columns)) + _RIFT * (len(sides) - 1) + 2 * _MARGIN
@@ -90,7 +91,7 @@ class _Picture:
         self._trees = trees(state)
         self.parts: list[str] = []
 
-    def side(self, side: Mapping[str, Any], columns: int, x: int, y: int) -> int:
+    def side(self, side: Side, columns: int, x: int, y: int) -> int:
         """Draw the nodes of one side of a partition, or of the whole cluster."""
         state = self._state
         width = _span(columns)
@@ -109,13 +110,13 @@ class _Picture:
             y = self._nodes({name: x + column * (_WIDTH + _GAP) for column, name in enumerate(names)}, y)
         for id, sandbox in state["sandboxes"].items():
             callers = captions.callers(state, id, state["at"])
-            if callers and side.get("clients") and self._is_out_of_reach(sandbox["node"]):
+            if callers and side["clients"] and self._is_out_of_reach(sandbox["node"]):
                 y = self._lines(
                     [f"{captions.label(state, id)}, across the gap: {callers}"], x, y, width, fill=_YOU
                 )
         return y
 
-    def _is_out_of_reach(self, node: str) -> bool:
+    def _is_out_of_reach(self, node: str | None) -> bool:
         return any(node in side["nodes"] and not side["clients"] for side in self._state.get("sides", ()))
 
     def below(self, y: int, width: int) -> int:
@@ -155,11 +156,13 @@ class _Picture:
         y = self._lines(notes, x, y, width, fill=_SOFT) + 6
         for id, old in state["left"].items():
             if old["node"] == name:
-                fate = captions.FATES[old.get("fate", "lost")]
-                rows = [
-                    (0, {"name": one, "status": "", "was": value}) for one, value in old.get("values", ())
+                rows: Processes = [
+                    (0, {"name": one, "status": "", "was": value, "note": "", "description": ""})
+                    for one, value in old.get("values", ())
                 ]
-                y = self._card(id, self._with_epoch(fate, old), rows, [], (x, y, width), old=True)
+                y = self._card(
+                    id, self._with_epoch(captions.fate(old), old), rows, [], (x, y, width), old=True
+                )
         for id, sandbox in state["sandboxes"].items():
             if sandbox["node"] == name:
                 y = self._instance(id, x, y, width)
@@ -186,7 +189,7 @@ class _Picture:
             y = self._lines([f"▲ {callers}"], x, y - 4, width, fill=_YOU) + 6
         return y
 
-    def _with_epoch(self, status: str, instance: Mapping[str, Any]) -> str:
+    def _with_epoch(self, status: str, instance: SandboxRow | OldInstanceRow) -> str:
         epoch = f"epoch {instance['epoch']}" if captions.shows(self._state, "epochs") else ""
         return " · ".join(filter(None, [status, epoch]))
 
@@ -300,17 +303,17 @@ def _fit(label: str, width: int) -> str:
     return shorten(label, end + 1)
 
 
-def _process(process: Mapping[str, Any], x: int, y: int, room: int) -> str:
+def _process(process: ListedProcess, x: int, y: int, room: int) -> str:
     up = process["status"] == "up"
     supervisor = process.get("type") == "supervisor"
     value = str(process.get("value", process.get("strategy", ""))) if up else process["status"]
     restarts = f"↻ {process['restarts']}" if process.get("restarts") else ""
     was = f"was {process['was']}" if process.get("was") else ""
-    label = " · ".join(filter(None, (str(process["name"]), value, restarts, was, process.get("note"))))
+    label = " · ".join(filter(None, (str(process["name"]), value, restarts, was, process["note"])))
     dashes = "" if up else ' stroke-dasharray="3 2"'
     width = min(room, 24 + _CHAR_WIDTH * len(label))
     return (
-        f"<g><title>{escape(process.get('description', label))}</title>"
+        f"<g><title>{escape(process['description'] or label)}</title>"
         f'<rect x="{x}" y="{y}" width="{width}" height="22" rx="{2 if supervisor else 11}" '
         f'fill="#fff" stroke="{_INK if up else _LINE}"{dashes}/>'
         f"{_text(x + 11, y + 15, _fit(label, (width - 17) // _CHAR_WIDTH), fill=_INK if up else _SOFT)}</g>"

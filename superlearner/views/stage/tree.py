@@ -18,7 +18,7 @@ from typing import Any
 
 from superlearner._util.immutable import immutable
 from superlearner.core.info import ProcessInfo
-from superlearner.views.stage.layout import stage_status
+from superlearner.views.stage.layout import ListedProcess, stage_status
 from superlearner.views.stage.still import position, sandbox_size, still_sandbox
 from superlearner.views.text.numbers import count, number
 from superlearner.views.text.status_marks import Tone, mark, origin
@@ -113,14 +113,20 @@ def tree_svg(view: TreeView) -> str:
     >>> tree_svg(tree(None, real=True, title="shop")).startswith("<svg ")
     True
     """
-    rows = [
-        (
-            node.depth,
-            asdict(node) | {"name": node.label, "status": stage_status(node.status), "value": node.pid or ""},
-        )
-        for node in view.nodes
-    ]
+    rows = [(node.depth, _listed(node)) for node in view.nodes]
     return still_sandbox(view.title, rows, real=view.real, note=view.note, description=view.text())
+
+
+def _listed(node: TreeNode) -> ListedProcess:
+    return {
+        "name": node.label,
+        "status": stage_status(node.status),
+        "type": node.type,
+        "value": node.pid or "",
+        "restarts": node.restarts,
+        "note": "",
+        "description": node.description,
+    }
 
 
 def _walk(

@@ -5,7 +5,6 @@ from __future__ import annotations
 from superlearner.errors import SuperlearnerError
 from superlearner.views.subjects import LiveState
 from superlearner.views.text.numbers import clock
-from superlearner.views.text.summary import stopped
 
 #: Seconds without an update after which a view is marked as stale; each node sends a sample every 2 s.
 SILENCE = 6.0
@@ -17,6 +16,16 @@ def explain(error: BaseException) -> str:
         return f"{type(error).__name__}: {error}"
     effect = "" if error.definite else "It may have taken effect."
     return " ".join(filter(None, (error.what(), effect, error.next_step())))
+
+
+def stopped(*, external: bool) -> tuple[str, str]:
+    """Return what to say of a cluster that has ended, and what to do."""
+    if external:
+        return (
+            "The cluster has stopped, or is unreachable.",
+            "Restart its Dask scheduler if it has exited, then call superlearner.connect(address).",
+        )
+    return "The cluster has stopped.", "Run superlearner start to start one."
 
 
 def stale_headline(live: LiveState) -> str:

@@ -19,13 +19,25 @@ from superlearner.views.controls.actions import Action, ActionName, Confirmation
 from superlearner.views.controls.button_state import Press
 from superlearner.views.controls.controller import ButtonController
 from superlearner.views.controls.effects import execute
+from superlearner.views.controls.payloads import Asked, Reply
 from superlearner.views.controls.requests import MAX_PENDING, PanelRequests
+from superlearner.views.messages import is_message
 from superlearner.views.stage.playback import Playback, has_changed, live_playback
 from superlearner.views.text.error_text import stale_reason
 from superlearner.views.threads import DEBOUNCE, REDRAW_INTERVAL, in_background
 from superlearner.views.web.access import CallerAccess
 from superlearner.views.web.page import NO_BUTTONS, recorded
 from superlearner.views.web.page import page as page_of
+from superlearner.views.web.payloads import (
+    FinalView,
+    LiveTraits,
+    PageReply,
+    PageRequest,
+    RecordReply,
+    RecordRequest,
+    Select,
+    ToolbarTrait,
+)
 
 logger = logging.getLogger(__name__)
 #: The operation behind each button, which defines the required access and the name in the event log.
@@ -66,7 +78,7 @@ class Broadcast:
         #: The traits `view` and `past` as JSON; empty until the first snapshot.
         self.update = ""
         #: The same as data.
-        self._traits: dict[str, Any] = {}
+        self._traits: LiveTraits | None = None
         #: Whether there will be no more updates.
         self.ended = False
         self._pages: set[Page] = set()
@@ -131,7 +143,7 @@ class Broadcast:
         note = stale_reason(live)
         with self._recording:
             view = self._playback.update(live, real=self.cluster.real, note=note)
-        if self.update and not has_changed(view, self._traits["view"]):
+        if self.update and self._traits and not has_changed(view, self._traits["view"]):
             return self.update
         self._traits = {"view": view, "past": note}
         return _json(self._traits)
@@ -139,20 +151,20 @@ class Broadcast:
     def record(self) -> str:
         """Return the whole run so far as the JSON of a message."""
         with self._recording:
-            return _json({"record": self._playback.as_dict(), "now": time.time()})
+            return _json(RecordReply(record=self._playback.as_dict(), now=time.time()))
 
     def page(self) -> str:
         """Return the run so far as a web page that plays it, as the JSON of a message."""
         with self._recording:
             record = self._playback.as_dict()
-        return _json({"page": page_of(recorded(record, real=self.cluster.real), "A recorded run")})
+        return _json(PageReply(page=page_of(recorded(record, real=self.cluster.real), "A recorded run")))
 
     def last(self) -> str:
         """Return the final view with the whole run, for a page opened after the cluster has stopped."""
         if not self._traits:
             return ""
         with self._recording:
-            return _json({**self._traits, "toolbar": NO_BUTTONS, "record": self._playback.as_dict()})
+            return _json(FinalView(**self._traits, toolbar=NO_BUTTONS, record=self._playback.as_dict()))
 
 
 class Page:
@@ -174,7 +186,7 @@ class Page:
             forbids=self._forbids,
         )
         self._controls.choose(selected)
-        self._answers: deque[dict[str, str]] = deque(maxlen=4 * MAX_PENDING)
+        self._answers: deque[Reply] = deque(maxlen=4 * MAX_PENDING)
         self._requests = PanelRequests(self._answer, self.access)
 
     async def messages(self) -> AsyncIterator[str]:
@@ -205,30 +217,28 @@ class Page:
         finally:
             self._broadcast.leave(self)
 
-    def receive(self, message: Any) -> None:
+    def receive(self, message: object) -> None:
         """Handle a message from the page: a click, a selection, or a request."""
-        press = Press.from_message(message)
-        match message:
-            case _ if press is not None:
-                live = self._broadcast.cluster.live_snapshot
-                self._controls.press(press, live.snapshot, stale_reason(live))
-            case {"ask": str(), "id": str()}:
-                self._requests.receive(self._broadcast.cluster, message)
-            case {"selected": str(selected)}:
-                self._controls.choose(selected)
-            case {"record": True}:
-                self._wants_record = True
-                self.changed.set()
-            case {"page": True}:
-                self._wants_page = True
-                self.changed.set()
+        if press := Press.from_message(message):
+            live = self._broadcast.cluster.live_snapshot
+            self._controls.press(press, live.snapshot, stale_reason(live))
+        elif is_message(message, Asked):
+            self._requests.receive(self._broadcast.cluster, message)
+        elif is_message(message, Select):
+            self._controls.choose(message["selected"])
+        elif is_message(message, RecordRequest):
+            self._wants_record = True
+            self.changed.set()
+        elif is_message(message, PageRequest):
+            self._wants_page = True
+            self.changed.set()
 
-    def _buttons(self) -> dict[str, Any]:
+    def _buttons(self) -> ToolbarTrait:
         live = self._broadcast.cluster.live_snapshot
         toolbar = self._controls.as_dict(live.snapshot, stale_reason(live), real=self._broadcast.cluster.real)
         return {"toolbar": toolbar}
 
-    def _answer(self, message: dict[str, str]) -> None:
+    def _answer(self, message: Reply) -> None:
         self._answers.append(message)
         self._wake()
 

@@ -5,16 +5,17 @@ from __future__ import annotations
 import base64
 import hashlib
 import json
-from collections.abc import Mapping
 from functools import reduce
 from html import escape
-from typing import Any
 
 from superlearner._util.assets import asset
+from superlearner.views.controls.toolbar_payloads import ToolbarState
 from superlearner.views.stage.playback import merged
+from superlearner.views.stage.playback_payloads import RunRecord
+from superlearner.views.web.payloads import DashboardTraits
 
 #: The trait `toolbar` of a recorded run.
-NO_BUTTONS = {"turn": 0, "buttons": [], "armed": None, "status": {"text": "", "tone": "quiet"}}
+NO_BUTTONS: ToolbarState = {"turn": 0, "buttons": [], "armed": None, "status": {"text": "", "tone": "quiet"}}
 
 _PAGE = """<!doctype html>
 <html lang="en">
@@ -36,7 +37,7 @@ body:has(.sl-dashboard) {{ padding: 0; }}
 """
 
 
-def page(traits: Mapping[str, Any], title: str) -> str:
+def page(traits: DashboardTraits, title: str) -> str:
     """Return the page that shows what a `StageWidget` with these traits shows."""
     run = json.dumps(traits, default=str, separators=(",", ":")).replace("<", "\\u003c")
     data = f'<script type="application/json" id="run">{run}</script>\n'
@@ -62,9 +63,7 @@ def live_page() -> tuple[str, str]:
     return _PAGE.format(title="The cluster", style=asset("dashboard.css"), data="", script=script), policy
 
 
-def recorded(
-    record: Mapping[str, Any], *, real: bool, note: str = "", at: float | None = None
-) -> dict[str, Any]:
+def recorded(record: RunRecord, *, real: bool, note: str = "", at: float | None = None) -> DashboardTraits:
     """Return the traits that show a `Playback.as_dict`, opened at the Unix time `at`, by default at the end."""
     shown = [change for change in record["changes"] if at is None or change["at"] <= at]
     state = reduce(merged, shown, record["start"])

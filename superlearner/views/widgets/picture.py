@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
-from typing import Any
 
 from superlearner._util.assets import asset
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.views.live.base import ViewWidget
 from superlearner.views.live.board import Board, is_real
-from superlearner.views.stage.captions import LAYERS
-from superlearner.views.stage.layout import State, text
+from superlearner.views.stage.layout import text
+from superlearner.views.stage.payloads import LAYERS, Callers, PictureView, State
 from superlearner.views.stage.playback import Playback
 from superlearner.views.stage.still import still
 from superlearner.views.subjects import LiveCluster
@@ -24,6 +23,7 @@ class PictureWidget(ViewWidget):
     _esm = asset("picture.js")
     _css = asset("picture.css")
     _streamed = ("view", "past")
+    view: PictureView
 
     def text(self) -> str:
         """Return the picture as text."""
@@ -41,7 +41,7 @@ class LivePicture(Board[LiveCluster]):
         self._layers = list(layers)
         self._sandbox = ""
         self._label = ""
-        self._callers: dict[str, Any] = {}
+        self._callers: Callers = {}
         #: None before `show`.
         self._playback: Playback | None = None
         widget = PictureWidget()
@@ -87,4 +87,4 @@ class LivePicture(Board[LiveCluster]):
                 "labels": {self._sandbox: self._label},
                 "callers": {self._sandbox: self._callers},
             }
-        self.widget.view = {"state": state, "real": real, "live": True}
+        self.widget.view = PictureView(state=state, real=real, live=True)

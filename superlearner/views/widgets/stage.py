@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from typing import Any
 
 import ipywidgets
@@ -21,16 +21,20 @@ from superlearner.views.controls.actions import Action, Confirmation
 from superlearner.views.controls.button_state import Press
 from superlearner.views.controls.controller import ButtonController
 from superlearner.views.controls.effects import execute
+from superlearner.views.controls.payloads import Asked, Reply
 from superlearner.views.controls.requests import PanelRequests
 from superlearner.views.controls.subjects import ControlledCluster
 from superlearner.views.display import WIDGET_VIEW
 from superlearner.views.live.base import ViewWidget, close_widget
 from superlearner.views.live.board import Board, is_real, refuse_async
+from superlearner.views.messages import is_message
 from superlearner.views.panels.selection import SelectionCharts
 from superlearner.views.panels.series import Charted, SeriesPanel
 from superlearner.views.stage import predictions
 from superlearner.views.stage.layout import text
+from superlearner.views.stage.payloads import State
 from superlearner.views.stage.playback import BURST, KEPT, Playback, has_changed, live_playback, playback_of
+from superlearner.views.stage.playback_payloads import RunView
 from superlearner.views.stage.still import still
 from superlearner.views.stage.tree import TreeView, tree
 from superlearner.views.subjects import RecordedRun, SandboxOf
@@ -42,6 +46,7 @@ from superlearner.views.text.nodes import nodes
 from superlearner.views.text.sandboxes import sandboxes
 from superlearner.views.text.status_marks import origin
 from superlearner.views.web.page import recorded
+from superlearner.views.web.payloads import DashboardTraits, RecordReply, RecordRequest
 from superlearner.views.widgets.parts import Part
 
 
@@ -55,23 +60,21 @@ class StageWidget(ViewWidget):
     _esm = asset("dashboard.js")
     _css = asset("dashboard.css")
     _streamed = ("view", "past", "toolbar")
-    #: The buttons and the status line, from `ButtonController.as_dict`.
+
+    # `DashboardTraits` documents the traits.
+    view: RunView
     toolbar = traitlets.Dict().tag(sync=True)
-    #: The learner's predictions, as in `superlearner.views.stage.predictions.MARKS`.
     marks = traitlets.Dict().tag(sync=True)
-    #: ``events`` hides measurements and tables; empty shows all.
     part = traitlets.Unicode("").tag(sync=True)
-    #: The id of the only sandbox that is shown; empty for a whole cluster.
     only = traitlets.Unicode("").tag(sync=True)
-    #: The model's own id, by which the browser finds its comm.
     key = traitlets.Unicode().tag(sync=True)
 
     def __init__(
         self,
-        traits: Mapping[str, Any],
+        traits: DashboardTraits,
         on_press: Callable[[Press], None] = lambda _: None,
         on_ask: Callable[[], None] = lambda: None,
-        on_request: Callable[[dict[str, Any]], None] = lambda _: None,
+        on_request: Callable[[Asked], None] = lambda _: None,
     ) -> None:
         super().__init__(**traits)
         self._on_press = on_press
@@ -81,24 +84,21 @@ class StageWidget(ViewWidget):
             self.key = self.model_id
         self.on_msg(self._receive)
 
-    def _receive(self, _widget: Any, content: Any, _buffers: Any) -> None:
-        press = Press.from_message(content)
-        match content:
-            case _ if press is not None:
-                self._on_press(press)
-            case {"record": True}:
-                self._on_ask()
-            case {"ask": str(), "id": str()}:
-                self._on_request(content)
+    def _receive(self, _widget: Any, content: object, _buffers: Any) -> None:
+        if press := Press.from_message(content):
+            self._on_press(press)
+        elif is_message(content, RecordRequest):
+            self._on_ask()
+        elif is_message(content, Asked):
+            self._on_request(content)
 
     @property
-    def state(self) -> dict[str, Any]:
+    def state(self) -> State:
         """The latest cluster state."""
-        state: dict[str, Any] = self.view["state"]
-        return state
+        return self.view["state"]
 
-    def _shown(self) -> dict[str, Any]:
-        state = self.state | {"selected": self.selected}
+    def _shown(self) -> State:
+        state: State = self.state | {"selected": self.selected}
         stale = self.view.get("stale")
         return state | {"glance": {"tone": "wrong", "text": stale}} if stale else state
 
@@ -301,7 +301,7 @@ class StageBoard(Board[ControlledCluster]):
             self._cluster.live_snapshot, real=self.real, note=self._note(snapshot), burst=burst
         )
         if asked:
-            self.stage.send({"record": self._playback.as_dict(), "now": view["now"]})
+            self.stage.send(RecordReply(record=self._playback.as_dict(), now=view["now"]))
         if first:
             view["record"] = self._playback.as_dict()
         if has_changed(view, self.stage.view):
@@ -351,11 +351,11 @@ class StageBoard(Board[ControlledCluster]):
     def _pressed(self, press: Press) -> None:
         self._controls.press(press, self._cluster.live_snapshot.snapshot, self.note)
 
-    def _requested(self, request: dict[str, Any]) -> None:
+    def _requested(self, request: Asked) -> None:
         if not self.closed:
             self._requests.receive(self._cluster, request)
 
-    def _answer(self, message: dict[str, str]) -> None:
+    def _answer(self, message: Reply) -> None:
         self.stage.send(message)  # it changes no trait, so it need not wait for the writer
 
     # -- Actions, on the worker thread

@@ -29,8 +29,14 @@ COMMAND = "python -m tests.support.project.browser_types"
 
 #: By the name of a schema, the module that declares it.
 MODULES = {
+    "dashboard": "superlearner.views.web.payloads",
     "debugger_colours": "superlearner.views.protocol.colours",
     "details": "superlearner.views.controls.payloads",
+    "playback": "superlearner.views.stage.playback_payloads",
+    "stage": "superlearner.views.stage.payloads",
+    "stage_words": "superlearner.views.stage.words",
+    "stream": "superlearner.views.live.payloads",
+    "toolbar": "superlearner.views.controls.toolbar_payloads",
 }
 
 

@@ -40,7 +40,7 @@ export class CreateForm {
   }
 
   async load() {
-    const { examples = {}, refusal, error } = await this.toolbar.connection.ask("examples", {});
+    const { examples = {}, refusal, error } = await this.toolbar.connection.ask({ ask: "examples" });
     this.examples = examples;
     const options = Object.keys(examples).map((name) => html("option", {}, name));
     this.what.append(...options, html("option", { value: "" }, "your own…"));
@@ -78,7 +78,8 @@ export class CreateForm {
     const { connection, selection } = this.toolbar;
     this.isReady = false;
     this.report("Creating …");
-    const { created, error = "" } = await connection.ask("create", {
+    const { created, error = "" } = await connection.ask({
+      ask: "create",
       what: this.what.value || this.path.value.trim(),
       name: this.name.value.trim(),
       node: this.node.value,

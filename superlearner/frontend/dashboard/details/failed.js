@@ -111,7 +111,7 @@ export class FailedTab {
   async retryAll(end) {
     this.outcome.className = "";
     setText(this.outcome, "Retrying the calls …");
-    const { error, text } = await this.connection.ask("retry", { sandbox: this.sandbox, end });
+    const { error, text } = await this.connection.ask({ ask: "retry", sandbox: this.sandbox, end });
     this.outcome.className = error ? "bad" : "";
     setText(this.outcome, error ?? text ?? "");
     this.arm("");
@@ -121,7 +121,8 @@ export class FailedTab {
   async settle(call, retry) {
     this.outcome.className = "";
     setText(this.outcome, `${retry ? "Retrying" : "Discarding"} ${call.call} …`);
-    const { error, was_kept } = await this.connection.ask("settle", {
+    const { error, was_kept } = await this.connection.ask({
+      ask: "settle",
       sandbox: this.sandbox,
       call: call.id,
       retry,

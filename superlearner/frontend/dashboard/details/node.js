@@ -6,14 +6,16 @@ import { refill } from "../refill.js";
 import { facts, note } from "./parts.js";
 
 /** @import { Toolbar } from "../toolbar.js" */
-/** @import { Details } from "../../generated/details.js" */
+/** @import { OldInstanceRow, SandboxRow } from "../../generated/stage.js" */
+/** @import { Details, NodeQuestion } from "../../generated/details.js" */
 
 export class NodeDetails {
   /** @param {Toolbar} toolbar */
   constructor({ playback, selection }) {
     this.playback = playback;
     this.selection = selection;
-    this.question = { key: selection.key };
+    /** @type {NodeQuestion} */
+    this.question = { ask: "details", key: selection.key };
     this.facts = html("div");
     this.lists = html("div");
     const attributes = { class: "content", tabindex: 0, role: "group", "aria-label": "The node" };
@@ -26,7 +28,7 @@ export class NodeDetails {
     refill(this.facts, [details?.facts, message], () => [note(message), facts(details?.facts ?? [])]);
 
     const { sandboxes, left } = this.playback.state;
-    const here = (/** @type {Record<string, {node: string | null}>} */ rows) =>
+    const here = (/** @type {Record<string, SandboxRow | OldInstanceRow>} */ rows) =>
       Object.keys(rows).filter((id) => rows[id].node === nodeIn(this.question.key));
     const lists = {
       Sandboxes: here(sandboxes),

@@ -1,7 +1,7 @@
 // Keeps the details of one selection up to date. It asks only when it is drawn, so a closed panel sends nothing.
 
 /** @import { Connection } from "../connection.js" */
-/** @import { Details } from "../../generated/details.js" */
+/** @import { Details, NodeQuestion, SandboxQuestion } from "../../generated/details.js" */
 
 /** Milliseconds from an answer to the next request. */
 const INTERVAL = 1000;
@@ -37,7 +37,7 @@ export class Poll {
       : "";
   }
 
-  /** Ask if the question has changed or the answer is old, one request at a time. @param {object} question */
+  /** Ask if the question has changed or the answer is old, one request at a time. @param {NodeQuestion | SandboxQuestion} question */
   async update(question) {
     const text = JSON.stringify(question);
     const shouldAsk = this.sentAt ? this.waited > LOST : this.isDue || text !== this.asked;
@@ -47,7 +47,7 @@ export class Poll {
     this.isDue = false;
     const sentAt = performance.now();
     this.sentAt = sentAt;
-    const details = await this.connection.ask("details", question);
+    const details = await this.connection.ask(question);
     if (this.sentAt !== sentAt) return;
     this.details = details;
     this.sentAt = 0;

@@ -10,7 +10,7 @@ import { StateTab } from "./state.js";
 
 /** @import { Toolbar } from "../toolbar.js" */
 /** @import { Poll } from "./poll.js" */
-/** @import { Details } from "../../generated/details.js" */
+/** @import { Details, SandboxQuestion } from "../../generated/details.js" */
 
 const TABS = ["State", "Processes", "Log", "Checkpoints", "Story", "Options", "Failed calls"];
 /** @type {Record<string, import("./lists.js").DrawList>} */
@@ -78,8 +78,15 @@ export class SandboxDetails {
     );
   }
 
+  /** @returns {SandboxQuestion} */
   get question() {
-    return { key: this.key, tab: this.tab, expand: [...this.state.expanded], choosing: this.isChoosing };
+    return {
+      ask: "details",
+      key: this.key,
+      tab: this.tab,
+      expand: [...this.state.expanded],
+      choosing: this.isChoosing,
+    };
   }
 
   /** Whether the user is about to restore a checkpoint, so that their list must not change. */

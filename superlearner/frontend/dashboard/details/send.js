@@ -50,8 +50,12 @@ export class Send {
     if (!process) return;
     call.ariaDisabled = "true";
     this.reply.replaceChildren("Waiting for the reply …");
-    const receiver = process.kind === "actor" ? { method: this.method.value } : { process: process.name };
-    const sent = await this.connection.ask("send", { sandbox, text: this.text.value, ...receiver });
+    const text = this.text.value;
+    const sent = await this.connection.ask(
+      process.kind === "actor"
+        ? { ask: "send", sandbox, text, method: this.method.value }
+        : { ask: "send", sandbox, text, process: process.name },
+    );
     call.ariaDisabled = null;
     this.reply.replaceChildren(
       html("span", { class: !sent.ok && "bad" }, `${sent.ok ? "→" : "✕"} ${sent.error ?? sent.text}`),

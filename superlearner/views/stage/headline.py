@@ -2,23 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
-from typing import Any
+from typing import NotRequired
 
+from superlearner.core.health.findings import Finding
 from superlearner.core.scheduling.quorum import has_quorum
+from superlearner.views.stage.payloads import Headline, State
+from superlearner.views.stage.recent import RecentSummary
+from superlearner.views.text.error_text import stopped
 
-State = Mapping[str, Any]
-Headline = dict[str, Any]
 MAX_PROBLEMS = 50
 
 
-def summarise(state: State, reachable: int, known: int) -> Headline:
-    """Return the most important fact about a stage, given how many of the known nodes are reachable.
+class Facts(State):
+    """A stage, with what only its headline needs."""
 
-    ``{left}`` in ``text`` stands for the seconds until ``until``, a Unix time. ``tone`` is ``well``, ``busy`` if the
-    cluster recovers automatically, or ``wrong`` if the user must act; then ``advice`` says how. ``about`` is the
-    key of what to select for details, if there is one.
+    recent: NotRequired[RecentSummary]
+    findings: NotRequired[Sequence[Finding]]
+    #: Whether it runs on a Dask cluster that the user has started.
+    external: NotRequired[bool]
+    #: The sandboxes whose calls are failing.
+    erring: NotRequired[list[str]]
+
+
+def summarise(state: Facts, reachable: int, known: int) -> Headline:
+    """Return the most important fact about a stage, given how many of the known nodes are reachable.
 
     >>> hall = {"node": "beta", "status": "running"}
     >>> frozen = {"nodes": {"beta": {"status": "up", "frozen": True, "lease": [1.0, 4.0]}}, "sandboxes": {"hall": hall}}
@@ -39,17 +48,7 @@ def summarise(state: State, reachable: int, known: int) -> Headline:
         )
     found = (line for rule in _RULES for line in rule(state))
     again = " again" if state.get("recent", {}).get("trouble") else ""
-    return next(found, {"tone": "well", "text": f"All is well{again}."})
-
-
-def stopped(*, external: bool) -> tuple[str, str]:
-    """Return what to say of a cluster that has ended, and what to do."""
-    if external:
-        return (
-            "The cluster has stopped, or is unreachable.",
-            "Restart its Dask scheduler if it has exited, then call superlearner.connect(address).",
-        )
-    return "The cluster has stopped.", "Run superlearner start to start one."
+    return next(found, None) or {"tone": "well", "text": f"All is well{again}."}
 
 
 def names(ids: Sequence[str], plural: str = "sandboxes") -> str:
@@ -61,22 +60,22 @@ def names(ids: Sequence[str], plural: str = "sandboxes") -> str:
     return " and ".join(ids) if len(ids) < 3 else f"{len(ids)} {plural}"
 
 
-def problems(state: State) -> list[Headline]:
+def problems(state: Facts) -> list[Headline]:
     """Return what is wrong with single sandboxes and processes, the most important first, and recent outages."""
     rules = (_failed, _failing, _suspended, _stuck, _findings, _outages)
     return list(islice((line for rule in rules for line in rule(state)), MAX_PROBLEMS))
 
 
 def _wrong(text: str, advice: str, about: str | None = None) -> Headline:
-    headline = {"tone": "wrong", "text": text, "advice": advice}
+    headline: Headline = {"tone": "wrong", "text": text, "advice": advice}
     return headline | {"about": about} if about else headline
 
 
-def _on(state: State, node: str) -> list[str]:
+def _on(state: Facts, node: str) -> list[str]:
     return [id for id, sandbox in state["sandboxes"].items() if sandbox["node"] == node]
 
 
-def _silent_nodes(state: State) -> Iterator[Headline]:
+def _silent_nodes(state: Facts) -> Iterator[Headline]:
     for name, node in state["nodes"].items():
         if node["status"] == "fenced":
             text = f"{name} is fenced: its lease expired, so it must rejoin before it can serve calls."
@@ -92,7 +91,7 @@ def _silent_nodes(state: State) -> Iterator[Headline]:
             }
 
 
-def _lost_nodes(state: State) -> Iterator[Headline]:
+def _lost_nodes(state: Facts) -> Iterator[Headline]:
     for name, node in state["nodes"].items():
         if node["status"] != "down":
             continue
@@ -111,10 +110,10 @@ def _lost_nodes(state: State) -> Iterator[Headline]:
         yield {"tone": "busy", "text": f"{name} is {word}; {outcome}.", "about": f"@{name}"}
 
 
-def _outages(state: State) -> Iterator[Headline]:
+def _outages(state: Facts) -> Iterator[Headline]:
     """Report recent outages: a killed node is often back, and its alert resolved, before anyone has looked."""
     for name, why in state.get("recent", {}).get("lost_nodes", {}).items():
-        if state["nodes"].get(name, {}).get("status") == "up":
+        if name in state["nodes"] and state["nodes"][name]["status"] == "up":
             yield {"tone": "well", "text": f"{name} was lost ({why}), and has rejoined.", "about": f"@{name}"}
         elif name not in state["nodes"] and all(
             alert.get("about") != f"@{name}" for alert in state["alerts"]
@@ -122,7 +121,7 @@ def _outages(state: State) -> Iterator[Headline]:
             yield {"tone": "well", "text": f"{name} was lost ({why}), and is no longer a member."}
 
 
-def _failed(state: State) -> Iterator[Headline]:
+def _failed(state: Facts) -> Iterator[Headline]:
     for id, sandbox in state["sandboxes"].items():
         if sandbox["status"] == "failed":
             why = str(sandbox.get("why") or "it exited").rstrip(".")
@@ -133,7 +132,7 @@ def _failed(state: State) -> Iterator[Headline]:
             yield _wrong(f"{id} is waiting for a node that can host it.", advice, id)
 
 
-def _sandboxes(state: State) -> Iterator[Headline]:
+def _sandboxes(state: Facts) -> Iterator[Headline]:
     for id, sandbox in state["sandboxes"].items():
         match sandbox["status"]:
             case "migrating":
@@ -153,59 +152,59 @@ def _sandboxes(state: State) -> Iterator[Headline]:
         yield {"tone": "busy", "text": text}
 
 
-def _failing(state: State) -> Iterator[Headline]:
+def _failing(state: Facts) -> Iterator[Headline]:
     for key, why in state.get("recent", {}).get("failing", {}).items():
         if process := state["processes"].get(key):
             text = f"{process['name']} in {key.partition('/')[0]} keeps crashing."
             yield _wrong(text, f"{why.rstrip('.')}. The event log shows what it was doing.", key)
 
 
-def _storm(state: State) -> Iterator[Headline]:
+def _storm(state: Facts) -> Iterator[Headline]:
     if state.get("recent", {}).get("storm"):
         text = "Many processes died within a minute."
         yield _wrong(text, "The event log shows why, and which ones restarted.")
 
 
-def _processes(state: State) -> Iterator[Headline]:
+def _processes(state: Facts) -> Iterator[Headline]:
     for key, process in state["processes"].items():
         if process["status"] in {"died", "restarting"}:
             yield {"tone": "busy", "text": f"{process['name']} in {key.partition('/')[0]} died."}
 
 
-def _suspended(state: State) -> Iterator[Headline]:
+def _suspended(state: Facts) -> Iterator[Headline]:
     for key, process in state["processes"].items():
         if process["status"] == "suspended":
             text = f"{process['name']} in {key.partition('/')[0]} is suspended; its callers are waiting."
             yield _wrong(text, f"Select {process['name']} and resume it.", key)
 
 
-def _links(state: State) -> Iterator[Headline]:
+def _links(state: Facts) -> Iterator[Headline]:
     for name, node in state["nodes"].items():
         if node.get("apart"):
             text = f"{name} is cut off from {node['apart']}; calls between them are blocked."
             yield _wrong(text, "Press Heal to revert all faults.")
 
 
-def _stuck(state: State) -> Iterator[Headline]:
+def _stuck(state: Facts) -> Iterator[Headline]:
     for id, sandbox in state["sandboxes"].items():
         if sandbox["status"] == "stuck":
             advice = f"Select {id} to see what is blocking it."
             yield _wrong(f"{id} is not responding.", advice, id)
 
 
-def _findings(state: State) -> Iterator[Headline]:
+def _findings(state: Facts) -> Iterator[Headline]:
     for finding in state.get("findings", ()):
         if finding.sandbox in state["sandboxes"]:
             yield _wrong(finding.summary, finding.advice, finding.sandbox)
 
 
-def _stopped_sandboxes(state: State) -> Iterator[Headline]:
+def _stopped_sandboxes(state: Facts) -> Iterator[Headline]:
     for id, sandbox in state["sandboxes"].items():
         if sandbox["status"] == "stopped":
             yield {"tone": "busy", "text": f"{id} is stopped."}
 
 
-def _alerts(state: State) -> Iterator[Headline]:
+def _alerts(state: Facts) -> Iterator[Headline]:
     for alert in state["alerts"]:
         if not alert["known"] and not alert.get("past"):
             yield _wrong(
@@ -213,7 +212,7 @@ def _alerts(state: State) -> Iterator[Headline]:
             )
 
 
-def _losses(state: State) -> Iterator[Headline]:
+def _losses(state: Facts) -> Iterator[Headline]:
     """Report lost state, or the recovery from a failure that has happened since."""
     for alert in state["alerts"]:
         if not alert["known"] and alert.get("past"):
@@ -224,24 +223,24 @@ def _losses(state: State) -> Iterator[Headline]:
                 yield _wrong(f"{what}.", f"{why[:1].upper()}{why[1:]}")
 
 
-def _active_faults(state: State) -> Iterator[Headline]:
+def _active_faults(state: Facts) -> Iterator[Headline]:
     for fault in state["faults"]:
         yield _wrong(f"Active fault: {fault['text']}.", "Press Heal to revert all faults.")
 
 
-def _failing_calls(state: State) -> Iterator[Headline]:
+def _failing_calls(state: Facts) -> Iterator[Headline]:
     """Report errors without alarm: they are too few or too recent for a finding, and may be the caller's fault."""
     if ids := state.get("erring"):
         yield {"tone": "busy", "text": f"Some calls to {names(ids)} are failing.", "about": ids[0]}
 
 
-def _acknowledged(state: State) -> Iterator[Headline]:
+def _acknowledged(state: Facts) -> Iterator[Headline]:
     for alert in state["alerts"]:
         advice = f"Acknowledged by {alert['known']}: {alert['text']}"
         yield {"tone": "well", "text": "All else is well.", "advice": advice}
 
 
-def _recoveries(state: State) -> Iterator[Headline]:
+def _recoveries(state: Facts) -> Iterator[Headline]:
     """Report what was lost, once everything is running again."""
     if not (recent := state.get("recent")):
         return
@@ -263,7 +262,7 @@ def _recoveries(state: State) -> Iterator[Headline]:
 
 
 #: In order of importance.
-_RULES: tuple[Callable[[State], Iterator[Headline]], ...] = (
+_RULES: tuple[Callable[[Facts], Iterator[Headline]], ...] = (
     _silent_nodes,
     _lost_nodes,
     _failed,

@@ -1,0 +1,2 @@
+/* Generated from superlearner.views.live.payloads by `python -m tests.support.project.browser_types`. Do not edit. */
+export const HEARTBEAT_TIMEOUT = 45;
