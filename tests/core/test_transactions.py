@@ -62,6 +62,12 @@ ANOMALIES = [
     ("non-repeatable read", 1, ["Ann x= x=1", "Bob x+1"]),
     ("read skew", 1, ["Ann x= y=1", "Bob x+1 y+1"]),
     ("read skew", 1, ["Ann x= y=1", "Bob x+1 y+1 ?"]),
+    (
+        "read skew",
+        1,
+        ["Ann x+1", "Bob y+2 x=1 y=2", "Cy x= y+3"],
+    ),  # only Bob's own read orders the appends to y
+    ("read skew", 1, ["Ann x= y+1 z+1", "Bob y= x+2 z+2"]),  # in either order of the appends to z
     ("long fork", 1, ["Ann x+1", "Bob y+2", "Cy x=1 y=", "Di x= y=2"]),
     ("write skew", 2, ["Ann x= y+1", "Bob y= x+2"]),
     (
@@ -136,6 +142,12 @@ def test_explanation_is_in_plain_words(lines, message):
     assert found.message == f"The history violates snapshot isolation: {message}"
 
 
+def test_read_of_an_own_append_proves_its_place():
+    found = Transactions().judge(history("Di y=", "Ann x+1", "Bob y+2 x=1 y=2", "Cy x= y+3"))
+    assert "Bob read 'y' as [2]." in found.why
+    assert "Bob added 2 to 'y' before Cy added 3, so Bob comes first." in [one.why for one in found.cycle]
+
+
 def test_impossible_read_is_the_culprit():
     ann, _, cy = operations = history("Ann x+1 x+2", "Bob y+1", "Cy x=1")
     found = Transactions().judge(operations)
@@ -194,9 +206,17 @@ def test_fresh_reads_show_what_was_acknowledged_before_they_began(level):
     assert Transactions(level).judge([ann, later]).holds
     assert Transactions(level, fresh_reads=True).judge([ann, replace(later, invoked=ann.completed)]).holds
     found = Transactions(level, fresh_reads=True).judge([ann, later])
-    assert found.anomaly == "stale read"
+    assert found.headline == "The history violates freshness: stale read."
     assert found.cycle[0].why == "Ann committed and got the reply before Bob began, so Ann comes first."
     assert (found.cycle[1].key, found.cycle[1].items) == ("x", (None, 1))
+
+
+def test_update_that_a_stale_read_has_lost_is_named_by_its_cause():
+    ann, bob = history("Ann x= x+1", "Bob x= x+2")
+    later = replace(bob, invoked=2.0, completed=3.0)
+    assert Transactions(fresh_reads=True).judge([ann, later]).anomaly == "stale read"
+    assert Transactions(fresh_reads=True).judge([ann, bob]).anomaly == "lost update"
+    assert Transactions().judge([ann, later]).anomaly == "lost update"
 
 
 # -- Input
@@ -311,7 +331,9 @@ def test_model_agrees_with_brute_force_where_the_levels_differ(seeds):
     verdicts = Counter()
     for seed in range(seeds):
         operations = random_history(Random(seed))
-        verdicts[tuple(assert_agrees(operations, level).holds for level in LEVELS)] += 1
+        _, snapshots, serial = found = [assert_agrees(operations, level) for level in LEVELS]
+        assert snapshots.holds or serial.anomaly == snapshots.anomaly, operations
+        verdicts[tuple(one.holds for one in found)] += 1
     assert set(verdicts) == {
         (False, False, False),
         (True, False, False),

@@ -31,18 +31,28 @@ Cycle = Sequence[Edge]
 Unread = Mapping[Hashable, Mapping[int, Hashable]]
 
 
-def lost_update(history: ListAppends) -> Cycle:
-    """Find two transactions that read the same version of a key, and both appended to it."""
+def lost_update(history: ListAppends, *, fresh_reads: bool) -> Cycle:
+    """Find two transactions that read the same version of a key, and both appended to it.
+
+    With `fresh_reads`, name the cause if they did not overlap: the second one's read was stale.
+    """
     updaters: dict[tuple[Hashable, tuple[Hashable, ...]], int] = {}
     for read in history.reads:
         appends = history.appends[read.key]
         if read.reader in appends:
             other = updaters.setdefault((read.key, read.seen), read.reader)
             if other != read.reader:
-                return (
-                    Edge(other, read.reader, "read-write", read.key, second=appends[read.reader][0]),
-                    Edge(read.reader, other, "read-write", read.key, second=appends[other][0]),
-                )
+                missed = Edge(read.reader, other, "read-write", read.key, second=appends[other][0])
+                completed = history.operations[other].completed
+                if (
+                    fresh_reads
+                    and completed is not None
+                    and completed < history.operations[read.reader].invoked
+                ):
+                    return Edge(other, read.reader, "real-time", read.key), missed
+                return Edge(
+                    other, read.reader, "read-write", read.key, second=appends[read.reader][0]
+                ), missed
     return ()
 
 
@@ -94,6 +104,18 @@ def edges_of(history: ListAppends, unread: Unread) -> list[Edge]:
     # Of parallel edges, a cycle has the first. Those of reads are the easiest to follow.
     edges = (*_edges_of_reads(history, unread), *_edges_of_writes(history, unread))
     return [edge for edge in edges if edge.earlier != edge.later]
+
+
+def edges_of_own_appends(history: ListAppends, unread: Unread) -> Iterator[Edge]:
+    """Yield the order of appends that only their own transaction has read: they precede those that nobody read.
+
+    That holds from snapshot isolation on. Under read committed, another commit may still get in before them.
+    """
+    for read in history.reads:
+        if read.own and len(read.seen) == len(history.order(read.key)):
+            for writer, item in unread[read.key].items():
+                if writer != read.reader:
+                    yield Edge(read.reader, writer, "write-write", read.key, read.own[0], item)
 
 
 def _edges_of_reads(history: ListAppends, unread: Unread) -> Iterator[Edge]:

@@ -18,7 +18,13 @@ from itertools import groupby, pairwise
 from typing import Literal
 
 from superlearner.core.checking.cycles import Graph, cyclic_components, shortest_cycles, topological_order
-from superlearner.core.checking.dependencies import Cycle, Edge, edges_of, unread_appends
+from superlearner.core.checking.dependencies import (
+    Cycle,
+    Edge,
+    edges_of,
+    edges_of_own_appends,
+    unread_appends,
+)
 from superlearner.core.checking.list_appends import ListAppends
 
 Level = Literal["read committed", "snapshot isolation", "serializable"]
@@ -36,9 +42,9 @@ def forbidden_cycle(history: ListAppends, level: Level) -> Cycle | None:
         return cycle
     if cycle := _least(one.cycle_of_snapshots() for one in components):
         return cycle
-    if level == "serializable":
-        return _least(one.any_cycle() for one in components)
     found = [one.cycle_in_every_order() for one in components]
+    if level == "serializable":
+        return _least(found) or _least(one.any_cycle() for one in components)
     return _least(found) or (None if None in found else ())
 
 
@@ -52,10 +58,15 @@ def _components(history: ListAppends) -> list[_Component]:
     for key, items in unread.items():
         for writer, item in items.items():
             unread_of[writer].append((key, item))
+    # Each of these runs beside a read-write edge, so they join no components.
+    own: defaultdict[int, list[Edge]] = defaultdict(list)
+    for edge in edges_of_own_appends(history, unread):
+        own[edge.earlier].append(edge)
     return [
         _Component(
             transactions=list(inside),
             edges=[edge for arcs in inside.values() for _, edge in arcs],
+            own_appends=[edge for writer in inside for edge in own[writer] if edge.later in inside],
             unread=[(key, writer, item) for writer in inside for key, item in unread_of[writer]],
         )
         for inside in cyclic_components(graph)
@@ -69,11 +80,14 @@ class _Component:
         self,
         transactions: Sequence[int],
         edges: Sequence[Edge],
+        own_appends: Sequence[Edge],
         unread: Iterable[tuple[Hashable, int, Hashable]],
     ) -> None:
         #: Transaction -> its node in the graphs.
         self._nodes = {transaction: node for node, transaction in enumerate(transactions)}
         self._edges = edges
+        #: The edges that hold only from snapshot isolation on.
+        self._own_appends = own_appends
         self._unread: defaultdict[Hashable, dict[int, Hashable]] = defaultdict(dict)
         for key, writer, item in unread:
             self._unread[key][writer] = item
@@ -102,7 +116,7 @@ class _Component:
         Node n becomes two: 2n for the transaction's snapshot, and 2n + 1 for its commit.
         """
         graph: list[list[tuple[int, Edge]]] = [[] for _ in range(2 * len(self._nodes))]
-        for edge in (*self._edges, *assumed):
+        for edge in (*self._edges, *self._own_appends, *assumed):
             earlier = 2 * self._nodes[edge.earlier]
             later = 2 * self._nodes[edge.later]
             if edge.kind == "read-write":

@@ -60,7 +60,7 @@ def explain_cycle(history: ListAppends, cycle: Cycle, guarantee: str) -> Judgeme
         why.append(_ASSUMED)
     return Judgement(
         holds=False,
-        guarantee=guarantee,
+        guarantee="freshness" if anomaly == "stale read" else guarantee,  # no level forbids a stale read
         why=" ".join(why),
         anomaly=anomaly,
         operations=tuple(operations[transaction] for transaction in names),
@@ -98,7 +98,11 @@ def _witnesses(history: ListAppends, cycle: Cycle) -> Iterator[Read]:
     """Yield the reads that prove the order of two appends in a cycle, or that an unfinished transaction committed."""
     for edge in cycle:
         if edge.kind == "write-write" and not edge.is_assumed:
-            yield history.longest[edge.key]
+            reads = (
+                history.longest[edge.key],
+                *history.reads,
+            )  # or else only its own writer has read the item
+            yield next(read for read in reads if read.key == edge.key and edge.first in read.items)
         elif edge.is_assumed and not is_acknowledged(history.operations[edge.earlier]):
             yield next(
                 read

@@ -62,9 +62,13 @@ _BUILT_IN = {
     "flood": "no member floods the network with messages or timers.",
     "linearizable": "the operations appear to take effect one at a time, each between its start and its end.",
     "read_committed": "read committed: a transaction sees only committed data, and its own writes.",
-    "snapshot_isolation": "snapshot isolation: each transaction reads one snapshot, and no update is lost.",
+    "snapshot_isolation": "each transaction reads one snapshot of the committed data, and its own writes.",
     "serializability": "serializability: the committed transactions appear to run one at a time.",
+    "freshness": "a transaction sees every commit that was acknowledged before it began.",
 }
+#: The other half of snapshot isolation. It is stated only when it is broken, since a lesson may add it later.
+_NO_LOST_UPDATE = "no update is lost: if two transactions commit a write to one key, one has seen the other's."
+_LOST_UPDATES = ("lost update", "incompatible order")
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -357,7 +361,8 @@ def _mismatches(mistakes: tuple[Mistake, ...], budget: Costs, seen: Observation)
     elif "failed" in seen.answers:
         run = seen.answers["run"]
         name, _ = seen.answers["failed"]
-        rule = _requirement(run.network, name)
+        is_lost = name == "snapshot_isolation" and run.violation.anomaly in _LOST_UPDATES
+        rule = _NO_LOST_UPDATE if is_lost else _requirement(run.network, name)
         yield Mismatch(rule[0].upper() + rule[1:], "", run.violation.message)
     elif any(mistake.found(seen) is not None for mistake in mistakes):  # a crash that the lesson explains
         yield Mismatch("No handler raises an exception.", "", seen.answers["run"].violation.message)
