@@ -222,8 +222,8 @@ SERIALIZABLE = exercise(
             "write-skew",
             broke(during="write skew"),
             "A transaction committed a write, although a list that it had read was no longer current.",
-            "Follow the cycle to the transaction that committed last. Was each key that it read noted, even an empty "
-            "one, and compared with its snapshot at the commit?",
+            "Find the transaction in the cycle that committed a write after a list that it read had changed. Was each "
+            "key that it read noted, even an empty one, and compared with its snapshot at the commit?",
             {NOTE_READ: 'txn["reads"] = {key}'},
         ),
         LOST_UPDATE,

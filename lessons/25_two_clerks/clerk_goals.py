@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections import Counter
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 from itertools import permutations
 from typing import Any
 
+from clerk_pictures import OUTCOME, draw_versions
 from clerk_rules import serializable_network
 from clerk_skew import CopyingStore
 from clerks import (
@@ -24,23 +26,35 @@ from clerks import (
     overlap,
     reads,
     sale,
+    tickets,
     used,
     written,
 )
 
 from superlearner.teaching import Finale, Goal
-from superlearner.testing import Network, Operation
+from superlearner.testing import Cell, Network, Operation, Row
 
 
 def _deployed(store: type) -> Network:
     """Return a network with only two lists, so that its picture fits the panel."""
-    network = serializable_network(store)
-    workload = partial(any_transaction, shows=(JAZZ, ROCK))
-    return replace(network, workload=workload, faults=(*network.allowed, "partition"))
+    return replace(serializable_network(store), workload=partial(any_transaction, shows=(JAZZ, ROCK)))
+
+
+def _double_booked(run: Any) -> list[str]:
+    """Return the guests to whom two committed transactions have each sold a ticket."""
+    sales = [one.argument for one in run.history if has_committed(one)]
+    counts = Counter(name for steps in sales for name in {name for _, name in tickets(steps)})
+    return [name for name, count in counts.items() if count > 1]
+
+
+def _draw_with_guests(run: Any) -> Iterator[Row]:
+    yield from draw_versions(run)
+    for name in _double_booked(run)[-1:]:
+        yield Row(name, {OUTCOME: Cell("paid twice", tone=3)}, "on both lists")
 
 
 def _pausing(store: type) -> Network:
-    return replace(_deployed(store), clients=dict.fromkeys(CLERKS, PausingClerk))
+    return replace(_deployed(store), clients=dict.fromkeys(CLERKS, PausingClerk), picture=_draw_with_guests)
 
 
 def _without_validation(network: Network) -> Network:
@@ -56,8 +70,16 @@ def _audit(live: Any) -> str:
     return f"Transactions committed: {outcomes.count(True)} of {len(outcomes)}."
 
 
-def _sell(show: str, other: str) -> Callable[[Any, int], tuple[str, list[Step]]]:
-    return lambda _live, number: ("transact", reads(other) + sale(guest(number), show))
+def _waiting(run: Any) -> list[Operation]:
+    return [one for one in run.history if one.outcome == "unknown" and not one.reason]
+
+
+def _sell(show: str, other: str, live: Any, number: int) -> tuple[str, list[Step]]:
+    """Serve the guest who is waiting for a ticket to the other show, or else a new one."""
+    tried = {ticket for one in live.history for ticket in tickets(one.argument)}
+    waiting = (name for one in _waiting(live) for _, name in tickets(one.argument))
+    name = next((name for name in waiting if (show, name) not in tried), guest(number))
+    return "transact", reads(other) + sale(name, show)
 
 
 def _overlapping(run: Any) -> Iterator[tuple[Operation, Operation]]:
@@ -89,13 +111,12 @@ def _a_crossed_sale_is_aborted(run: Any) -> bool:
     return not all(map(has_committed, _crossed(run)))
 
 
-def _crossed_sales_commit(run: Any) -> bool:
-    return any(map(has_committed, _crossed(run)))
+def _a_guest_has_paid_twice(run: Any) -> bool:
+    return bool(_double_booked(run))
 
 
 def _the_store_dies_during_a_sale(run: Any) -> bool:
-    waiting = [one for one in run.history if one.outcome == "unknown" and not one.reason]
-    run.memo["open"] = {one.number for one in waiting if written(one.argument)}
+    run.memo["open"] = {one.number for one in _waiting(run) if written(one.argument)}
     return "killed" in run.faults[STORE] and bool(run.memo["open"])
 
 
@@ -115,10 +136,10 @@ GOALS = (
     ),
     Goal(
         "Have a commit refused",
-        "Press **Ann sells jazz**, and while she pauses, **Bob sells rock**. Each reads both lists, but they write "
-        "different ones. Do both commit?",
-        "One sale was aborted. It had read a list that had a newer version by the time of its commit, so it might have "
-        "decided on outdated facts. Its clerk can try again, with a new snapshot.",
+        "Both shows are tonight, so nobody should get both tickets. Press **Ann sells jazz**, and while she pauses, "
+        "**Bob sells rock**, to the same guest. Each checks both lists. Do both commit?",
+        "One sale was aborted. It had read a list that had a newer version by the time of its commit, so it had "
+        "decided on outdated facts. A second try would read the new list.",
         reached=_a_crossed_sale_is_aborted,
     ),
     Goal(
@@ -130,11 +151,11 @@ GOALS = (
     ),
     Goal(
         "Cause write skew",
-        "This store does not validate reads. Press **Ann sells jazz**, and while she pauses, **Bob sells rock**. Do "
-        "both commit now?",
-        "Both committed, because they wrote different lists. Yet each missed the other's sale, so each must come "
-        "first. Press **Finish and judge**, which finds that cycle in the replies.",
-        reached=_crossed_sales_commit,
+        "This store does not validate reads. Press **Ann sells jazz**, and while she pauses, **Bob sells rock**. Each "
+        "checks that the guest has no ticket for tonight. How many does the guest pay for?",
+        "The guest has paid for two shows at the same time. The clerks wrote different lists, so both committed, and "
+        "each missed the other's sale. **Finish and judge** finds that cycle.",
+        reached=_a_guest_has_paid_twice,
         variant=("replaced by a store with only snapshot isolation", _without_validation),
     ),
 )
@@ -143,8 +164,8 @@ FINALE = Finale(
     _deployed,
     _audit,
     buttons={
-        "Ann sells jazz": ("ann", _sell(JAZZ, ROCK)),
-        "Bob sells rock": ("bob", _sell(ROCK, JAZZ)),
+        "Ann sells jazz": ("ann", partial(_sell, JAZZ, ROCK)),
+        "Bob sells rock": ("bob", partial(_sell, ROCK, JAZZ)),
         "Cy reads both": ("cy", lambda _live, _number: ("transact", reads(JAZZ, ROCK))),
     },
     by_hand=_pausing,

@@ -2,22 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import Any
 
-from clerks import ABORTED, JAZZ, ROCK, STORE
+from clerks import ABORTED, COMMITTED, JAZZ, ROCK, STORE, has_committed, tickets
 
-from superlearner.testing import Cell, Row
+from superlearner.testing import Cell, Operation, Row
 
 #: The columns of a clerk's row, after those of the commits.
 READS = "has read"
-WRITES = "will write"
+WRITES = "writes"
 OUTCOME = "outcome"
 #: How many of a key's newest versions are drawn, besides those that a snapshot sees.
 _NEWEST = 3
 _LEGEND = {"dashed": "not committed"}
 
 Version = tuple[int, Any]
+Cells = dict[int | str, Cell]
 
 
 def _part(record: object, name: str, kind: type) -> Any:
@@ -71,44 +72,77 @@ def _key_row(key: str, versions: list[Version], snapshots: dict[str, int]) -> Ro
     return Row(key, cells, note, pins=pins, heading="commit", legend=legend)
 
 
-def _open_cells(txn: object, snapshot: int | None) -> dict[int | str, Cell]:
-    cells: dict[int | str, Cell] = {}
-    if snapshot is not None:
-        cells[snapshot] = Cell("snapshot", tone=1)
-    if keys := _part(txn, "reads", set):
-        cells[READS] = Cell(", ".join(sorted(map(str, keys))))
-    if writes := _part(txn, "writes", dict):
-        *_, value = writes.values()
-        cells[WRITES] = Cell(_text(value), ", ".join(map(str, writes)), tone=1, dashed=True)
-    return cells
+def _reads_cell(keys: Collection[object]) -> Cells:
+    return {READS: Cell(", ".join(sorted(map(str, keys))))} if keys else {}
 
 
-def _outcome_cells(run: Any, clerk: str) -> dict[int | str, Cell]:
-    """Draw what a clerk has been told about its latest transaction, or is about to be."""
-    told = next(one for one in reversed(run.history) if one.client == clerk)
-    outcome = None
-    if told.outcome == "ok":
-        outcome = ABORTED if told.value == ABORTED else "committed"
-    elif told.reason:
-        outcome = "unknown"
+def _writes_cell(writes: dict[Any, Any], *, is_committed: bool) -> Cells:
+    if not writes:
+        return {}
+    *_, value = writes.values()
+    keys = ", ".join(map(str, writes))
+    return {WRITES: Cell(_text(value), keys, tone=2 if is_committed else 1, dashed=not is_committed)}
+
+
+def _open_cells(txn: object, snapshot: int | None) -> Cells:
+    cells: Cells = {} if snapshot is None else {snapshot: Cell("snapshot", tone=1)}
+    writes = _writes_cell(_part(txn, "writes", dict), is_committed=False)
+    return cells | _reads_cell(_part(txn, "reads", set)) | writes
+
+
+def _committed_cells(run: Any, transaction: Operation) -> Cells:
+    """Keep drawing what the store has forgotten: a cell that disappears is struck through, as an aborted write is."""
+    steps = transaction.argument
+    keys = [key for verb, key, *_ in steps if verb == "read"]
+    writes = {}
+    for key, name in tickets(steps):
+        if has_committed(transaction):  # the store's report may be older than the reply
+            known = writes.get(key) or transaction.value[keys.index(key)]
+            writes[key] = (*known, name)
+        else:
+            for _, value in _versions(run.states.get(STORE)).get(key, ()):
+                if isinstance(value, tuple) and value[-1:] == (name,):
+                    writes[key] = value
+    validates = getattr(run.network.model, "level", "") == "serializable"
+    return _reads_cell(set(keys) if validates else ()) | _writes_cell(writes, is_committed=True)
+
+
+def _outcome(run: Any, transaction: Operation) -> str:
+    """Return what a clerk has been told about a transaction, or is about to be."""
+    if transaction.outcome == "ok":
+        return ABORTED if transaction.value == ABORTED else COMMITTED
+    if transaction.reason:
+        return "unknown"
     for message in run.in_flight:
-        if message.target == clerk and outcome is None and message.value in ("committed", ABORTED):
-            outcome = message.value
-    return {OUTCOME: Cell(outcome, tone={"committed": 2, ABORTED: 3}.get(outcome, 0))} if outcome else {}
+        if message.target == transaction.client and message.value in (COMMITTED, ABORTED):
+            is_awaited = not message.caller.answered  # a late reply is about an earlier transaction
+            if is_awaited:
+                return str(message.value)
+    return ""
 
 
 def draw_versions(run: Any) -> Iterator[Row]:
     """Draw a row for the store, for each key, and for each clerk who has begun a transaction."""
     db = run.states.get(STORE)
-    transactions = _part(db, "open", dict)
-    snapshots = _snapshots(db)
+    latest = {one.client: one for one in run.history}
+    outcomes = {clerk: _outcome(run, transaction) for clerk, transaction in latest.items()}
+    # On a cluster, the store's report may still have a transaction whose clerk knows that it has committed.
+    snapshots = {
+        clerk: number for clerk, number in _snapshots(db).items() if outcomes.get(clerk) != COMMITTED
+    }
     if db is None:
         yield Row(STORE, {}, "down")
     else:
         yield Row(STORE, {_part(db, "latest", int): Cell("latest")}, heading="commit")
         for key, versions in _versions(db).items():
             yield _key_row(key, versions, snapshots)
-    for clerk in run.network.clients:
-        if any(one.client == clerk for one in run.history):
-            cells = _open_cells(transactions.get(clerk), snapshots.get(clerk)) | _outcome_cells(run, clerk)
-            yield Row(clerk, cells, heading="commit", legend=_LEGEND)
+
+    for clerk in (name for name in run.network.clients if name in latest):
+        outcome = outcomes[clerk]
+        if outcome == COMMITTED:
+            cells = _committed_cells(run, latest[clerk])
+        else:
+            cells = _open_cells(_part(db, "open", dict).get(clerk), snapshots.get(clerk))
+        if outcome:
+            cells[OUTCOME] = Cell(outcome, tone={COMMITTED: 2, ABORTED: 3}.get(outcome, 0))
+        yield Row(clerk, cells, heading="commit", legend=_LEGEND)

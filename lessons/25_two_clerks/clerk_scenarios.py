@@ -218,12 +218,23 @@ def after_a_failure(run: NetworkRun, clerk: str, *, is_abandoned: bool) -> None:
     look(run)
 
 
-def witnessed(run: NetworkRun) -> None:
-    """Bob comes before Ann, but Cy sees Ann's sale without his: the read-only anomaly of snapshot isolation."""
-    prepare(run, "bob", reads(JAZZ) + sale("Ben", ROCK))
+def witnessed(run: NetworkRun, cy: list[Step], calls: int, *, reads_late: bool) -> None:
+    """Bob comes before Ann, but Cy sees Ann's sale without his: the read-only anomaly of snapshot isolation.
+
+    Bob commits after some of Cy's calls. He reads jazz before Ann's commit, or else after it.
+    """
+    bob = reads(ROCK, JAZZ) + sale("Ben", ROCK)
+    start(run, "bob", bob, 2 if reads_late else 1 + len(bob))
     complete(run, "ann", sale("Ada", JAZZ))
-    look(run)
+    start(run, "cy", cy, calls)
     proceed(run, "bob")
+    proceed(run, "cy")
+
+
+def witnessing(title: str, cy: list[Step]) -> Iterator[DirectedRun]:
+    for reads_late in (False, True):
+        for calls in range(len(cy) + 2, 0, -1):
+            yield DirectedRun(title, partial(witnessed, cy=cy, calls=calls, reads_late=reads_late))
 
 
 def features(run: NetworkRun) -> set[str]:
@@ -299,7 +310,8 @@ VALIDATING = (
         reads(FOLK) + sale("Hal", ROCK),
         reads(JAZZ) + sale("Ida", FOLK),
     ),
-    DirectedRun("a reader sees one of two overlapping sales", witnessed),
+    *witnessing("a reader sees one of two overlapping sales", reads(JAZZ, ROCK)),
+    *witnessing("a third seller sees one of two overlapping sales", reads(JAZZ, ROCK) + sale("Gus", FOLK)),
     DirectedRun("a sale takes half an hour", partial(dawdling, bob=BEN_CHECKED, ann=ADA_CHECKED), SLOW_BOB),
 )
 

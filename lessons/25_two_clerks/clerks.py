@@ -15,6 +15,7 @@ __tracebackhide__ = True
 STORE = "store"
 CLERKS = ("ann", "bob", "cy")
 JAZZ, ROCK, FOLK, SOUL = SHOWS = ("jazz", "rock", "folk", "soul")
+COMMITTED = "committed"
 ABORTED = "aborted"
 _GUESTS = ("Zoe", "Ada", "Ben", "Dev", "Eva", "Fay", "Gus", "Hal", "Ida", "Jo", "Kim", "Lea", "Max", "Ned")
 
@@ -49,7 +50,7 @@ class Clerk:
         return await call(STORE, (verb, self.name, *details), timeout=2)
 
     async def commit(self, steps: list[Step]) -> bool:
-        return bool(await self.ask("commit") == "committed")
+        return bool(await self.ask("commit") == COMMITTED)
 
 
 class HesitantClerk(Clerk):
@@ -60,9 +61,20 @@ class HesitantClerk(Clerk):
 
 
 class PausingClerk(Clerk):
-    """Waits before each commit, so that a person can act while the transaction is open."""
+    """Waits before each commit, so that a person can act meanwhile. Gives up if the guest has a ticket already."""
 
     PAUSE = 6
+
+    async def ask(self, verb: str, *details: Any) -> Any:
+        match verb, details:
+            case "begin", _:
+                self.listed: list[str] = []
+            case "write", (_, (*_, name)) if name in self.listed:
+                return ABORTED
+        reply = await super().ask(verb, *details)
+        if isinstance(reply, tuple | list):
+            self.listed += reply
+        return reply
 
     async def commit(self, steps: list[Step]) -> bool:
         await asyncio.sleep(self.PAUSE)
@@ -95,6 +107,11 @@ def used(steps: list[Step]) -> set[str]:
 
 def written(steps: list[Step]) -> set[str]:
     return {key for verb, key, *_ in steps if verb == "append"}
+
+
+def tickets(steps: list[Step]) -> list[tuple[str, str]]:
+    """Return the key and the guest of each append."""
+    return [(key, guest[0]) for verb, key, *guest in steps if verb == "append"]
 
 
 def has_committed(transaction: Operation) -> bool:

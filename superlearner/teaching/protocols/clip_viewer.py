@@ -88,7 +88,7 @@ class ClipViewer:
 def _debugger(clip: Clip, film: Film) -> DebuggerWidget:
     trace, view = clip.opened(film.violated_at)
     later = [one for one in film.actions[clip.action + 1 :] if one.at < clip.until and not one.is_ending]
-    if later:
-        times = ", ".join(f"{one.at:.1f} s" for one in later)
-        trace.note = f"These steps and the second picture also show later actions, at {times}.{trace.note}"
+    times = ", ".join(f"{one.at:.1f} s" for one in later)
+    overlap = f"This clip also shows later actions, at {times}." if later else ""
+    trace.note = " ".join(filter(None, [clip.caveat(), overlap, trace.note.strip()]))
     return DebuggerWidget(trace, clip=view)

@@ -10,7 +10,7 @@ from typing import Any
 from superlearner.core.checking.operations import Operation
 from superlearner.core.checking.pictures import Cell, Position, Row, plain_rows
 from superlearner.otp.messages import one_line
-from superlearner.teaching.protocols.clip_keeper import ClipKeeper
+from superlearner.teaching.protocols.clip_keeper import ClipKeeper, Request
 from superlearner.testing.network.deployment.reported_run import NotReported, ReportedRun
 from superlearner.testing.network.deployment.watched import LONGEST_FREEZE, Outage, WatchedDeployment
 from superlearner.testing.network.simulation.spec import Network, Property
@@ -55,7 +55,7 @@ class Camera:
         self._network = network
         self._film = film
         self._rules = rules
-        self._clips = ClipKeeper(live, film)
+        self._clips = ClipKeeper(live, network, film)
         self._memo: dict[Any, Any] = {}
         self._has_stopped = False
         #: What a rule has raised.
@@ -81,9 +81,9 @@ class Camera:
         self.act("All members have started.")
         self._live.spawn(self._roll())
 
-    def act(self, text: str, *, is_fault: bool = False) -> None:
-        """Record an action."""
-        self._add(Action(self._live.time, text, is_fault))
+    def act(self, text: str, *, is_fault: bool = False, request: Request | None = None) -> None:
+        """Record an action. Its clip lasts until its `request` has ended."""
+        self._add(Action(self._live.time, text, is_fault), request)
         self._shoot()
 
     def stop(self, caption: str = "", look: Collection[Position] = ()) -> None:
@@ -93,10 +93,10 @@ class Camera:
         self._shoot(look)
         self._has_stopped = True
 
-    def _add(self, action: Action) -> None:
+    def _add(self, action: Action, request: Request | None = None) -> None:
         self._film.act(action)
         if not self._has_stopped:
-            self._clips.begin(action)
+            self._clips.begin(action, request)
 
     async def _roll(self) -> None:
         while not self._has_stopped:
@@ -110,6 +110,8 @@ class Camera:
 
     def _on_outage(self, outage: Outage) -> None:
         began, ended = _CAPTIONS[outage.fault]
+        if outage.fault == "cut off" and len(self._network.classes) == 1:  # only a script does that
+            began = "The node of {} was cut off from the other nodes."
         if outage.end == inf:
             self.act(began.format(outage.member), is_fault=True)
         elif outage.fault != "frozen" or "killed" not in self._live.faults_of(outage.member):

@@ -17,7 +17,7 @@ from superlearner.teaching.protocols.goal_bar import GoalBar
 from superlearner.teaching.protocols.goal_text import all_goals
 from superlearner.teaching.protocols.goals import GoalList
 from superlearner.teaching.protocols.hand_run import HandRun
-from superlearner.teaching.protocols.live_run import FAULTS, LiveRun
+from superlearner.teaching.protocols.live_run import LiveRun
 from superlearner.teaching.ui.feedback import Shown, folded_html
 from superlearner.testing.network.deployment.watched import MemberFault
 from superlearner.views import threads
@@ -258,9 +258,9 @@ class LivePanel(Panel):
         self._faults = {
             (name, fault): _button(_LABELS[fault][0], partial(self._press_fault, name, fault))
             for name in names
-            for fault in FAULTS
+            for fault in run.faults
         }
-        self._members.children = [row(*(self._faults[name, fault] for fault in FAULTS)) for name in names]
+        self._members.children = [row(*(self._faults[name, fault] for fault in run.faults)) for name in names]
         self._requests.children = [
             _button(label, partial(self._do, partial(LiveRun.press, label=label))) for label in run.buttons
         ]

@@ -13,6 +13,7 @@ from math import ceil
 from typing import TYPE_CHECKING, Any
 
 from superlearner.teaching.definition.lesson import InvalidLesson
+from superlearner.teaching.protocols.clip_keeper import Request
 from superlearner.teaching.protocols.filming import Camera
 from superlearner.teaching.protocols.finale_evidence import MachineLoad
 from superlearner.testing.network.deployment.watched import MemberFault, WatchedDeployment
@@ -88,6 +89,11 @@ class LiveRun:
         """The clients that make the workload's requests, or without clients the members that get them."""
         return list(self.network.clients or self.network.classes) if self.network.workload else []
 
+    @property
+    def faults(self) -> list[MemberFault]:
+        """The faults to offer. A lone member has no others from which to be cut off."""
+        return [fault for fault in FAULTS if fault != "cut off" or len(self.network.classes) > 1]
+
     def _buttons(self) -> dict[str, tuple[str, Draw]]:
         finale = self.plan.finale
         if finale is not None and finale.buttons:
@@ -120,11 +126,18 @@ class LiveRun:
         self.cluster.run(call())
 
     def _spawn(self, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        self.on_loop(lambda: self._task(work()))
+
+    def _task(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        """Start a task whose exception ends the run. This must run on the cluster's event loop."""
+
         def on_done(task: asyncio.Task[None]) -> None:
             if not task.cancelled():
                 self._error = task.exception() or self._error
 
-        self.on_loop(lambda: self.live.spawn(work()).add_done_callback(on_done))
+        task = self.live.spawn(work)
+        task.add_done_callback(on_done)
+        return task
 
     def set_fault(self, name: str, fault: MemberFault, *, active: bool) -> None:
         """Begin to inject a fault, or to undo it."""
@@ -142,8 +155,13 @@ class LiveRun:
         """Begin the request of a button, after its client's earlier ones."""
         name, draw = self.buttons[label]
         waits = f" {name} must first finish an earlier request." if self.unanswered[name] else ""
-        self.on_loop(self.camera.act, f"You pressed “{label}”.{waits}")
-        self._spawn(partial(self._send, name, draw))
+
+        def begin() -> None:
+            # The task takes its first step only after this returns, so the action's first picture precedes it.
+            request = Request(name, self._task(self._send(name, draw)))
+            self.camera.act(f"You pressed “{label}”.{waits}", request=request)
+
+        self.on_loop(begin)
 
     def send_fresh(self) -> None:
         """Begin a request of the workload at each client that is not waiting."""

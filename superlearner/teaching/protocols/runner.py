@@ -67,7 +67,9 @@ _BUILT_IN = {
     "freshness": "a transaction sees every commit that was acknowledged before it began.",
 }
 #: The other half of snapshot isolation. It is stated only when it is broken, since a lesson may add it later.
-_NO_LOST_UPDATE = "no update is lost: if two transactions commit a write to one key, one has seen the other's."
+_NO_LOST_UPDATE = (
+    "no update is lost: if two transactions commit a write to one key, one has seen the other's."
+)
 _LOST_UPDATES = ("lost update", "incompatible order")
 
 

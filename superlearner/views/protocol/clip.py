@@ -12,10 +12,11 @@ from superlearner.core.checking.picture_changes import CellChange, Traces, cell_
 from superlearner.core.checking.pictures import Position, Row
 from superlearner.core.checking.protocol_trace import ProtocolTrace
 from superlearner.views.protocol.model import grid_view
+from superlearner.views.protocol.payloads import ClipView
 from superlearner.views.protocol.picture import lay_out
 
-#: Pixels for the columns of each of the two pictures.
-_ROOM = 340
+#: Pixels for the columns of a picture in the live panel, in a notebook on a small laptop.
+ROOM = 620
 
 
 @dataclass(frozen=True)
@@ -74,9 +75,23 @@ class Clip:
     is_ending: bool = False
     #: The first is from before the action.
     shots: list[Shot] = field(default_factory=list)
+    #: Whether steps may still be added.
+    is_recording: bool = False
+    #: Whether its action has made a request that has not ended within it.
+    is_unanswered: bool = False
+    #: Who has made that request, and when it ended.
+    answer: tuple[str, float] | None = None
 
-    def opened(self, violated_at: float | None) -> tuple[ProtocolTrace, dict[str, Any]]:
-        """Return its steps, and ``Clip`` in ``frontend/debugger/run.js``."""
+    def caveat(self) -> str:
+        """Say what it lacks, if it is partial."""
+        if self.is_recording:
+            return "This clip is partial: it is still being recorded. Open it again to see the rest."
+        if self.is_unanswered:
+            return "This clip is partial: its request had no reply yet when it ended."
+        return ""
+
+    def opened(self, violated_at: float | None) -> tuple[ProtocolTrace, ClipView]:
+        """Return its steps, and what it adds to them."""
         trace = self.steps()
         shots = list(self.shots)
         shots = [shot for shot in shots if shot.remark == shots[-1].remark]  # only these can be compared
@@ -90,7 +105,7 @@ class Clip:
         return trace, {"opened": self._opening(trace, shots, violated_at), "pictures": pictures}
 
     def _opening(self, trace: ProtocolTrace, shots: list[Shot], violated_at: float | None) -> int:
-        """Return the step of a violation, or else the one that has changed the picture, or else the first."""
+        """Return the first that there is of: a violation, the reply to its request, a change of the picture."""
         if trace.violation is not None:
             return trace.violation.step or 0
         changes = list(_row_changes(shots, trace.members))
@@ -103,6 +118,8 @@ class Clip:
             changes = [one for one in changes if not one.only_ticks] or changes
             changes = [one for one in changes if one.member in marked] or changes
             changes = [one for one in changes if one.after is changes[-1].after]
+        elif self.answer is not None and (reply := _last_reply(trace, *self.answer)) is not None:
+            return reply
 
         assignments = _assignments(trace)
         ranked = (
@@ -120,13 +137,22 @@ class Clip:
         return change.before.action > self.action, not destroys, change.only_ticks
 
 
-def _picture(title: str, shot: Shot, trace: ProtocolTrace, traces: Traces) -> tuple[str, dict[str, Any]]:
-    rows = [replace(row, pins={}) for row in shot.rows]  # there is no room for them, or for their legend
+def _last_reply(trace: ProtocolTrace, client: str, ended_at: float) -> int | None:
+    """Return the step that sent the message with which a client's operation ended; None if a timeout ended it."""
+    ends = (trace.frames[one.ended] for one in trace.operations if one.client == client and one.ended)
+    end = min(ends, key=lambda frame: abs(frame.at - ended_at), default=None)
+    for index, frame in enumerate(trace.frames):
+        if end is not None and any(message.id == end.message for message in frame.sent):
+            return index
+    return None
+
+
+def _picture(title: str, shot: Shot, trace: ProtocolTrace, traces: Traces) -> tuple[str, Any]:
     rows = [
         replace(row, note=shot.outdated[row.label], tone=0) if row.label in shot.outdated else row
-        for row in rows
+        for row in shot.rows
     ]
-    grid = lay_out(rows, look=shot.look, alarm=bool(shot.look), room=_ROOM, traces=traces.cells)
+    grid = lay_out(rows, look=shot.look, alarm=bool(shot.look), room=ROOM, traces=traces.cells)
     return f"{title}, {shot.at:.1f} s", grid_view(grid, trace.members)
 
 

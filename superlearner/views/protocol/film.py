@@ -10,18 +10,18 @@ from typing import Any
 
 from superlearner.core.checking.picture_changes import Traces
 from superlearner.core.checking.pictures import Position, Row
-from superlearner.views.protocol.clip import Clip
+from superlearner.views.protocol.clip import ROOM, Clip
 from superlearner.views.protocol.model import grid_view
 from superlearner.views.protocol.picture import lay_out
 from superlearner.views.text.status_marks import origin
 from superlearner.views.web.saved import embedded, preformatted
 
-#: Pixels for a picture's columns, beside the buttons, in a notebook on a small laptop.
-_ROOM = 620
 #: A replay has about this many scenes at most, besides the last one of each action.
 _MAX_SCENES = 400
 #: Seconds for which a cell is marked as changed, at least.
 _HIGHLIGHT = 1.0
+#: Seconds after which the members' reports show what a client has been told.
+_REPORT_DELAY = 0.6
 #: How many of the latest actions can be watched again.
 _MAX_CLIPS = 30
 
@@ -107,7 +107,7 @@ class Film:
             del self._recent[0]
         _, before = self._recent[0]
         grid = lay_out(
-            rows, before, look, lanes=self.members, alarm=bool(look), room=_ROOM, traces=self._traces.cells
+            rows, before, look, lanes=self.members, alarm=bool(look), room=ROOM, traces=self._traces.cells
         )
         scene = Scene(
             at=round(at, 2),
@@ -134,10 +134,12 @@ class Film:
         """Return the scene of the violation, or else that of the first fault, or else the last."""
         if self.violated_at is not None:
             at = round(self.violated_at, 2)
-            found = (index for index, scene in enumerate(self.scenes) if scene.at >= at)
+            later = [index for index, scene in enumerate(self.scenes) if scene.at >= at]
+            soon = [index for index in later if self.scenes[index].at <= at + _REPORT_DELAY]
+            found = soon[-1:] or later
         else:
-            found = (index for action, index in self._stops().items() if self.actions[action].is_fault)
-        return next(found, len(self.scenes) - 1)
+            found = [index for action, index in self._stops().items() if self.actions[action].is_fault]
+        return found[0] if found else len(self.scenes) - 1
 
     def clip_of(self, action: int | None) -> Clip | None:
         """Return the clip of an action, or else the latest. That of the ending begins before it."""

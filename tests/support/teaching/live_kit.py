@@ -12,7 +12,6 @@ from contextlib import contextmanager
 
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.learner.progress import Progress
-from superlearner.teaching.protocols.live_run import FAULTS
 from superlearner.teaching.protocols.live_verdict import judge
 from superlearner.teaching.questions import Questions
 from superlearner.teaching.questions.live_runs import LessonProtocol
@@ -92,7 +91,7 @@ def press_at_random(subject, seed):
                 run.press(chance.choice(list(run.buttons)))
             else:
                 name = chance.choice(list(run.network.classes))
-                fault = chance.choice(FAULTS)
+                fault = chance.choice(run.faults)
                 run.set_fault(name, fault, active=fault not in run.live.faults_of(name))
             run.cluster.sleep(chance.choice((0, 0.05, 0.3, 1, 2)))
         return finish(run), run.film

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from copy import deepcopy
 from dataclasses import replace
 from functools import cache
+from types import SimpleNamespace
 
 import pytest
 
 from superlearner.teaching.definition.exercise_script import run_source, standalone
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.submissions.starter import starter_file
+from superlearner.testing import VirtualCluster
 from tests.support.teaching.judge_solution import LESSONS, cell_in, corpus, exercises, verdict_on
+from tests.support.teaching.live_kit import finish, press, rows, started, subject_of
 
 pytestmark = pytest.mark.slow
 
@@ -56,7 +60,7 @@ def test_the_picture_keeps_an_old_version_while_a_snapshot_sees_it():
     assert rows["jazz"].note == "4 of 6 versions"
     assert [rows[key].pins for key in ("jazz", "rock")] == [{"bob": 1}, {"bob": 2}]
     bob = {column: cell.text for column, cell in rows["bob"].cells.items()}
-    assert bob == {2: "snapshot", "has read": "rock", "will write": "Guest1, Ben"}
+    assert bob == {2: "snapshot", "has read": "rock", "writes": "Guest1, Ben"}
 
     proceed(run, "bob")
     rows = picture(run)
@@ -78,6 +82,97 @@ def test_the_picture_draws_any_correct_design(path):
     prepare(run, "ann", sale("Ada", "jazz"))
     proceed(run, "ann")
     assert picture(run)["ann"].cells["outcome"].text == "committed"
+
+
+def test_the_picture_keeps_a_committed_write_also_while_its_reply_is_in_flight():
+    run = run_of(worked()["Serializable"])
+    prepare(run, "ann", sale("Ada", "jazz", "rock"))
+    before = picture(run)["ann"].cells["writes"]
+    for source, target in (("ann", "store"), ("store", "ann")):
+        run.deliver(run.oldest(source, target))
+        assert picture(run)["ann"].cells["writes"] == replace(before, tone=2, dashed=False)
+
+
+def test_the_picture_ignores_the_late_reply_to_an_earlier_transaction():
+    run = run_of(worked()["Serializable"])
+    prepare(run, "ann", sale("Ada", "jazz"))
+    run.deliver(run.oldest("ann", "store"))
+    run.timeout("ann")
+    run.request("ann", "transact", sale("Ben", "rock"))
+    assert picture(run)["ann"].cells == {}
+
+
+def crossed_sales(cluster, goal):
+    subject = subject_of(cluster, "25", "serializable")
+    subject.goals.number = goal
+    with started(subject) as run:
+        assert run.faults == ["killed", "frozen"]
+        press(run, "Ann sells jazz", "Bob sells rock")
+        run.wait(6)
+        shown = rows(run)
+        finish(run)
+    return shown, run.film
+
+
+def test_the_panel_strikes_only_an_aborted_write_through():
+    with VirtualCluster() as cluster:
+        shown, _ = crossed_sales(cluster, goal=1)
+    assert "has read: jazz, rock; writes: Ada (jazz); outcome: committed" in shown["ann"]
+    assert "writes: none [was Ada (rock)]; outcome: aborted" in shown["bob"]
+    assert "Ada" not in shown
+
+
+def test_write_skew_makes_a_guest_pay_twice_and_the_replay_opens_at_both_commits():
+    with VirtualCluster() as cluster:
+        shown, film = crossed_sales(cluster, goal=3)
+    assert shown["Ada"] == "Ada (on both lists): outcome: paid twice"
+    view = film.view()
+    assert "rock: commit 0: empty; commit 2: Ada" in view["scenes"][view["opened"]]["grid"]["text"]
+
+
+def test_the_picture_believes_a_reply_that_is_newer_than_the_report():
+    run = run_of(worked()["Serializable"])
+    prepare(run, "bob", sale("Ben", "rock"))
+    reported = SimpleNamespace(states=deepcopy(run.states), network=run.network, in_flight=())
+    proceed(run, "bob")
+    reported.history = run.history
+    *others, bob = run.network.picture(reported)
+    assert {column: (cell.text, cell.dashed) for column, cell in bob.cells.items()} == {
+        "has read": ("rock", False),
+        "writes": ("Ben", False),
+        "outcome": ("committed", False),
+    }
+    assert not any(row.pins for row in others)
+
+
+def test_a_pausing_clerk_sells_nothing_to_a_guest_who_has_a_ticket():
+    run = exercises(LESSON)["serializable"].finale.by_hand(worked()["Serializable"]).run()
+    for clerk, other, show in (("ann", "rock", "jazz"), ("bob", "jazz", "rock")):
+        run.request(clerk, "transact", [("read", other), *sale("Ada", show)])
+        run.sleep(7)
+    assert ([one.value for one in run.history], run.violation) == ([[(), ()], "aborted"], None)
+
+
+@pytest.mark.parametrize(
+    ("stage", "name", "required"),
+    [
+        ("snapshots", "wrong_misses_the_latest_commit", "A transaction sees every commit"),
+        ("snapshots", "wrong_snapshot_for_each_key", "Each transaction reads one snapshot"),
+        ("conflicts", "wrong_tests_the_first_key", "No update is lost"),
+    ],
+)
+def test_a_failed_check_states_only_the_requirement_that_was_broken(stage, name, required):
+    [path] = [path for path in corpus(LESSON.name) if path.stem == name]
+    stated = verdict_on(LESSON, stage, cell_in(path)).mismatch.requirement
+    assert stated.startswith(required)
+    assert ("update is lost" in stated) == (stage == "conflicts")
+
+
+def test_stage_three_rejects_a_reader_that_misses_a_pivot_after_its_commit():
+    [path] = [
+        path for path in corpus(LESSON.name) if path.stem == "wrong_lets_a_reader_miss_a_committed_pivot"
+    ]
+    assert verdict_on(LESSON, "serializable", cell_in(path)).mistake == "write-skew"
 
 
 def test_a_restart_excuses_only_the_aborts_of_transactions_that_it_interrupted():

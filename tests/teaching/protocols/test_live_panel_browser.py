@@ -77,9 +77,13 @@ def test_an_overwritten_entry_leaves_a_trace_and_can_be_watched_again(tmp_path):
         assert not live.panel.locator(".sl-chart").is_visible()
 
         live.press("Watch again")
-        live.panel.locator(".sentence", has_text=f"{old} receives ('append'").wait_for()
+        live.panel.locator(".card.received", has_text=f"{old} receives append").locator(
+            ".field"
+        ).first.wait_for()
         live.panel.locator(".card.state del", has_text="seat 1").wait_for()
-        assert live.panel.evaluate("panel => panel.offsetHeight") < 530
+        assert live.panel.locator(".sl-goal").is_visible()
+        live.panel.get_by_role("button", name="Before").click()
+        live.panel.locator(".clip-pictures .tile b", has_text="seat 1").wait_for()
         live.press("Back to the picture")
         live.panel.get_by_text("Keep sending").click()
         live.panel.locator(".sl-chart").wait_for()

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from superlearner.otp import GenServer, Reply, self_, send_after
+from superlearner.otp import GenServer, NoReply, Reply, call, reply, self_, send_after
 from superlearner.teaching import Finale
 from superlearner.teaching.protocols.clip_viewer import ClipViewer
 from superlearner.teaching.protocols.live_run import LiveRun, Plan
@@ -96,6 +96,101 @@ def test_the_pictures_of_a_clip_say_that_a_member_is_down(run):
     assert ["killed" in text for text in watched(run.film, restart)[2]] == [True, False]
 
 
+class Kitchen(GenServer):
+    """Replies after as many seconds as the order says."""
+
+    def init(self, me, peers):
+        return {}
+
+    def handle_call(self, request, sender, state):
+        match request:
+            case ("order", dish, seconds):
+                send_after(self_(), dish, seconds)
+                return NoReply(state | {dish: sender})
+            case ("pay", dish, amount):
+                del state[dish]  # raises in a member that has had no such order
+                return Reply(amount, state)
+
+    def handle_info(self, dish, state):
+        reply(state[dish], "served")
+        return state
+
+
+class Guest:
+    def __init__(self, name, members):
+        pass
+
+    async def eat(self, seconds):
+        await call("alpha", ("order", "soup", seconds), timeout=60)
+
+    async def pay(self):
+        await call("alpha", ("pay", "soup", 5))
+
+
+@pytest.fixture
+def dinner():
+    network = Network(Kitchen, 1, clients={"ann": Guest})
+    requests = {"quick": ("eat", 1), "slow": ("eat", 8), "endless": ("eat", 50), "pay": ("pay",)}
+    buttons = {label: ("ann", lambda _live, _number, one=one: one) for label, one in requests.items()}
+    with VirtualCluster() as cluster, network.deploy(cluster) as live:
+        yield LiveRun(Plan(network, "Kitchen", Finale(str, str, buttons=buttons)), cluster, live)
+
+
+def note_of(run):
+    """Return what the panel says above the steps of the latest clip."""
+    viewer = ClipViewer(lambda: viewer.draw(run.film), lambda: None)
+    viewer.draw(run.film)
+    viewer.controls[0].click()
+    [debugger] = viewer.widget.children
+    return json.loads(debugger.children[0].view)["note"]
+
+
+@pytest.mark.parametrize(("label", "seconds"), [("quick", 5), ("slow", 9)])
+def test_a_clip_lasts_until_its_request_is_answered_and_opens_at_the_reply(dinner, label, seconds):
+    press(dinner, label, pause=12)
+    clip = dinner.film.clips[-1]
+    assert clip.until - dinner.film.actions[-1].at == pytest.approx(seconds, abs=0.3)
+    frame, _, _ = watched(dinner.film, clip)
+    assert [one.text for one in frame.sent] == ["'served'"]
+    assert note_of(dinner) == ""
+
+
+def test_a_clip_says_when_it_is_partial(dinner):
+    press(dinner, "endless", pause=6)
+    assert "still being recorded" in note_of(dinner)
+    dinner.wait(17)
+    assert "had no reply yet" in note_of(dinner)
+
+
+def test_a_clip_that_the_end_of_the_run_cuts_short_is_no_longer_being_recorded(dinner):
+    press(dinner, "slow")
+    dinner.live.close()
+    assert "had no reply yet" in note_of(dinner)
+
+
+def test_fields_are_named_although_a_message_crashes_the_simulated_member(dinner):
+    press(dinner, "quick", pause=6)
+    press(dinner, "pay", "quick")
+    _, trace, _ = watched(dinner.film, dinner.film.clips[-2])
+    assert [one.fields for frame in trace.frames for one in frame.sent if one.kind == "call"] == [
+        (("dish", "'soup'"), ("amount", "5")),
+        (("dish", "'soup'"), ("seconds", "1")),
+    ]
+
+
+@pytest.mark.slow
+def test_the_clip_of_a_refused_commit_opens_there_and_shows_the_versions():
+    with VirtualCluster() as cluster, started(subject_of(cluster, "25", "serializable")) as run:
+        press(run, "Ann sells jazz", "Bob sells rock")
+        run.wait(8)
+        frame, trace, (before, after) = watched(run.film, run.film.clips[-1])
+    assert [one.text for one in frame.sent] == ["'aborted'"]
+    assert "jazz: commit 0: empty [ann]" in before
+    assert "jazz: commit 0: empty; commit 1: Ada" in after
+    writes = [one for step in trace.frames for one in step.sent if one.text.startswith("('write'")]
+    assert [name for name, _ in writes[0].fields] == ["clerk", "key", "value"]
+
+
 @pytest.mark.parametrize("word", ["illegal", "crash"])
 def test_the_clip_of_a_failed_run_opens_at_the_violation(run, word):
     press(run, "closed at alpha", f"{word} at alpha")
@@ -134,6 +229,9 @@ def test_the_append_that_overwrote_an_entry_can_be_watched(quiet):
         frame, trace, (before, _) = watched(run.film, run.film.clips[-1])
     [message] = [one for step in trace.frames for one in step.sent if one.id == frame.message]
     assert (message.target, message.text[:9]) == (old, "('append'")
+    assert not any(name.isdigit() for name, _ in message.fields)
+    assert "term" in dict(message.fields)
+    assert "next" in before
     earlier = [
         one.variables[old] for one in trace.frames[: trace.frames.index(frame)] if old in one.variables
     ]

@@ -49,6 +49,7 @@ from superlearner.testing.network.simulation.member_kernel import (
 )
 from superlearner.testing.network.simulation.recorder import MAX_TEXT, NEVER_CUT, within_limit
 from superlearner.testing.network.simulation.variables import shown_variables, text_of, timer_effects
+from superlearner.testing.network.tracing.field_names import field_texts
 
 #: A step lasts for this many iterations of the event loop: enough for a reply to pass through nested tasks.
 _TURNS = 12
@@ -426,7 +427,9 @@ class DeployedMember(MemberGateway[TracedMessage]):
         self, kind: Any, to: SandboxAddress, value: Any, caller: Pid | None = None, related: str = ""
     ) -> str:
         id = f"{self._name}.{self._number}.{next(self._message_numbers)}"
-        message = TracedMessage(id, self._name, to.sandbox, kind, text_of(value), related)
+        # Only the fields that a member's own server receives can be named later.
+        fields = field_texts(value, {}) if to.target == to.sandbox else ()
+        message = TracedMessage(id, self._name, to.sandbox, kind, text_of(value), related, fields)
         if to.sandbox not in self._ids:
             self.log("error", unknown_member(to.sandbox, self._ids, message.text))
         elif to.sandbox in self._cut:

@@ -140,7 +140,7 @@ class MemberLog:
     def _parse(self, line: list[Any]) -> None:
         if line[0] == "step":
             _, start, kind, at, fields, sent_at = line
-            message = TracedMessage(*fields) if fields else None
+            message = _message(*fields) if fields else None
             frame = Frame(kind, at, self.name, message.id if message else "")
             self.frames.append((frame, message, sent_at))
             while len(self.last_steps) <= start:
@@ -167,7 +167,7 @@ class MemberLog:
             case "send", fields, *lost:
                 if lost:
                     frame.lost.append(fields[0])
-                frame.sent.append(TracedMessage(*fields))
+                frame.sent.append(_message(*fields))
                 frame.effects.append(Effect(self.name, "send", fields[0]))
             case "error", stack, summary, fatal:
                 lines = traceback.format_list([_locate(self._cls, *entry) for entry in stack])
@@ -180,6 +180,12 @@ class MemberLog:
                 frame.effects.append(Effect(self.name, "error", without_solution_source(text)))
             case kind, text, *message_id:
                 frame.effects.append(Effect(self.name, kind, text, *message_id))
+
+
+def _message(*parts: Any) -> TracedMessage:
+    """Return a logged message. JSON has turned its tuples into lists."""
+    message = TracedMessage(*parts)
+    return replace(message, fields=tuple((name, text) for name, text in message.fields))
 
 
 def _locate(cls: type, function: str, line: int) -> traceback.FrameSummary:

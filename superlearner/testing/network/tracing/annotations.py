@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
-from itertools import islice
 from time import monotonic as wall_clock
 from typing import Any
 
@@ -30,12 +29,13 @@ from superlearner.testing.network.simulation.member import Halt, Member
 from superlearner.testing.network.simulation.message import Message
 from superlearner.testing.network.simulation.recorder import message_id
 from superlearner.testing.network.simulation.spec import Network
-from superlearner.testing.network.simulation.variables import text_of, variable_contents
+from superlearner.testing.network.simulation.variables import variable_contents
 from superlearner.testing.network.simulation.world import World
 from superlearner.testing.network.tracing.code_tracer import StepTracer, add_methods
 from superlearner.testing.network.tracing.field_names import (
     FieldNames,
     Names,
+    field_texts,
     fields_of_message,
     is_positional,
     shape_of,
@@ -45,8 +45,6 @@ from superlearner.testing.virtual.runaway_handlers import NeverEnds, handlers
 
 #: The most messages that are delivered on trial, to learn the names of their fields.
 _MAX_TRIALS = 12
-#: The most fields of a message in a trace.
-_MAX_FIELDS = 30
 #: The most characters of the reason why a picture has failed.
 _MAX_REASON = 200
 
@@ -69,7 +67,7 @@ class StepMessage:
     fields: dict[Any, Any]
 
 
-class _TracedWorld(World):
+class TracedWorld(World):
     """Traces the members' code in each step. What properties ask is traced only in the step that fails."""
 
     def __init__(self, network: Network, seed: int) -> None:
@@ -87,6 +85,7 @@ class _TracedWorld(World):
         self.asked: dict[str, StepTracer] = {}
 
     def perform(self, step: NetworkStep) -> None:
+        """See `World.perform`."""
         if not self.is_tracing:
             super().perform(step)
             return
@@ -97,6 +96,7 @@ class _TracedWorld(World):
         self.names = tracer.names.names if tracer.names else {}
 
     def ask(self, member: str, request: Any = "status") -> Any:
+        """See `World.ask`."""
         if len(self.steps) != self.failing_step or self.endless_step is not None:
             return super().ask(member, request)
         tracer = StepTracer(self.sources, lambda: member, self.states.values())
@@ -104,6 +104,7 @@ class _TracedWorld(World):
         return tracer.run(super().ask, member, request)
 
     def unpack(self, message: Message) -> Any:
+        """See `World.unpack`."""
         value = super().unpack(message)
         if self.is_tracing and self.tracer is not None and is_positional(value):
             self.tracer.names = FieldNames(value)
@@ -142,7 +143,7 @@ class Annotator:
     def __init__(self, network: Network, seed: int) -> None:
         self._network = network
         self._seed = seed
-        self._traced = _TracedWorld(network, seed)
+        self._traced = TracedWorld(network, seed)
         self._pictured = World(network, seed)
         #: The tracer of each frame so far; None if its step could not be repeated.
         self._tracers: list[StepTracer | None] = []
@@ -249,7 +250,7 @@ class Annotator:
                 self._deliver_on_trial(steps[:index], message)
                 self._shapes.setdefault(shape, {})
 
-    def _learn(self, world: _TracedWorld) -> None:
+    def _learn(self, world: TracedWorld) -> None:
         """Keep the names that the last step gave to the fields of its message."""
         if world.received is None or not world.names:
             return
@@ -260,8 +261,7 @@ class Annotator:
     def _deliver_on_trial(self, steps: Sequence[NetworkStep], message: Message) -> None:
         """Learn the names in a kind of message that has not arrived yet, from a run in which it does."""
         self._trials += 1
-        unchecked = replace(self._network, always=(), eventually=(), sometimes=(), model=None)
-        world = _TracedWorld(unchecked, self._seed)
+        world = TracedWorld(unchecked(self._network), self._seed)
         with world.active(), closing(world):
             world.is_tracing = False
             is_repeated = all(_take(world, steps, index) for index in range(len(steps) + 1))
@@ -305,8 +305,7 @@ class Annotator:
             return traced
 
         self._named[traced.id] = names
-        fields = islice(fields_of_message(message.value, names).items(), _MAX_FIELDS)
-        return replace(traced, fields=tuple((str(name), text_of(value)) for name, value in fields))
+        return replace(traced, fields=field_texts(message.value, names))
 
     # -- Pictures
 
@@ -345,6 +344,11 @@ class Annotator:
                 return plain_rows(self._network.picture(run))
         finally:
             handlers.began.pop()
+
+
+def unchecked(network: Network) -> Network:
+    """Return a network without its properties, for a run that only serves to learn names."""
+    return replace(network, always=(), eventually=(), sometimes=(), model=None)
 
 
 def _take(world: World, steps: Sequence[NetworkStep], index: int) -> bool:

@@ -12,15 +12,19 @@ import inspect
 import linecache
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from functools import lru_cache
+from itertools import islice
 from types import CodeType, FrameType
 from typing import Any
 
 from superlearner._util.garbage import parse
+from superlearner.testing.network.simulation.variables import text_of
 
 #: What a variable holds: the field at one position of the message, or a sequence of its fields.
 Origin = int | tuple[int, ...]
 #: The names of a message's fields, by position.
 Names = Mapping[int, str]
+#: The most fields of a message in a trace.
+_MAX_FIELDS = 30
 
 
 def fields_of_message(value: Any, names: Names) -> dict[Any, Any]:
@@ -44,6 +48,16 @@ def fields_of_message(value: Any, names: Names) -> dict[Any, Any]:
             name = names.get(position, position)
             fields[position if name in fields else name] = part
     return fields
+
+
+def field_texts(value: Any, names: Names) -> tuple[tuple[str, str], ...]:
+    """Return the fields of a message as a trace holds them.
+
+    >>> field_texts(("vote", 3, "beta"), {1: "term"})
+    (('term', '3'), ('2', "'beta'"))
+    """
+    fields = islice(fields_of_message(value, names).items(), _MAX_FIELDS)
+    return tuple((str(name), text_of(part)) for name, part in fields)
 
 
 def is_positional(value: Any) -> bool:
