@@ -25,7 +25,8 @@ runs in the caller's thread follows three rules instead.
 
 This does not cover a second interrupt during a repair, the locking inside `concurrent.futures.wait` and
 ``as_completed``, or an event loop that runs in the main thread, as a simulated cluster's does: that only survives
-Ctrl-C, which `superlearner.testing.virtual.interrupts` defers. Python itself discards an interrupt in a finalizer.
+Ctrl-C, which `superlearner.testing.virtual.interrupts` defers. Python itself discards an interrupt in a finalizer,
+so a blocking call should run none; see `superlearner._util.wakeups.submit`.
 From Python 3.14 on, one can also leave another library's lock held, such as cloudpickle's lock for the ids of classes.
 """
 

@@ -1,5 +1,6 @@
 """Each private name of CPython that superlearner uses behaves as expected, and no other one is used."""
 
+import _imp
 import _thread
 import abc
 import ast
@@ -499,6 +500,14 @@ def private_uses(nodes, attributes):
 )
 def test_private_use_is_found(source):
     assert len(private_uses(list(ast.walk(parse(source))), private_attributes())) == 1
+
+
+def test_the_import_lock_is_released_however_often_it_was_acquired():
+    _imp.acquire_lock()
+    _imp.acquire_lock()
+    stdlib.release_import_lock()
+    with pytest.raises(RuntimeError, match="not holding"):
+        _imp.release_lock()
 
 
 def test_base_executable_is_outside_the_virtual_environment():

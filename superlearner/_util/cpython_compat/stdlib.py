@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import _imp
 import _signal  # type: ignore[import-not-found]
 import _thread
 import abc
@@ -110,6 +111,16 @@ def signal_main_thread(number: int) -> None:
     if hasattr(ctypes, "WinDLL"):
         sleep_event = ctypes.PYFUNCTYPE(ctypes.c_void_p)(("_PyOS_SigintEvent", ctypes.pythonapi))()
         ctypes.WinDLL("kernel32").SetEvent(ctypes.c_void_p(sleep_event))
+
+
+def release_import_lock() -> None:
+    """Release Python's global import lock if an interrupted import has left it with this thread.
+
+    No other thread could import a module again. The lock is reentrant, so this thread would never notice.
+    """
+    with suppress(RuntimeError):  # another thread is importing
+        while _imp.lock_held():
+            _imp.release_lock()
 
 
 def reset_fork_server() -> None:

@@ -9,6 +9,7 @@ from collections.abc import Coroutine
 from concurrent.futures import CancelledError
 from typing import Any, TypeVar, cast
 
+from superlearner._util.cpython_compat.stdlib import release_import_lock
 from superlearner._util.interrupts import (
     cancel,
     let_interrupts_pass,
@@ -16,6 +17,7 @@ from superlearner._util.interrupts import (
     wait_for_result,
     wait_until_done,
 )
+from superlearner._util.wakeups import submit
 from superlearner.cluster.client.observer import current_observer
 from superlearner.errors import ClusterClosed, SuperlearnerError
 from superlearner.otp.lowlevel import class_copies
@@ -35,6 +37,7 @@ class Runner:
     """
 
     def __init__(self, *, asynchronous: bool, loop: asyncio.AbstractEventLoop | None = None) -> None:
+        release_import_lock()  # connecting imports modules in other threads
         self.asynchronous = asynchronous
         self._pid = os.getpid()
         self._loop = loop
@@ -85,7 +88,7 @@ class Runner:
             )
         __tracebackhide__ = True  # IPython omits this frame from tracebacks
         class_copies.current_task()  # `work` inherits it, for the classes of its reply
-        future = asyncio.run_coroutine_threadsafe(work, self._loop)
+        future = submit(work, self._loop)
         try:
             if (observer := current_observer.get()) is not None:
                 observer.waiting()

@@ -139,6 +139,48 @@ def test_request_to_a_cluster(cluster, observer, raised):
         current_observer.reset(token)
 
 
+@gc_paused()
+def test_a_blocking_call_frees_no_task_in_the_callers_thread(cluster):
+    """Python would discard an interrupt in the task's finalizer, so ``while True: cluster.status()`` would go on."""
+    finalized = []
+
+    def profile(frame, event, argument):
+        if event == "call" and frame.f_globals["__name__"] == "_weakrefset":
+            finalized.append(frame.f_code.co_name)
+
+    with Runtime(child(EchoServer, name="echo")) as runtime:
+        sys.setprofile(profile)
+        try:
+            for _ in range(100):
+                cluster.status()
+                runtime.get_state("echo")
+        finally:
+            sys.setprofile(None)
+    assert finalized == []
+
+
+INTERRUPTS_AN_IMPORT = """
+import _imp, contextlib, sys
+import superlearner as sl
+
+def interrupt(frame, event, function):
+    if event == "c_return" and function is _imp.acquire_lock:
+        raise KeyboardInterrupt
+
+with contextlib.suppress(KeyboardInterrupt):
+    sys.setprofile(interrupt)
+    sl.Cluster(nodes=1)
+sys.setprofile(None)
+with sl.Cluster(nodes=1) as cluster:
+    assert cluster.status().quorum
+"""
+
+
+@pytest.mark.slow
+def test_a_cluster_starts_after_an_interrupt_has_left_the_import_lock_held():
+    subprocess.run([sys.executable, "-c", INTERRUPTS_AN_IMPORT], timeout=scaled(60), check=True)
+
+
 def test_messages_to_a_sandbox(cluster, fresh, raised):
     sandbox = cluster.create_sandbox(fresh, EchoServer)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import queue
 import time
 
 import pytest
@@ -15,6 +16,7 @@ manager = pytest.importorskip("jupyter_client.manager")
 DEFINITIONS = """
 import asyncio, time
 import superlearner as sl
+from superlearner import Cluster  # now, because Python may discard an interrupt during an import
 from superlearner.otp import GenServer, Reply, Runtime, child
 
 class Slow(GenServer):
@@ -52,7 +54,10 @@ class Kernel:
         interrupting, interrupted = None, None
         texts, error = [], None
         while True:
-            message = await self.client.get_iopub_msg(timeout=60)
+            try:
+                message = await self.client.get_iopub_msg(timeout=scaled(60))
+            except queue.Empty:
+                raise AssertionError(f"The prompt has not returned after {code!r}.") from None
             if message["parent_header"].get("msg_id") != id:
                 continue
             content = message["content"]
