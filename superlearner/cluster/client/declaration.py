@@ -18,6 +18,7 @@ from superlearner.cluster.client.sandbox_handle import SandboxHandle
 from superlearner.cluster.client.sandbox_options import IfExists
 from superlearner.cluster.client.session import Session, Steps
 from superlearner.core.control.version_history import VersionChanged, digest
+from superlearner.core.health.deliveries import OutboxStatus
 from superlearner.core.spec import Resources, SandboxSpec
 from superlearner.errors import (
     InvalidSpec,
@@ -28,7 +29,7 @@ from superlearner.errors import (
     SuperlearnerError,
     no_such_node,
 )
-from superlearner.otp.lowlevel import CodeComparison, StoredCode
+from superlearner.otp.lowlevel import CodeComparison, StoredCode, edited_names
 from superlearner.sandbox.host.actor import ActorClass, setup_of, with_class
 from superlearner.sandbox.pickling import imported_code, payload
 from superlearner.sandbox.pickling.by_value import objects_in
@@ -69,7 +70,7 @@ class Declaration:
             created = yield self._replace(create)
             return created
         if self.if_exists == "reload":
-            yield from self._reload_even_if_hanging()
+            yield from self._reload_with_receivers()
         else:
             # It only warns, so it must not fail: not on an earlier release's cluster, nor in an argument's own code.
             with suppress_errors(Exception):
@@ -135,23 +136,57 @@ class Declaration:
         self.session.state_warnings.warn_of_edits(self.spec.id, found.code.edited)
         self._warn_of_ignored(found)
 
-    def _reload_even_if_hanging(self) -> Steps[None]:
+    def _reload_with_receivers(self) -> Steps[None]:
+        """Reload it, and then the actors that were declared before it, if they are in a call with its old code.
+
+        An actor learns the classes of a call's arguments only when the call arrives, perhaps after its declaration.
+        """
+        id = self.spec.id
+        edited = yield from self._reload_even_if_hanging()
+        if (actor := setup_of(self.application)) is None or not actor.durable:
+            return
+        self.session.redeclared.add(id)
+        receivers = sorted(self.session.redeclared - {id})
+        if not (edited and receivers):
+            return
+        status = (yield self.session.transport.ask("outboxes", saves=False)).get(id)
+        if isinstance(status, OutboxStatus) and status.pending:
+            for receiver in receivers:
+                yield from self._reload_receiver(receiver, edited)
+
+    def _reload_receiver(self, id: str, edited: set[str]) -> Steps[None]:
+        if not (yield HangingCalls(self.session, id).is_in_stored_call()):
+            return
+        outdated = set(edited_names((yield running_code(self.session, id))))
+        if not outdated or not outdated <= edited:  # other edits wait for its own declaration
+            return
+        try:
+            stored = yield self.session.transport.ask("spec", sandbox=id)
+            if (application := _loaded(stored)) is not None:
+                as_stored = Declaration(self.session, stored, application, (), "reload")
+                yield from as_stored._reload_even_if_hanging()
+        except SuperlearnerError as error:
+            error.add_note(f"{self.spec.id!r} was reloaded, but {id!r} is in a call with its earlier code.")
+            raise
+
+    def _reload_even_if_hanging(self) -> Steps[set[str]]:
+        """Return the names of what was edited."""
         hanging = HangingCalls(self.session, self.spec.id)
         with suppress(Hanging):
-            yield from hanging.watched(self._reload_current(hanging))
-            return
+            return (yield from hanging.watched(self._reload_current(hanging)))
         self._warn(
             f"was still in a stored call or timer after {setting.get('move-timeout'):g} s, so it is restarted to "
             "reload it. That call then runs again."
         )
-        yield from hanging.after_restart(self._reload_current(hanging))
+        return (yield from hanging.after_restart(self._reload_current(hanging)))
 
-    def _reload_current(self, hanging: HangingCalls) -> Steps[None]:
-        while not (yield from self._reload(hanging)):
+    def _reload_current(self, hanging: HangingCalls) -> Steps[set[str]]:
+        while (edited := (yield from self._reload(hanging))) is None:
             pass  # another program has reloaded it meanwhile, perhaps with the same code
+        return edited
 
-    def _reload(self, hanging: HangingCalls) -> Steps[bool]:
-        """Reload what differs; return False if the version with which it was compared no longer runs."""
+    def _reload(self, hanging: HangingCalls) -> Steps[set[str] | None]:
+        """Reload what differs, and return its names; None if the version with which it was compared no longer runs."""
         id = self.spec.id
         stored = yield self.session.transport.ask("spec", sandbox=id)
         old = _loaded(stored)
@@ -178,7 +213,7 @@ class Declaration:
             try:
                 yield handle._reload(*prepared, replaces=digest(stored.application))  # noqa: SLF001
             except VersionChanged:
-                return False
+                return None
             if actor is not None:
                 self._warn_of_constructor(found.constructors | found.code.edits_behind(actor.factory))
             if actor is None and found.arguments:
@@ -188,7 +223,7 @@ class Declaration:
                 )
                 found.arguments.clear()
         self._warn_of_ignored(found)
-        return True
+        return found.code.edited
 
     def _has_edited_globals(self, stored: SandboxSpec) -> bool:
         """Return whether the constants or helper functions in the two applications differ, without asking the actor."""

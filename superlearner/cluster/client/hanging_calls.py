@@ -59,6 +59,12 @@ class HangingCalls:
         yield self._pause_for(0.0)
         return result
 
+    async def is_in_stored_call(self) -> bool:
+        """Return whether the actor is known to be running a stored call or a timer."""
+        with suppress(SuperlearnerError):  # its next request reports why it does not respond
+            return bool(await self._ask("is_in_stored_call"))
+        return False
+
     async def _restart(self) -> None:
         await self._transport.ask("restart", sandbox=self._actor)
         await asyncio.sleep(_RESEND_WAIT)
@@ -77,9 +83,8 @@ class HangingCalls:
             raise
 
     async def _check(self) -> None:
-        with suppress(SuperlearnerError):  # the step reports why the actor does not respond
-            if await self._ask("is_in_stored_call"):
-                raise Hanging
+        if await self.is_in_stored_call():
+            raise Hanging
 
     async def _renewing(self, work: Work) -> Any:
         return await _meanwhile(work, lambda: self._pause_for(PAUSE_LEASE), first=0.0)

@@ -161,6 +161,8 @@ class Session:
         self._closed = False
         self.output = self._new_output(quiet=quiet or (self.observer is not None and self.observer.is_quiet))
         self.state_warnings = StateWarnings(self.output, real=self.real)
+        #: The durable actors that already existed when it declared them with ``if_exists="reload"``.
+        self.redeclared: set[str] = set()
         #: The adaptive scaling task.
         self.adapting: asyncio.Task[None] | asyncio.Future[None]
         #: The event loop that serves the connection.

@@ -163,26 +163,64 @@ class Runner:
         self.results += (job(),)
 
 
-def test_an_argument_is_fixed_although_its_sender_is_slow_to_repeat_the_call(cluster, monkeypatch):
-    def define_job(seconds):
+@pytest.fixture
+def define_job(monkeypatch):
+    def define_job(seconds, template="class Job:\n def __call__(self): return {}"):
         scope = {"__name__": "__main__"}
-        exec(f"class Job:\n def __call__(self): return {seconds}", scope)
+        exec(template.format(seconds), scope)
         monkeypatch.setattr(sys.modules["__main__"], "Job", scope["Job"], raising=False)
         return scope["Job"]()
 
-    def declare_runner(name):
-        return cluster.actor(Runner, name=name, durable=True, if_exists="reload")
+    return define_job
 
-    receiver = declare_runner("receiver")
+
+def declare_runner(cluster, name):
+    return cluster.actor(Runner, name=name, durable=True, if_exists="reload")
+
+
+def send_to_a_late_receiver(cluster, job):
+    """Leave a receiver that gets the call within 6 s."""
+    receiver = declare_runner(cluster, "receiver")
     cluster.destroy_sandbox("receiver")
-    declare_runner("sender").send(receiver, define_job(10**6)).result()
+    declare_runner(cluster, "sender").send(receiver, job).result()
     cluster.sleep(20)  # the sender now waits longest between its attempts
-    declare_runner("receiver")
+    declare_runner(cluster, "receiver")
+
+
+def test_an_argument_is_fixed_although_its_sender_is_slow_to_repeat_the_call(cluster, define_job):
+    send_to_a_late_receiver(cluster, define_job(10**6))
     cluster.sleep(6)
     define_job(0)
-    receiver = declare_runner("receiver")
+    receiver = declare_runner(cluster, "receiver")
     cluster.wait_for_deliveries(timeout=100)
     assert receiver.results == (0,)
+
+
+@pytest.mark.parametrize(
+    "template",
+    ["class Job:\n def __call__(self): return {}", "WAIT = {}\nclass Job:\n def __call__(self): return WAIT"],
+    ids=["method", "constant"],
+)
+def test_an_argument_is_fixed_although_the_call_arrives_between_the_declarations(
+    cluster, define_job, template
+):
+    send_to_a_late_receiver(cluster, define_job(10**6, template))
+    define_job(0, template)
+    receiver = declare_runner(cluster, "receiver")
+    assert not cluster.sandbox("receiver").inspect().running
+    cluster.sleep(6)
+    assert cluster.sandbox("receiver").inspect().running
+    declare_runner(cluster, "sender")
+    cluster.wait_for_deliveries(timeout=100)
+    assert receiver.results == (0,)
+
+
+def test_a_receiver_that_this_program_has_not_redeclared_is_left_alone(cluster, define_job):
+    send_to_a_late_receiver(cluster, define_job(10**6))
+    cluster.sleep(6)
+    define_job(0)
+    declare_runner(cluster, "sender")
+    assert not cluster.events(kind="sandbox_restarted", sandbox="receiver")
 
 
 SCRIPT = """
