@@ -54,8 +54,12 @@ _shared = ExitStack()
 
 
 @pytest.fixture(scope="module")
-def shared_cluster(lasting_daemons: set[int]) -> ConnectionInfo:
-    """The cluster that some modules share; it is started again if tests of other folders ran in between."""
+def shared_cluster(lasting_daemons: set[int]) -> Iterator[ConnectionInfo]:
+    """The cluster that some modules share.
+
+    It is started again if tests of other folders ran in between, or if a module has left it unhealthy: the alert about
+    an actor that was destroyed with pending calls outlives it by minutes.
+    """
     if not _running:
         connection = start_daemon(node_names(3), detached=False)
         _running.append(connection)
@@ -63,7 +67,12 @@ def shared_cluster(lasting_daemons: set[int]) -> ConnectionInfo:
         _shared.callback(_running.clear)
         _shared.callback(lasting_daemons.discard, connection.pid)
         _shared.callback(stop_daemon, connection)
-    return _running[0]
+    yield _running[0]
+    with sl.connect(_running[0].address, security=_running[0].security) as left:
+        # The event precedes its alert.
+        is_spoilt = left.events(kind="state_lost") or left.status().cluster_health != "healthy"
+    if is_spoilt:
+        _shared.close()
 
 
 @pytest.hookimpl(trylast=True)

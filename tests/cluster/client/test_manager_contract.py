@@ -14,7 +14,6 @@ from superlearner.otp import child, supervisor
 from tests.support.cluster.apps import Counter, Doubler, Refuses, shop
 from tests.support.cluster.cluster_kit import awaiting, run
 from tests.support.cluster.contract_kit import SUBJECTS, awaitable_manager, listening, open_manager
-from tests.support.cluster.power_cut import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -78,12 +77,10 @@ class TestInspection:
         assert manager.whereis("nowhere") is None
 
     def test_the_status_counts_the_nodes(self, manager):
-        # On the shared cluster, an alert about the previous module's sandboxes takes a moment to resolve.
-        wait_until(lambda: manager.status().cluster_health == "healthy")
         status = manager.status()
         assert status.nodes == tuple(node.name for node in manager.nodes())
         assert status.total_nodes == len(status.nodes) == status.healthy_nodes
-        assert (status.cluster_health, status.quorum) == ("healthy", True)
+        assert (status.cluster_health, status.quorum) == ("healthy", True), status.alerts
         assert set(manager.metrics()) == set(status.nodes)
 
     def test_the_placement_can_be_explained(self, manager):
