@@ -95,6 +95,20 @@ VARIATIONS = {
     "test_histories_differ_only_with_an_error_or_a_warning": [
         "test_the_setting_refuses_a_replaced_member_but_not_a_known_one"
     ],
+    "test_the_next_run_reports_a_kill_that_preceded_the_save": [
+        "test_a_second_ctrl_c_does_not_wait_for_the_save_and_the_loss_is_reported"
+    ],
+    "test_no_work_is_lost_without_a_browser": ["test_no_work_is_lost_in_chromium"],
+    "test_leaving_the_window_saves_immediately": [
+        "test_an_idle_page_with_a_live_widget_leaves_its_file_and_its_server_alone",
+        "test_nothing_is_saved_early_without_autosave_or_in_another_notebook",
+    ],
+    "test_a_refused_save_is_reported_without_a_dialog_and_can_be_repeated": [
+        "test_a_failed_save_is_repeated_until_the_server_is_back_and_no_longer"
+    ],
+    "test_a_stale_tab_keeps_its_own_edits_and_the_newer_ones": [
+        "test_a_save_that_changed_no_work_or_whose_reply_was_lost_is_no_conflict"
+    ],
     "test_a_killed_check_is_retried_and_noted_if_it_never_finishes": ["test_a_real_timeout_is_retried_alone"],
 }
 #: These functions of modules on other subjects need a case, too.

@@ -70,7 +70,7 @@ def test_ctrl_c_saves_the_actors_of_a_subprocess_cluster(run_script):
 
 
 @pytest.mark.full_after(1)
-@pytest.mark.parametrize("killed", ["workers", "everything"])
+@pytest.mark.parametrize("killed", ["everything", "workers"])
 def test_the_next_run_reports_a_kill_that_preceded_the_save(run_script, tmp_path, killed):
     first, _ = run_script("first")
     (tmp_path / "slow").touch()
@@ -124,6 +124,7 @@ def test_ctrl_c_saves_the_actors_of_dask_worker(cluster, stack, tmp_path):
     assert not cluster.events(kind="state_lost")
 
 
+@pytest.mark.full
 def test_a_second_ctrl_c_does_not_wait_for_the_save_and_the_loss_is_reported(cluster, stack, tmp_path):
     worker = stack.enter_context(dask_worker(tmp_path, "first", cluster.address, "--no-nanny"))
     counter = counter_on(cluster, tmp_path)

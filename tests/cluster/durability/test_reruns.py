@@ -12,6 +12,7 @@ SEEDS = {"local": 9, "subprocess": 27, "worker": 9}
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
+@pytest.mark.full_after(1)
 @pytest.mark.parametrize("deployment", DEPLOYMENTS)
 def test_three_rounds_of_ctrl_c_and_an_edit(deployment, tmp_path):
     result = play(SEEDS[deployment], deployment, tmp_path, rounds=3)

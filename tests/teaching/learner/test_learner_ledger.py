@@ -16,14 +16,16 @@ pytestmark = [
 
 
 @pytest.mark.timeout(600)
-def test_no_work_is_lost_without_a_browser(tmp_path):
+@pytest.mark.full_after(1)
+@pytest.mark.parametrize("seeds", [(1,), (2, 3, 4, 5)], ids=str)
+def test_no_work_is_lost_without_a_browser(tmp_path, seeds):
     with PLACES["node"](tmp_path) as place:
-        for seed in range(1, 6):
+        for seed in seeds:
             play(seed, place, marks=seed <= 2)
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.full_after(1)
+@pytest.mark.full
 @pytest.mark.parametrize(("where", "seed", "acts"), [("lab", 2, 5), ("lab", 3, 20), ("site", 5, 12)])
 def test_no_work_is_lost_in_chromium(tmp_path, where, seed, acts):
     if where == "site":

@@ -156,6 +156,7 @@ def test_leaving_the_window_saves_immediately(file, open_tab):
     wait_until_saved(page, file, "just typed")
 
 
+@pytest.mark.full
 def test_an_idle_page_with_a_live_widget_leaves_its_file_and_its_server_alone(server, file, open_tab):
     page = open_tab(file)
     write(page, "import ipywidgets; ipywidgets.Button(description='Live')")
@@ -181,6 +182,7 @@ def test_an_idle_page_with_a_live_widget_leaves_its_file_and_its_server_alone(se
     assert requests == []
 
 
+@pytest.mark.full
 def test_nothing_is_saved_early_without_autosave_or_in_another_notebook(file, open_tab):
     other = file.with_name("not_a_lesson.ipynb")
     lab.write_notebook(other, "import superlearner as sl")
@@ -215,6 +217,7 @@ def test_a_refused_save_is_reported_without_a_dialog_and_can_be_repeated(file, o
     assert "no room" in file.read_text("utf-8")
 
 
+@pytest.mark.full
 def test_a_failed_save_is_repeated_until_the_server_is_back_and_no_longer(file, open_tab):
     page = open_tab(file)
     page.route("**/api/contents/*.ipynb*", lambda route: route.abort())
@@ -262,6 +265,7 @@ def test_a_stale_tab_keeps_its_own_edits_and_the_newer_ones(file, open_tab):
     assert sorted(file.parent.glob(f"{file.stem}_*")) == [taken, copy]
 
 
+@pytest.mark.full
 def test_a_save_that_changed_no_work_or_whose_reply_was_lost_is_no_conflict(file, open_tab):
     page = open_tab(file)
     notebook = json.loads(file.read_bytes())

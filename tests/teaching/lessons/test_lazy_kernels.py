@@ -15,7 +15,7 @@ pytestmark = lab.marks()
 NAMES = ["01_a_process_that_dies", "02_someone_is_watching", "03_back_to_life"]
 OPENING = "from superlearner.teaching.ui import quiz"
 WIDGET = "import ipywidgets; ipywidgets.Button(description='Live')"
-CONTEXT = "jupyterapp.shell.currentWidget.context"
+CONTEXT = "jupyterapp.shell.currentWidget?.context"
 EARLIER = "From an earlier session."
 #: Milliseconds after which JupyterLab would have started a kernel.
 QUIET = 3000
@@ -67,6 +67,7 @@ def open_file(page, name: str) -> None:
     )
 
 
+@pytest.mark.full
 def test_only_the_lesson_in_the_url_starts_a_kernel(page):
     for name in NAMES:
         page.locator(f".sl-course-notebook[data-key='{name}']").click()
@@ -140,6 +141,7 @@ def test_a_saved_tour_keeps_the_size_of_its_charts(server, page):
     assert saved.evaluate("image => image.clientWidth") == width
 
 
+@pytest.mark.full
 def test_a_cell_that_is_run_while_its_lesson_is_still_opening_gets_the_lessons_kernel(server, page):
     lab.write_notebook(server[0] / "hasty.ipynb", f"{OPENING}\nprint(6 * 7)")
     held = []
@@ -147,7 +149,7 @@ def test_a_cell_that_is_run_while_its_lesson_is_still_opening_gets_the_lessons_k
     page.route("**/hasty.ipynb/checkpoints*", lambda route: held.append(route))  # noqa: PLW0108
     # A new workspace, or the notebooks of earlier tests would be restored in front of this one.
     page.goto(f"{server[1]}/lab/workspaces/hasty/tree/hasty.ipynb?token={lab.TOKEN}")
-    page.wait_for_function(f"window.jupyterapp?.shell.currentWidget && {CONTEXT}?.isReady")
+    page.wait_for_function(f"window.jupyterapp && {CONTEXT}?.isReady")
     execute(page, "notebook:run-all-cells")
     page.wait_for_timeout(QUIET)
     assert held

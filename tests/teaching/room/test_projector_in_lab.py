@@ -44,6 +44,7 @@ def page():
         yield page
 
 
+@pytest.mark.full
 def test_a_vote_appears_within_three_seconds_among_200_files(tmp_path, monkeypatch, page):
     folder = ClassFolder(tmp_path, monkeypatch)
     ann = folder.learner(WRONG)
@@ -67,12 +68,13 @@ def test_a_vote_appears_within_three_seconds_among_200_files(tmp_path, monkeypat
         began = time.monotonic()
         vote(ann, RIGHT)
         page.wait_for_function(f"plot => String(({BARS})(plot)) === '0,0,0,1,197,198'", arg=plot)
-        assert time.monotonic() - began < 3
+        assert time.monotonic() - began < scaled(3)
         page.get_by_role("button", name="Reveal the answer").press("Enter")
         page.get_by_role("row", name=f"{PREDICTION.choices[RIGHT]} (the right answer) 0 1").wait_for()
         assert violations(page, ".sl-room") == []
 
 
+@pytest.mark.full
 def test_cards_and_replays_grow_with_the_prose_and_a_replay_fills_the_screen(tmp_path, monkeypatch, page):
     from playwright.sync_api import expect
 

@@ -169,6 +169,7 @@ def in_browser(test):
 
 
 @in_browser
+@pytest.mark.full
 def test_the_panel_and_continue_follow_the_syllabus(home):
     install()
     finish(FIRST)

@@ -329,6 +329,7 @@ def test_the_next_visit_has_the_corrected_page_and_checks(site, tmp_path):
         visit("Eve")
 
 
+@pytest.mark.full
 def test_the_landing_page_continues_in_a_renamed_copy(site, tmp_path):
     progress = Progress(tmp_path / "progress.json")
     progress.checked(SIXTH.name, "next", "passed")
@@ -420,6 +421,7 @@ def test_a_moved_lesson_keeps_its_place_and_its_prediction(site):
         page.locator(".sl-glossary").get_by_role("cell", name="backoff", exact=True).wait_for()
 
 
+@pytest.mark.full
 def test_the_panel_offers_the_new_version_of_a_renamed_lesson(site):
     old = json.loads(notebook_with("Mine"))
     old["metadata"]["superlearner"]["checksum"] += 1

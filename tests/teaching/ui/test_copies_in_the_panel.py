@@ -90,6 +90,7 @@ def test_the_panel_follows_a_fresh_copy_and_a_move(folder, page):
         wait_until_open(page, "renamed in a terminal.ipynb")
 
 
+@pytest.mark.full
 def test_saved_links_lead_to_a_lesson_that_was_renamed_since(folder, page):
     link = f"See [the next lesson]({SECOND}.ipynb)."
     notebook = json.loads((folder / f"{FIRST}.ipynb").read_bytes())
@@ -111,6 +112,7 @@ def test_saved_links_lead_to_a_lesson_that_was_renamed_since(folder, page):
         wait_until_open(page, "second.ipynb")
 
 
+@pytest.mark.full
 def test_the_panel_announces_an_update_and_links_the_glossary(folder, page):
     old = json.loads((lab.ROOT / f"tests/released/0.1.0/notebooks/{FIRST}.ipynb").read_bytes())
     old["cells"][0]["source"] = "My notes"

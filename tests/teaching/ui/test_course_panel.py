@@ -104,6 +104,7 @@ def test_the_panel_says_so_only_if_a_teacher_sees_the_progress(home, page, monke
         assert notice.is_visible() == bool(class_folder)
 
 
+@pytest.mark.full
 def test_an_idle_panel_sends_no_request(home, page):
     page.clock.install()
     with lab.jupyterlab(home) as url:

@@ -50,6 +50,7 @@ def cell(page, source: str):
     return page.locator(".jp-CodeCell", has=page.locator(".cm-content", has_text=source))
 
 
+@pytest.mark.full
 def test_a_name_error_offers_the_cells_above_and_reveals_no_answer(visit, tmp_path):
     page, panel = visit(FIRST)
     bar = page.locator(".sl-resume")
