@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import shutil
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -69,8 +70,9 @@ def test_a_run_passes_only_with_a_recorded_pass_of_its_stage(project, stage, cod
         ("dashboard/axis.js", "this is not ( JavaScript", "dashboard/axis.js"),
         ("dashboard/axis.js", "console.log(notImported);", "noUndeclaredVariables"),
         ("dashboard/toolbar.js", "Math.abs([]);", "not assignable"),
+        ("tests/folding.test.js", 'test("on purpose", () => assert.fail());', "failing tests"),
     ],
-    ids=["stale build", "syntax error", "missing import", "type error"],
+    ids=["stale build", "syntax error", "missing import", "type error", "unit test"],
 )
 def test_a_fault_in_the_front_end_is_reported(project, module, line, report):
     for folder in ("superlearner/frontend", "superlearner/views/static", "superlearner/cli/settings"):
@@ -80,6 +82,36 @@ def test_a_fault_in_the_front_end_is_reported(project, module, line, report):
     done = run([".ci/javascript"], project)
     assert done.returncode != 0
     assert report in done.stdout + done.stderr
+
+
+def debug_builds(root):
+    built = [*root.glob("superlearner/views/static/*"), *root.glob("superlearner/cli/settings/**/*.js")]
+    return [path.name for path in built if b"sourceMappingURL=data:" in path.read_bytes()]
+
+
+def test_no_built_file_is_left_from_the_watch_mode():
+    assert debug_builds(ROOT) == [], "stop `.ci/javascript --watch`, or run `.ci/javascript --write`"
+
+
+@pytest.mark.full
+@pytest.mark.skipif(not shutil.which("npm"), reason="needs npm")
+def test_the_watch_mode_rebuilds_with_source_maps_until_it_is_interrupted(project):
+    for folder in ("superlearner/frontend", "superlearner/cli/settings"):
+        shutil.copytree(ROOT / folder, project / folder, ignore=shutil.ignore_patterns("node_modules"))
+    command = [project / ".ci/javascript", "--watch"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as watcher:
+        builds = (line for line in watcher.stdout if "built" in line.lower())
+        try:
+            assert "with source maps" in next(builds)
+            assert {"replay.js", "extension.js"} <= set(debug_builds(project))
+            with (project / "superlearner/frontend/replay/seats.js").open("a") as source:
+                print("console.log('an edit');", file=source)
+            assert "with source maps" in next(builds)
+            assert "an edit" in (project / "superlearner/views/static/replay.js").read_text("utf-8")
+        finally:
+            watcher.send_signal(signal.SIGINT)
+            watcher.communicate()
+    assert (watcher.returncode, debug_builds(project)) == (0, [])
 
 
 @pytest.mark.slow

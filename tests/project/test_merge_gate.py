@@ -39,6 +39,7 @@ MODULES = [
     "teaching/submissions/test_class_grading.py",
     "teaching/loader/test_graded_notebooks.py",
     "teaching/export/test_handed_in_files.py",
+    "teaching/export/test_merging_progress.py",
     "teaching/submissions/test_homes_and_copies.py",
     "teaching/learner/test_renamed_notebooks.py",
     "teaching/learner/test_saving.py",

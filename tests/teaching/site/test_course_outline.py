@@ -64,6 +64,13 @@ def test_a_question_belongs_to_the_section_that_asks_it():
     assert "Further reading" not in steps
 
 
+def test_a_warm_up_has_neither_heading_nor_activity():
+    """That is how the panel recognises the step that a learner may skip."""
+    first = whole_course()["02_someone_is_watching"]["steps"][0]
+    assert (first["title"], first["heading"], first["activity"]) == ("Warm-up", "", "")
+    assert first["required"]
+
+
 def test_quizzes_playground_and_dashboard_can_be_found():
     assert {"quiz_before_part_1", "quiz_after_part_3", "playground", "dashboard"} <= whole_course().keys()
     shown = sl.progress()._repr_html_()

@@ -62,7 +62,7 @@ function union(a, b, combine) {
 }
 
 /**
- * The best outcome and the earlier first try count.
+ * The best outcome and the earlier first try count. A field that is unknown here keeps its later value.
  * @param {Fields} earlier
  * @param {Fields} later
  */
@@ -71,6 +71,8 @@ function mergeEntries(earlier, later) {
   const least = (/** @type {string} */ name) => (values(name).length ? Math.min(...values(name)) : null);
   const { first, sure } = earlier.first ? earlier : later;
   return {
+    ...earlier,
+    ...later,
     outcome: OUTCOMES.findLast((outcome) => values("outcome").includes(outcome)),
     first,
     sure,
@@ -89,6 +91,7 @@ function mergeEntries(earlier, later) {
  */
 export function mergeProgress(imported, own) {
   return {
+    ...imported,
     ...own,
     learner: imported.learner ?? own.learner,
     lessons: union(imported.lessons, own.lessons, (a, b) => union(a, b, mergeEntries)),
