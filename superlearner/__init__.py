@@ -22,6 +22,7 @@ sys.meta_path.insert(0, MovedModules())
 
 if TYPE_CHECKING:
     from superlearner.cluster.client.actor import Actor
+    from superlearner.cluster.client.collection import collection
     from superlearner.cluster.client.history import open_history
     from superlearner.cluster.client.manager import Sandbox
     from superlearner.cluster.local.cluster import Cluster, connect
@@ -92,6 +93,7 @@ _WHERE = {
     "UnknownNode": "errors",
     "call_later": "sandbox.host.timers",
     "child": "otp",
+    "collection": "cluster.client.collection",
     "connect": "cluster.local.cluster",
     "dashboard": "views",
     "lesson": "teaching.questions",
@@ -138,6 +140,7 @@ __all__ = [
     "UnknownNode",
     "call_later",
     "child",
+    "collection",
     "connect",
     "dashboard",
     "lesson",

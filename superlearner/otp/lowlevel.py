@@ -70,7 +70,15 @@ from superlearner.otp._state.conversion import (
     converted_object,
     stored_functions,
 )
-from superlearner.otp._state.durable_dict import DurableDict, Saving, all_small, any_exist, peek, peek_items
+from superlearner.otp._state.durable_dict import (
+    DurableDict,
+    Saving,
+    all_small,
+    any_exist,
+    peek,
+    peek_items,
+    record_now,
+)
 from superlearner.otp._state.layouts import pickler_with_names, reducer_with_names
 from superlearner.otp._state.loadable import check_hooks
 from superlearner.otp._state.model_upgrade import Mismatch

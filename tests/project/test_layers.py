@@ -49,6 +49,7 @@ CLIENT_LAYERS = (
     {"sandbox_handle", "chaos", "chaos_schedule", "declaration", "failed_calls"},
     {"actor", "actor_future", "actor_owner", "call_pipeline", "dask_arguments", "new_actor", "session_calls"},
     {"proxy_handles"},
+    {"collection", "collection_declaration"},
     {"manager"},
 )
 

@@ -273,13 +273,13 @@ class Actor:
         calls = self._route()
         if (server := self._own_server(calls)) is not None and server.would_deadlock(""):
             raise _deadlock(self._sandbox, f"self.{name}")
-        read = _Attribute(calls, self, name)
+        read = Attribute(calls, self, name)
         self._start(read, Read(name, _next_ticket(calls.loop)))
         return read if running_loop() is calls.loop else read.result()
 
     # -- Implementation ------------------------------------------------------------------------------
 
-    def _method(self, name: str) -> Callable[..., ActorFuture[Any]]:
+    def _method(self, name: str, label: str = "") -> Callable[..., ActorFuture[Any]]:
         def method(*args: Any, **kwargs: Any) -> ActorFuture[Any]:
             # Serialise in the caller's thread: it may mutate the arguments next, and the connection's stays free.
             calls = self._route()
@@ -294,6 +294,7 @@ class Actor:
             future = ActorFuture(calls, self) if server is None else _OwnCall(calls, self, server)
             future._ticket = ticket = _next_ticket(calls.loop)  # noqa: SLF001 - its own future
             future._method = name  # noqa: SLF001
+            future._label = label  # noqa: SLF001
             request = Invoke(name, body, ticket)
             if PICKLED_FUTURE in body:
                 # Persisted collections stay on the cluster while the caller refers to them.
@@ -313,6 +314,11 @@ class Actor:
         if signature is not None:
             method.__signature__ = signature  # type: ignore[attr-defined]
         return method
+
+    def _send(self, future: ActorFuture[Any], name: str, args: Any, kwargs: Any) -> None:
+        """Send a request of a collection, whose arguments are plain data, for a future of its own kind."""
+        calls = future._route  # noqa: SLF001
+        self._start(future, Invoke(name, _serialized((args, kwargs), calls), _next_ticket(calls.loop)))
 
     def _forget_signatures(self) -> Callable[[], None]:
         """Accept any arguments from now on, as the actor may have been reloaded too; return what undoes that."""
@@ -480,7 +486,7 @@ def _deadlock(actor: str, instead: str) -> CallsItself:
     return error
 
 
-class _Attribute(ActorFuture[Any]):
+class Attribute(ActorFuture[Any]):
     """The future value of an attribute; returned for awaiting if the caller runs on the connection's loop."""
 
     def __init__(self, calls: ActorCalls, proxy: Actor, name: str) -> None:
@@ -488,6 +494,7 @@ class _Attribute(ActorFuture[Any]):
         self._name = name
 
     def __call__(self, *_: Any, **__: Any) -> NoReturn:
+        """Explain why what the caller took for a method cannot be called."""
         if self._name in self._proxy._described.attributes:  # noqa: SLF001
             raise AttributeError(
                 f"Only the actor can tell whether {self._name!r} is a method; nothing was called. Await the "
@@ -504,12 +511,15 @@ class _Attribute(ActorFuture[Any]):
     def _fail(self, error: BaseException) -> None:
         # A known attribute raises from a property, or is not assigned yet.
         known = self._name in self._proxy._described.attributes  # noqa: SLF001
-        if isinstance(error, AttributeError) and not known and self._name == "key":
+        if isinstance(error, AttributeError) and not known and self._is_proxys_key():
             self._succeed(self._proxy._sandbox)  # noqa: SLF001
             return
         if isinstance(error, AttributeError) and not known and repr(self._name) in str(error):
             error = AttributeError(self._no_method())
         super()._fail(error)
+
+    def _is_proxys_key(self) -> bool:
+        return self._name == "key"
 
     def _no_method(self) -> str:
         described: ActorClass = self._proxy._described  # noqa: SLF001

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import copy
 import math
 import sys
 import threading
@@ -124,6 +125,8 @@ class ActorFuture(InterruptibleFuture[T]):
 
     #: The name of the method; set by the proxy, and empty if an attribute is read.
     _method = ""
+    #: The call as it was written, if it is an entity's: the proxy would name only its shard.
+    _label = ""
     _unread: UnreadError | None = None
 
     #: Whether `cancel` was called before the call finished.
@@ -200,7 +203,8 @@ class ActorFuture(InterruptibleFuture[T]):
             why = self._why_waiting(limit or 0.0)
             because = f": {why}" if why else ""
             advice = _AFTER_CANCEL if self._cancel_requested else _BEFORE_CANCEL
-            raise TimeoutError(f"The method did not finish within {within}{because}; {advice}")
+            method = f"{self._label}, in {self._proxy._sandbox!r}," if self._label else "The method"  # noqa: SLF001
+            raise TimeoutError(f"{method} did not finish within {within}{because}; {advice}")
         if state_of(self) in CANCELLED_STATES:
             raise CancelledError("The call was cancelled before it started; it was not executed.")
         error: BaseException | None = exception_of(self)
@@ -382,17 +386,31 @@ class ActorFuture(InterruptibleFuture[T]):
 
     def _fail(self, error: BaseException) -> None:
         self._route.in_flight.pop(self, None)
+        if self._label:
+            error = _noting_call(error, self._label)
         # Closing a connection logs its unfinished calls itself.
         is_expected = isinstance(error, ClusterClosed) or self._cancel_requested or self._route.is_quiet
         if self._method and not self.done() and not is_expected:
             # Before the exception is set, because a waiting thread retrieves it immediately.
-            call = f"{self._method}() of actor {self._proxy._sandbox!r}"  # noqa: SLF001
+            call = self._label or f"{self._method}() of actor {self._proxy._sandbox!r}"  # noqa: SLF001
             self._unread = UnreadError(call, error, self._loop)
         with contextlib.suppress(InvalidStateError):  # cancelled
             self.set_exception(error)
 
 
 _acknowledging: set[asyncio.Task[Any]] = set()
+
+
+def _noting_call(error: BaseException, call: str) -> BaseException:
+    """Return an error with a note that names its call. One of ours may have ended other calls too, so it is copied."""
+    if isinstance(error, SuperlearnerError):
+        with contextlib.suppress(Exception):
+            original = error
+            error = copy.copy(original)
+            error.__cause__ = original.__cause__
+    with contextlib.suppress(Exception):  # a frozen dataclass accepts no attribute
+        error.__notes__ = [*getattr(error, "__notes__", ()), f"The call was {call}."]
+    return error
 
 
 def _wait_in_simulated_time(loop: Any, is_ready: Callable[[], bool], timeout: float | None) -> bool:

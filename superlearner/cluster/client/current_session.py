@@ -36,7 +36,11 @@ def session_to(address: str, cluster_id: str | None) -> Session:
     """
 
     def matches(other_address: str, other_id: str | None) -> bool:
-        return location(other_address) == address if cluster_id is None else other_id == cluster_id
+        if (
+            cluster_id is not None or not address
+        ):  # a shard does not know the address for its entities' proxies
+            return other_id == cluster_id
+        return location(other_address) == address
 
     worker = this_worker()
     if worker is not None and matches(worker.scheduler.address, _cluster_of(worker)):

@@ -13,6 +13,7 @@ from typing import Any
 
 from superlearner._util.call_mode import HasMode, Mode, awaitable_if_async
 from superlearner._util.running_cell import CellLogger
+from superlearner.cluster.client.names import find_shards
 from superlearner.cluster.client.sandbox_handle import SandboxHandle
 from superlearner.cluster.client.session import Session
 from superlearner.core.durability.failed_calls import (
@@ -24,6 +25,7 @@ from superlearner.core.durability.failed_calls import (
     Past,
     retry_risk,
 )
+from superlearner.core.durability.shards import ShardId, split_entities
 from superlearner.errors import NoSandbox, SuperlearnerError
 from superlearner.sandbox.host.call_texts import stored_call_text
 from superlearner.sandbox.pickling import payload
@@ -31,6 +33,8 @@ from superlearner.sandbox.pickling import payload
 logger = CellLogger(__name__)
 #: Maximum number of skipped calls that a message names.
 _MAX_NAMED = 5
+#: The name of an actor or a collection, the shards of a collection, or None for all actors.
+Holders = str | list[ShardId] | None
 
 
 class FailedCall(HasMode[Mode]):
@@ -41,9 +45,9 @@ class FailedCall(HasMode[Mode]):
     id : str
         Identifies this failure. If a retry fails too, the call is listed with a new id.
     holder : str
-        The actor that keeps it: its receiver, or its sender if the call was dropped.
+        The actor or shard that keeps it: its receiver, or its sender if the call was dropped.
     sender, receiver, method : str
-        Which actor has called which method.
+        Which actor or entity, such as ``carts['ann']``, has called which method.
     error : str
         Why it failed, in one line.
     traceback : str
@@ -92,7 +96,7 @@ class FailedCall(HasMode[Mode]):
     @functools.cached_property
     def _arguments(self) -> tuple[tuple[Any, ...], dict[str, Any]]:
         args, kwargs = payload.loads(self._pickle, "the arguments")
-        return args, kwargs
+        return args, split_entities(kwargs)[1]
 
     @property
     def args(self) -> tuple[Any, ...]:
@@ -188,7 +192,7 @@ class FailedCalls(list[FailedCall[Any]], HasMode[Mode]):
 
 
 async def find(
-    session: Session, actor: str | None, cursor: Cursor, limit: int = sys.maxsize, max_size: int | None = None
+    session: Session, actor: Holders, cursor: Cursor, limit: int = sys.maxsize, max_size: int | None = None
 ) -> tuple[FailedCalls[Any], Cursor | None]:
     """List up to `limit` calls that one actor holds, or all; also return where more follow.
 
@@ -203,7 +207,7 @@ async def find(
         unreadable = {name: status for name, status in sweep.items() if isinstance(status, str)}
         holders = sorted(name for name, status in sweep.items() if name not in unreadable and status.failed)
     else:
-        holders = [actor]
+        holders = [actor] if isinstance(actor, str) else sorted(map(str, actor))
 
     async def read(holder: str) -> list[FailedCall[Any]]:
         calls: list[FailedCall[Any]] = []
@@ -228,7 +232,12 @@ async def find(
             unreadable[holder] = error.what().rstrip(".")
         return calls
 
-    lists = await asyncio.gather(*(read(holder) for holder in holders if holder >= first_holder))
+    try:
+        lists = await asyncio.gather(*(read(holder) for holder in holders if holder >= first_holder))
+    except NoSandbox:
+        if isinstance(actor, str) and (shards := await find_shards(session, actor)):
+            return await find(session, shards, cursor, limit, max_size)
+        raise
     found = [call for calls in lists for call in calls]
     listing: FailedCalls[Any] = FailedCalls(found[:limit], dict(sorted(unreadable.items())))
     listing._session = session  # noqa: SLF001
@@ -239,7 +248,7 @@ async def find(
     return listing, Cursor(last.holder, last._position, ends[last.holder], end)  # noqa: SLF001
 
 
-async def find_and_warn(session: Session, actor: str | None) -> FailedCalls[Any]:
+async def find_and_warn(session: Session, actor: Holders) -> FailedCalls[Any]:
     """List all calls; a program that only loops over the list would not notice that it is incomplete."""
     calls, _ = await find(session, actor, Cursor())
     if calls.unreadable:

@@ -19,6 +19,8 @@ from superlearner.cluster.client import deliveries, new_actor, sandbox_options, 
 from superlearner.cluster.client.actor import Actor
 from superlearner.cluster.client.call_reports import report_creation
 from superlearner.cluster.client.chaos import Chaos
+from superlearner.cluster.client.collection import Collection
+from superlearner.cluster.client.collection_declaration import CollectionDeclaration, new_shard
 from superlearner.cluster.client.declaration import Declaration
 from superlearner.cluster.client.failed_calls import FailedCalls, find, find_and_retry, find_and_warn
 from superlearner.cluster.client.live_snapshot import LiveSnapshot
@@ -34,6 +36,7 @@ from superlearner.cluster.client.validation import split_target
 from superlearner.cluster.wire.addresses import location, plain_address
 from superlearner.core.childspec import Strategy, choice
 from superlearner.core.durability.failed_calls import NO_END, Cursor
+from superlearner.core.durability.shards import validate_shards
 from superlearner.core.event_kinds import validate_filter, validate_kind
 from superlearner.core.health.alerts import Alert, AlertState
 from superlearner.core.health.bottlenecks import Bottlenecks
@@ -546,7 +549,7 @@ class Manager(HasMode[Mode]):
         return self._session.run(deliveries.wait_for_all(self._session, in_flight, optional_timeout(timeout)))
 
     @awaitable_if_async
-    def failed_calls(self, actor: SandboxLike | None = None) -> FailedCalls[Mode]:
+    def failed_calls(self, actor: SandboxLike | Collection | None = None) -> FailedCalls[Mode]:
         """List the stored calls, and the timers of durable actors, that have raised, were skipped or were dropped.
 
         Each has ``retry()`` and ``discard()``, and the list's own ``retry()`` retries all that are safe to repeat.
@@ -556,7 +559,8 @@ class Manager(HasMode[Mode]):
         Parameters
         ----------
         actor
-            Only the calls that this actor holds: those that have failed in it, and those that it has dropped.
+            Only the calls that this actor or collection holds: those that have failed in it, and those that it has
+            dropped.
 
         Raises
         ------
@@ -568,6 +572,8 @@ class Manager(HasMode[Mode]):
         >>> cluster.failed_calls("mailer").retry()                              # doctest: +SKIP
         <Retries: 30 retried, 0 skipped>
         """
+        if isinstance(actor, Collection):
+            return self._session.run(find_and_warn(self._session, actor._shard_ids()))  # noqa: SLF001
         holder = None if actor is None else self.sandbox(actor).id
         return self._session.run(find_and_warn(self._session, holder))
 
@@ -847,6 +853,54 @@ class Manager(HasMode[Mode]):
         new = NewActor.of(what, args, keywords)
         return self._session.run_steps(self._declare_actor(new))
 
+    @awaitable_if_async
+    def actors(
+        self, what: type | str, /, *, name: str | None = None, shards: int | None = None, **options: Any
+    ) -> Collection:
+        """Declare a collection, with one durable object for each key, or look one up by name; return its proxy.
+
+        The objects, or *entities*, share a fixed number of durable actors, the *shards*. A shard runs one method at a
+        time, even at an ``await``, and holds its entities in memory. An entity reaches the others only through stored
+        calls; see `superlearner.collection`.
+
+        Parameters
+        ----------
+        what
+            A class, or the name of an existing collection. The first call of an entity runs ``what(key)``.
+        name
+            The collection's name, of up to 52 characters. It stays until its ``destroy()``.
+        shards
+            The number of shards, from 1 to 256; by default 8, or that of the existing collection. It cannot change.
+        **options
+            ``if_exists`` and ``get_if_exists``, as for `actor`. Its other options, such as ``resources``, apply to
+            each shard. A reload goes shard by shard, and is never rolled back; declaring again finishes it.
+
+        Returns
+        -------
+        Collection
+            ``collection[key]`` is the proxy of an entity. A key is a string or an integer.
+
+        Raises
+        ------
+        InvalidSpec
+            The class has a hook or does not take a key, or the collection has another number of shards.
+        SandboxExists
+            The name is taken, and there is neither ``if_exists`` nor ``get_if_exists``.
+        NoSandbox
+            There is no such collection, or one of its shards was destroyed.
+
+        Examples
+        --------
+        >>> carts = cluster.actors(Cart, name="carts", shards=8)                # doctest: +SKIP
+        >>> carts["ann@example.org"].add("tea").result()                        # doctest: +SKIP
+        1
+        """
+        if isinstance(what, str) and name is None and not options:
+            validate_shards(shards)
+            return self._session.run(self._collection(what, shards).find())
+        new = new_shard(what, name, shards, options)
+        return self._session.run_steps(self._collection(new.id, shards).apply(new))
+
     # -- Groups ------------------------------------------------------------------------------------------
 
     @awaitable_if_async
@@ -985,6 +1039,9 @@ class Manager(HasMode[Mode]):
             actor = yield self._find_actor(new.id)
         return actor
 
+    def _collection(self, name: str, shards: int | None) -> CollectionDeclaration:
+        return CollectionDeclaration(self._session, name, shards, self._declare_actor, self._find_actor)
+
     async def _create_sandbox(self, id: str, application: bytes, options: dict[str, Any]) -> Sandbox[Mode]:
         spec = sandbox_spec(id, application, options)
         await self._session.state_warnings.check_state_dir(spec, self._session.transport.ask)
@@ -1002,6 +1059,8 @@ class Manager(HasMode[Mode]):
         return Sandbox(self._session, id)
 
     async def _make_actor(self, new: NewActor, application: bytes) -> Actor:
+        if new.must_exist:
+            raise SandboxExists(new.id)
         if new.named:
             return await self._start_actor(new, application, {})
         owner = self._actor_calls().owner

@@ -28,7 +28,7 @@ from superlearner.core.spec import Checkpoint, Resources, validate_id
 from superlearner.errors import InvalidSpec, SandboxExists, did_you_mean, no_such_node
 from superlearner.otp.messages import safe_repr
 from superlearner.otp.supervisor import is_behaviour, is_subclass
-from superlearner.sandbox.host.actor import ActorClass, actor_application
+from superlearner.sandbox.host.actor import ActorClass, ActorServer, actor_application
 from superlearner.sandbox.host.actor_class import why_code_change_is_unused
 
 logger = logging.getLogger(__name__)
@@ -88,6 +88,9 @@ class NewActor:
     passed: frozenset[str] = frozenset()
     is_partial: bool = False
     allow_other_workers: bool = False
+    server: type[ActorServer] = ActorServer
+    #: Whether only an existing actor may be reloaded or returned, as for a shard, which must not come back empty.
+    must_exist: bool = False
 
     @classmethod
     def of(cls, factory: Any, args: tuple[Any, ...], keywords: Mapping[str, Any]) -> NewActor:
@@ -171,6 +174,7 @@ class NewActor:
             durable=self.durable,
             start_timeout=self.start_timeout,
             max_concurrency=self.max_concurrency,
+            server=self.server,
         )
 
     async def resolved(self, ask: Callable[[str], Awaitable[Any]]) -> NewActor:

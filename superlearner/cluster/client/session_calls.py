@@ -20,7 +20,8 @@ from superlearner.cluster.client.session import Session, open_sessions
 from superlearner.cluster.client.task_reports import TaskReports, recorded_task
 from superlearner.cluster.client.transport import ClusterTransport, cluster_replaced
 from superlearner.errors import SuperlearnerError, in_words
-from superlearner.sandbox.host.actor import PROCESS, Describe, Invoke, MethodResult
+from superlearner.sandbox.host.actor import PROCESS, Invoke, MethodResult
+from superlearner.sandbox.host.actor_messages import INTERNAL
 
 T = TypeVar("T")
 
@@ -89,7 +90,7 @@ class SessionCalls:
             idempotent=request_id is not None or not isinstance(request, Invoke),
         )
         work = send() if request_id is None else self._in_turn(sandbox, send)
-        if (task := recorded_task()) is None or type(request) is Describe:
+        if (task := recorded_task()) is None or type(request) in INTERNAL:
             return work
         return TaskReports.of(self.session).reported(task, work, "call", f"{sandbox}/{PROCESS}", request)
 
@@ -117,7 +118,7 @@ class SessionCalls:
         self, sandbox: str, request: Any, request_id: str | None
     ) -> Coroutine[Any, Any, MethodResult]:
         work = SessionCalls.call_actor(self, sandbox, request, request_id)
-        if type(request) is Describe or recorded_task():
+        if type(request) in INTERNAL or recorded_task():
             return work
         return call_reports.reported(work, self._transport, "call", f"{sandbox}/{PROCESS}", request)
 

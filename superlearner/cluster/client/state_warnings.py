@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import warnings
 from collections import deque
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from typing import Any
 
 from superlearner._util.running_cell import CellLogger
@@ -35,14 +35,24 @@ class StateWarnings:
         self._held_edits: dict[str, Collection[str]] = {}
         #: For each stuck actor: the actor that the deadlock's alert is about, and the cycle in words.
         self._deadlocks: dict[str, tuple[str, str]] = {}
+        #: For each shard: the name of its collection, and the first shard of that.
+        self._collections: dict[str, tuple[str, str]] = {}
 
     def watch(self, sandbox: str) -> None:
         """Warn about this sandbox from now on."""
         if sandbox not in self._watched:
             self._watched[sandbox] = set()
 
+    def name_shards(self, collection: str, shards: Sequence[object]) -> None:
+        """Let the warnings about declaring these shards name their collection."""
+        self._collections |= {str(shard): (collection, str(shards[0])) for shard in shards}
+
     def warn_once(self, sandbox: str, message: str) -> None:
         """Log a warning about the caller's own request, unless this sandbox has already caused it."""
+        if sandbox in self._collections:  # its other shards cause the same warning
+            name, first = self._collections[sandbox]
+            message = message.replace(f"sandbox {sandbox!r}", f"collection {name!r}")
+            sandbox = first
         logged = self._watched.setdefault(sandbox, set())
         if message not in logged:
             logged.add(message)

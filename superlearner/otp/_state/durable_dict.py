@@ -318,6 +318,24 @@ class DurableDict(MutableMapping[K, V]):
             self._code.use(number, code)
         self._inline.pop(number, None)
 
+    def _loader_of(self, number: int) -> Callable[[], V] | None:
+        """Implement `record_now`."""
+        if number in self._touched or number in self._inline:
+            self._record(number, _Encoder(self._code))
+            self._touched.pop(number, None)
+        if number in self._inline:
+            return None
+        self._code.prune()
+        record = self._log.records[number]
+        code = self._code.objects
+
+        def load() -> V:
+            with _setting(_loaded_code, (code, [])):
+                item: tuple[K, V] = pickle.loads(record) if isinstance(record, bytes) else record
+            return item[1]
+
+        return load
+
     def _why_not_embedded(self) -> Reason | None:
         """Return why this dictionary cannot be a part of another one's record; None if it can."""
         if weakref.getweakrefcount(self) > 1:  # one is in `_instances`
@@ -505,6 +523,14 @@ def peek(mapping: DurableDict[K, V], key: K) -> V:
 def peek_items(mapping: DurableDict[K, V]) -> Iterable[tuple[K, V]]:
     """Return a view of the items, under the same terms as `peek`."""
     return mapping._items.values()  # noqa: SLF001
+
+
+def record_now(mapping: DurableDict[K, V], key: K) -> Callable[[], V] | None:
+    """Update an item's record ahead of the next checkpoint; nothing else may refer to its value.
+
+    Return a function that loads a copy of the value as it is now, or None if the item is inline.
+    """
+    return mapping._loader_of(mapping._numbers[key])  # noqa: SLF001
 
 
 def touch_all(mapping: DurableDict[Any, Any]) -> None:

@@ -48,6 +48,7 @@ from superlearner.otp.lowlevel import (
     timed_out,
 )
 from superlearner.otp.messages import exit_reason, one_line
+from superlearner.otp.supervisor import is_subclass
 from superlearner.sandbox.host import background_work, state_losses
 from superlearner.sandbox.host.actor_class import ActorClass, members_of, why_code_change_is_unused
 from superlearner.sandbox.host.actor_messages import PROCESS, Describe, Invoke, MethodResult, Read, is_stored
@@ -76,6 +77,7 @@ from superlearner.sandbox.host.method_calls import (
 from superlearner.sandbox.host.outbox import Outbox, refusal
 from superlearner.sandbox.host.quick_calls import NOT_RUN, QuickCalls
 from superlearner.sandbox.host.read_only_calls import ReadOnlyCalls
+from superlearner.sandbox.host.shard import class_of
 from superlearner.sandbox.host.stored_arguments import not_durable
 from superlearner.sandbox.host.timers import TIMER_DUE, TimerCall, Timers
 from superlearner.sandbox.host.unanswered_calls import reporting_discarded_replies
@@ -150,6 +152,7 @@ class ActorServer(ClassHost):
 
     #: The actor that this OS process runs, for threads that do not inherit its context; None in a simulated cluster.
     hosted: ServerProcess | None = None
+    _timers_class = Timers
 
     def __init__(self) -> None:
         #: Never set in a simulated cluster, which runs everything in one thread.
@@ -169,13 +172,13 @@ class ActorServer(ClassHost):
         self._quick = QuickCalls(self._process, self._thread, self._small_call_of, self._invoke_here)
         self._hooks = LifecycleHooks(self._process, self._context)
         self.outbox = Outbox(self._process)
-        self.timers = Timers(self._process, self.outbox, self._check_sender)
+        self.timers = self._timers_class(self._process, self.outbox, self._check_sender)
         #: Called for each exception from the object's code that the actor survives.
         self.on_raised: Callable[[], None] = lambda: None
         self._reads = ReadOnlyCalls(self._process)
         #: Set by the host before the first call from outside.
         self.mismatches: ClassMismatches | None = None
-        self._invoke: Callable[..., Any] = functools.partial(invoke, self._admit)
+        self._invoke: Callable[..., Any] = self._call_method
         self._read: Callable[..., MethodResult] = read
         checked = getattr(self._process.loop, "check_read_only", None)  # set by `explore`
         if checked is not None:
@@ -208,24 +211,24 @@ class ActorServer(ClassHost):
     async def handle_continue(self, value: Any, state: Any) -> Any:
         """Run ``__init__``; if it raises or takes too long, every call gets that error."""
         setup = self._setup
-
-        def make() -> Any:
-            dask_clients.adopt_futures((setup.args, dict(setup.kwargs)))
-            return setup.factory(*setup.args, **setup.kwargs)
-
         try:
-            made = await self._run_limited("__init__", make)
+            made = await self._run_limited("__init__", self._make)
             if made is None:
                 raise TypeError(f"{setup.factory.__name__} returned None; it must return the actor's object.")  # noqa: TRY301
             self.timers.check_owner(made)
         except Exception as raised:
             return self._fail_creation(raised)
-        self._adopt(type(made))
+        self._adopt(class_of(made))
         self._hooks.is_new = True
         self._hooks.schedule(made)
         if not hasattr(type(made), START_HOOK):  # otherwise the creation may still fail
             self.outbox.created()
         return NoReply(made)
+
+    def _make(self) -> Any:
+        setup = self._setup
+        dask_clients.adopt_futures((setup.args, dict(setup.kwargs)))
+        return setup.factory(*setup.args, **setup.kwargs)
 
     async def _run_limited(self, name: str, work: Callable[[], Any]) -> Any:
         """Run `work` as `_run` does; raise `StartFailed` after the actor's ``start_timeout``."""
@@ -280,7 +283,7 @@ class ActorServer(ClassHost):
             class_identity.registry().current.update(of_application)
             return NoReply(state, continue_="__init__")
         check_hooks(type(saved))  # earlier releases saved objects that load without their attributes
-        self._adopt(type(saved))
+        self._adopt(class_of(saved))
         self.outbox.is_created = True
         return NoReply(saved)
 
@@ -328,12 +331,15 @@ class ActorServer(ClassHost):
             conversion.warn(unused)
         self._adopt(cls)
         self._quick.forget()
-        new = await self._rebuild(converted_object, state, cls, conversion)
+        new = await self._rebuild(self._converted, state, cls, conversion)
         self.timers.convert(conversion)
         self.outbox.convert(conversion)
         # The process is suspended until the reload has succeeded or failed.
         conversion.on_undo.append(self._hooks.restart(new))
         return new
+
+    def _converted(self, state: Any, cls: type, conversion: Conversion) -> Any:
+        return converted_object(state, cls, conversion)
 
     async def _rebuild(self, work: Callable[..., Any], *args: Any) -> Any:
         """Run `work`, which calls ``__setstate__``, in the actor's thread."""
@@ -349,7 +355,7 @@ class ActorServer(ClassHost):
 
     def running_work(self) -> list[str]:
         """Describe the object's threads, tasks and timers."""
-        cls = type(self._process.state)
+        cls = class_of(self._process.state)
         return [*self._threads(cls), *background_work.on_loop(cls).values(), *background_work.data_timers()]
 
     def background_work(self) -> list[str]:
@@ -357,7 +363,7 @@ class ActorServer(ClassHost):
         state = self._process.state
         if isinstance(state, _Unmade):
             return []
-        cls = type(state)
+        cls = class_of(state)
         return sorted(
             {
                 *self.running_work(),
@@ -373,12 +379,15 @@ class ActorServer(ClassHost):
         calls = self._concurrent
         if calls is None:
             if process.mailbox and process.kernel.in_place:
-                return f"calls are queued behind {process.current}(), as the actor runs one method at a time"
+                return f"calls are queued behind {self._running_method()}(), as the actor runs one method at a time"
         elif calls.waiting is not None:
             return f"all {calls.limit} slots of max_concurrency are taken by calls of {calls.describe()}"
         elif calls.thread.locked() and len(calls.running) > 1:
             return f"of {calls.describe()}, the plain methods share one thread, and each caller's calls start in order"
         return ""
+
+    def _running_method(self) -> str:
+        return str(self._process.current)
 
     def thread_frame(self) -> FrameType | None:
         """Return the innermost frame of the thread for plain methods; None if there is no such thread."""
@@ -545,6 +554,9 @@ class ActorServer(ClassHost):
             outcome = failure(error, state)
         return Reply(self._noted(request, sender, outcome), state)
 
+    def _call_method(self, state: Any, name: str, arguments: Any, begins: Any = None) -> Any:
+        return invoke(self._admit, state, name, arguments, begins)
+
     def _admit(self, conflicts: list[Conflict]) -> None:
         if self.mismatches is not None:
             self.mismatches.admit(conflicts)
@@ -627,7 +639,7 @@ class ActorServer(ClassHost):
             case Read(name):
                 outcome = await self._run(name, self._read, state, name)
             case Describe():
-                outcome = "value", dumps(self._setup.describe(type(state), state), "the description")
+                outcome = "value", dumps(self._setup.describe(class_of(state), state), "the description")
         return outcome
 
     async def _run(self, name: str, work: Callable[..., Any], *args: Any) -> Any:
@@ -696,12 +708,13 @@ def actor_application(
     durable: bool = False,
     start_timeout: float | None = None,
     max_concurrency: int = 1,
+    server: type[ActorServer] = ActorServer,
 ) -> Any:
     """Return the application of an actor's sandbox; `cls` may also be a function that returns the object."""
     setup = _Setup(cls, args, kwargs, durable, uuid.uuid4().hex, start_timeout, max_concurrency)
     # The sandbox's own `shutdown` limits the stop hook.
-    server = child(ActorServer, *setup, id=cls.__name__, name=PROCESS, shutdown="infinity")
-    return supervisor([server], id="root", max_restarts=0)
+    process = child(server, *setup, id=cls.__name__, name=PROCESS, shutdown="infinity")
+    return supervisor([process], id="root", max_restarts=0)
 
 
 def with_class(application: Any, cls: type, functions: Mapping[Any, Any] | None = None) -> Any:
@@ -741,6 +754,6 @@ def described_by(application: Any) -> ActorClass | None:
 def setup_of(application: Any) -> _Setup | None:
     """Return the class, arguments and options of the actor that an application runs; None if it runs none."""
     match application:
-        case SupervisorSpec(children=(ChildSpec(start=start, args=args),)) if start is ActorServer:
+        case SupervisorSpec(children=(ChildSpec(start=start, args=args),)) if is_subclass(start, ActorServer):
             return _Setup(*args)
     return None

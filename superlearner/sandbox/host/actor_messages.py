@@ -50,6 +50,17 @@ class Describe:
     """Return the `ActorClass`."""
 
 
+@immutable
+class Completion:
+    """Return whether a shard knows that all shards of its collection have existed; with `marks`, tell it so."""
+
+    marks: bool
+
+
+#: The requests that a client makes for itself, which replays omit.
+INTERNAL = (Describe, Completion)
+
+
 class Delivery(NamedTuple):
     """In place of `Invoke.arguments`, for a stored call; see `superlearner.core.durability.stored_calls`."""
 

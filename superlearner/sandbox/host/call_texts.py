@@ -6,9 +6,23 @@ from contextlib import suppress
 from typing import Any
 
 from superlearner._util.value_text import cut
+from superlearner.core.durability.shards import (
+    ATTRIBUTE,
+    DELETE,
+    EXISTS,
+    FROM,
+    KEYS,
+    TO,
+    Entities,
+    plain_name,
+    split_entities,
+)
 from superlearner.core.message_reports import MAX_TEXT, message_text
 from superlearner.sandbox.host.actor_messages import Delivery, Invoke, Read
 from superlearner.sandbox.pickling.preview import preview, preview_text
+
+_TO = TO.encode()
+_FROM = FROM.encode()
 
 
 def request_text(request: Any) -> str:
@@ -25,16 +39,39 @@ def request_text(request: Any) -> str:
     arguments: object = request.arguments
     if type(arguments) is Delivery:
         arguments = arguments.arguments
-    return stored_call_text(request.method, arguments)
+    return _entity_call_text(request.method, arguments) or stored_call_text(request.method, arguments)
+
+
+def _entity_call_text(method: str, arguments: object) -> str:
+    """Return a request to a shard as its caller wrote it; an empty string for any other."""
+    if method == KEYS:
+        return "keys()"
+    entity = entities_of(arguments).receiver
+    if not entity:
+        return ""
+    if method in (EXISTS, DELETE):
+        collection, _, key = entity.removesuffix("]").partition("[")
+        return cut(f"{collection}.{plain_name(method)}({key})", MAX_TEXT)
+    text = method if method.startswith(ATTRIBUTE) else f".{stored_call_text(method, arguments)}"
+    return cut(entity + text, MAX_TEXT)
+
+
+def entities_of(arguments: object) -> Entities:
+    """Return the entities that serialised arguments name, without running their code; never raise."""
+    if type(arguments) is bytes and (_TO in arguments or _FROM in arguments):
+        with suppress(Exception):
+            return split_entities(preview(arguments)[1])[0]
+    return Entities()
 
 
 def stored_call_text(method: str, arguments: object) -> str:
-    """Return a call with serialised arguments as one line, without running their code; never raise."""
+    """Return a call with serialised arguments as one line, without its entity or running their code; never raise."""
+    method = plain_name(method)
     if type(arguments) is bytes:  # large ones are not read
         with suppress(Exception):
             args, kwargs = preview(arguments)
             parts = [preview_text(value) for value in args[:MAX_TEXT]]
-            parts += [f"{name}={preview_text(value)}" for name, value in kwargs.items()]
+            parts += [f"{name}={preview_text(value)}" for name, value in split_entities(kwargs)[1].items()]
             return cut(f"{method}({', '.join(parts)})", MAX_TEXT)
     return f"{method}(…)"
 

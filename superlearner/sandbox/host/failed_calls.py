@@ -20,7 +20,9 @@ from superlearner.core.durability.failed_calls import (
     next_position,
     shortened_traceback,
 )
+from superlearner.core.durability.shards import plain_name, without_keys
 from superlearner.otp.lowlevel import Conversion, DurableDict, peek
+from superlearner.sandbox.host.call_texts import entities_of
 from superlearner.sandbox.host.stored_arguments import call_text, converted_if_possible
 from superlearner.sandbox.pickling.payload import cut
 
@@ -42,14 +44,17 @@ class FailingCall(NamedTuple):
 
     def for_alert(self) -> str:
         """Name it without its arguments."""
+        entities = entities_of(self.arguments)
+        method = entities.method(self.method)
         if self.past.is_timer:
-            return f"its timer for {self.method}()"
-        return f"a stored call of {self.method}() from {self.sender!r}"
+            return f"its timer for {method}()"
+        return f"a stored call of {method}() from {entities.sender or repr(self.sender)}"
 
     def for_log(self) -> str:
         """Name it with its arguments, at the beginning of a sentence."""
         text = call_text(self.method, self.arguments)
-        return f"The timer for {text}" if self.past.is_timer else f"The stored call {text} from {self.sender}"
+        sender = entities_of(self.arguments).sender or self.sender
+        return f"The timer for {text}" if self.past.is_timer else f"The stored call {text} from {sender}"
 
 
 class FailedTable:
@@ -149,7 +154,7 @@ class FailedTable:
         records = []
         size = 0
         for id in ids[: request.limit]:
-            record = self._get(id)
+            record = _with_entities(self._get(id), shows_keys=request.max_size != 0)
             if request.max_size is not None and len(record.arguments) > request.max_size:
                 record = record._replace(arguments=b"")
             if request.max_size == 0:
@@ -179,6 +184,22 @@ class FailedTable:
             if self.table is not None and record.id in self.table:
                 self._size += len(record.arguments) - len(self._get(record.id).arguments)
                 self.table[record.id] = tuple(record)
+
+
+def _with_entities(record: FailedRecord, *, shows_keys: bool) -> FailedRecord:
+    """Return a call for a listing, with entities in place of their shards."""
+    receiver, sender = entities = entities_of(record.arguments)
+    if not any(entities):
+        return record
+    if Past(*record.past).is_timer:
+        sender = receiver
+    shown = str if shows_keys else without_keys
+    return record._replace(
+        sender=shown(sender or record.sender),
+        receiver=shown(receiver or record.receiver),
+        method=plain_name(record.method),
+        error=shown(record.error),
+    )
 
 
 def _encodable(text: str) -> str:

@@ -45,6 +45,7 @@ from superlearner.sandbox.host.actor import ActorServer
 from superlearner.sandbox.host.actor_class import public_methods
 from superlearner.sandbox.host.actor_messages import Invoke, Read
 from superlearner.sandbox.host.method_calls import method_frames
+from superlearner.sandbox.host.shard import Shard
 from superlearner.sandbox.host.state_losses import actor_of
 from superlearner.sandbox.host.state_tree import state_rows
 from superlearner.sandbox.pickling.error_chains import MAX_CHAINED, earlier_error
@@ -117,7 +118,7 @@ class Inspector:
         if state is None:  # ``__init__`` has not returned
             return found
         if self._methods_spec is not process.spec:
-            self._methods = public_methods(type(state))
+            self._methods = () if type(process.state) is Shard else public_methods(type(state))
             self._methods_spec = process.spec
         return replace(
             found,
@@ -130,7 +131,7 @@ class Inspector:
 
 def _actor_of(process: Process) -> ActorServer | None:
     server = getattr(process, "server", None)
-    return server if type(server) is ActorServer else None
+    return server if isinstance(server, ActorServer) else None
 
 
 def _kind(process: Process) -> ProcessKind:

@@ -11,6 +11,7 @@ from collections.abc import Container, Hashable
 from superlearner.core.durability.overdue_changes import overdue_after
 from superlearner.otp.lowlevel import Kernel, ServerProcess, is_read_only
 from superlearner.sandbox.host.actor import ActorServer
+from superlearner.sandbox.host.shard import class_of
 
 _ADVICE = (
     "Split the work into shorter calls, for example by ending each step with sl.call_later(0, self.step). If the "
@@ -67,7 +68,7 @@ class LongMethods:
                     for call, name in (
                         calls or {process.task or process.handled: process.current or ""}
                     ).items()
-                    if name not in self._reported and _may_change(type(process.state), name)
+                    if name not in self._reported and _may_change(class_of(process.state), name)
                 }
         return {}
 

@@ -27,9 +27,10 @@ from superlearner.otp.lowlevel import (
 )
 from superlearner.otp.messages import Down, ExitSignal
 from superlearner.otp.tracing import Tracer
-from superlearner.sandbox.host.actor_messages import Describe, Invoke, Read, is_stored
+from superlearner.sandbox.host.actor_messages import INTERNAL, Invoke, Read, is_stored
 from superlearner.sandbox.host.call_texts import chosen_id, request_text, ticket_of
 from superlearner.sandbox.host.caller_reports import on_timeout, reply_report
+from superlearner.sandbox.host.shard import Shard, only_reads
 from superlearner.sandbox.host.state_reports import StateReports
 from superlearner.sandbox.host.ticketed import Ticketed, split_ticket
 
@@ -216,7 +217,7 @@ class MessageReporter(Tracer):
         at = self._sending_since or unix_time()
         self._sending_since = None
         ticket, message = split_ticket(message)
-        if type(message) is Describe or not self._admit():
+        if type(message) in INTERNAL or not self._admit():
             return None
         id = self._new_id()
         process = self._kernel.processes.get(source) if isinstance(source, Pid) else None
@@ -286,4 +287,6 @@ def _only_reads(request: Any, callee: Process) -> bool:
     if type(request) is not Invoke:
         return type(request) is Read
     actor = getattr(callee, "state", None)
+    if type(actor) is Shard:
+        return only_reads(actor, request.method)
     return is_read_only(class_attribute(type(actor), request.method))

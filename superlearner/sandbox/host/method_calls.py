@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterator
 from typing import Any
 
 from superlearner.core.durability.failed_calls import Past
+from superlearner.core.durability.shards import FROM
 from superlearner.errors import ClassMismatch, NotSerializable
 from superlearner.otp.lowlevel import (
     Conflict,
@@ -22,6 +23,7 @@ from superlearner.otp.messages import explain
 from superlearner.sandbox.host.actor_class import is_private
 from superlearner.sandbox.host.actor_messages import Delivery, MethodResult
 from superlearner.sandbox.host.dask_client import PICKLED_FUTURE, dask_clients
+from superlearner.sandbox.host.shard import class_of, method_of
 from superlearner.sandbox.host.timers import TimerCall, call_for_timer
 from superlearner.sandbox.pickling.parcel import Payload
 from superlearner.sandbox.pickling.payload import dumps_error, dumps_message, loads_comparing
@@ -65,7 +67,7 @@ def method_frames(coroutine: Any) -> Iterator[types.FrameType]:
 
 def is_async(state: Any, method: str) -> bool:
     """Return whether a method of the object is defined with ``async def``."""
-    return inspect.iscoroutinefunction(getattr(type(state), method, None))
+    return inspect.iscoroutinefunction(getattr(class_of(state), method, None))
 
 
 class Raised(Exception):
@@ -96,7 +98,7 @@ def for_caller(error: BaseException, cls: type) -> BaseException:
 
 def failure(error: BaseException, state: Any) -> MethodResult:
     """Return the reply to a call that has raised `error`."""
-    return "error", dumps_error(for_caller(error, type(state)))
+    return "error", dumps_error(for_caller(error, class_of(state)))
 
 
 def guarded(work: Callable[..., Any], *args: Any) -> Any:
@@ -107,21 +109,21 @@ def guarded(work: Callable[..., Any], *args: Any) -> Any:
         raise Raised(error) from None
 
 
-def _public(state: Any, name: str) -> Any:
+def _check_public(state: Any, name: str) -> None:
     if is_private(name):
-        raise AttributeError(f"{name!r} is private to {type(state).__name__}")
-    return getattr(state, name)
+        raise AttributeError(f"{name!r} is private to {class_of(state).__name__}")
 
 
 def read(state: Any, name: str) -> MethodResult:
     """Return the reply to a request for an attribute."""
-    value = _public(state, name)
-    if _is_method(state, name, value):
+    _check_public(state, name)
+    value = getattr(state, name)
+    if is_method(state, name, value):
         return "method", b""
     return "value", dumps_message(value, "the attribute")
 
 
-def _is_method(state: Any, name: str, value: Any) -> bool:
+def is_method(state: Any, name: str, value: Any) -> bool:
     """Return whether the value of an attribute must be called in the actor: a copy would act on a copy of `state`."""
     # From Python 3.14 on, a partial counts as a routine.
     if inspect.isroutine(value) and not isinstance(value, functools.partial):
@@ -162,6 +164,7 @@ def invoke(
             encode = _discard
 
     (args, kwargs), conflicts = loads_comparing(arguments, "the arguments")
+    kwargs.pop(FROM, None)  # it only names the sender if the call fails
     if "distributed" in sys.modules and PICKLED_FUTURE in arguments:
         dask_clients.adopt_futures((args, kwargs))
     if begins is not None:
@@ -202,7 +205,8 @@ def _discard(_result: Any, _what: str) -> bytes:
 
 
 def _call(state: Any, name: str, args: Any, kwargs: Any, encode: _Encode) -> Any:
-    value = _public(state, name)(*args, **kwargs)
+    _check_public(state, name)
+    value = method_of(state, name)(*args, **kwargs)
     if type(value) in _GENERATORS and not inspect.isawaitable(value):
         error = NotSerializable("the result", f"{name}() is a generator, and actors do not stream results")
         error.advice = "Return a list, or one batch per call."

@@ -36,6 +36,7 @@ from superlearner.otp.lowlevel import (
 from superlearner.otp.messages import one_line
 from superlearner.sandbox.host.actor_messages import Delivery, Invoke, MethodResult, is_stored
 from superlearner.sandbox.host.bursts import BURST, Bursts
+from superlearner.sandbox.host.call_texts import entities_of
 from superlearner.sandbox.host.courier import Courier
 from superlearner.sandbox.host.failed_calls import FailedTable, FailingCall, Table
 from superlearner.sandbox.host.held_actors import Reference, held_actors
@@ -715,7 +716,8 @@ class Outbox:
 
 def _log(what: str, calls: list[Entry] | list[FailedRecord]) -> None:
     for call in calls[:_MAX_LOGGED]:
-        sys.stderr.write(f"{what} {call.receiver}.{call_text(call.method, call.arguments)}\n")
+        receiver = "" if entities_of(call.arguments).receiver else f"{call.receiver}."
+        sys.stderr.write(f"{what} {receiver}{call_text(call.method, call.arguments)}\n")
     if (more := len(calls) - _MAX_LOGGED) > 0:
         sys.stderr.write(f"... and {more:,} more\n")
 

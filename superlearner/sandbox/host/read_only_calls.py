@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from superlearner.otp.lowlevel import Process, Sender, is_read_only
+from superlearner.otp.lowlevel import Process, Sender
 from superlearner.sandbox.host.checkpointed_responses import DeferredSender
 from superlearner.sandbox.host.deduplication import OnceSender
+from superlearner.sandbox.host.shard import only_reads
 
 
 class ReadOnlyCalls:
@@ -33,7 +34,7 @@ class ReadOnlyCalls:
             self.stored_after = self._process.handled
         method = getattr(request, "method", None)
         name = method or getattr(request, "attribute", "")
-        if is_read_only(getattr(type(state), name, None)):
+        if only_reads(state, name):
             self._last_read = self._process.handled
             self._process.kernel.in_place.skip_message(counted=method is None)
             if type(sender) is OnceSender:

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple, TypeVar
 
 import cloudpickle
 
+from superlearner.core.durability.shards import TO, Key, entity_text, split_entities
 from superlearner.core.durability.stored_calls import MAX_BYTES
 from superlearner.errors import InvalidSpec, MessageTooLarge, NotSerializable
 from superlearner.otp.lowlevel import Conversion, Reload, Update, public_repr, stored_functions, unpickling
@@ -35,6 +36,8 @@ class ProxyMethod(NamedTuple):
     durable: bool
     cluster_id: str | None
     signature: inspect.Signature | None
+    #: If `actor` is a shard: the collection and the key.
+    entity: tuple[str, Key] | None = None
 
     @classmethod
     def of(cls, callback: Callable[..., Any]) -> ProxyMethod | None:
@@ -53,6 +56,10 @@ class ProxyMethod(NamedTuple):
         """Whether the calling sandbox reaches the actor by its name."""
         return self.cluster_id in (None, held_actors.cluster_id)
 
+    def addressed(self, kwargs: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Return the keyword arguments that are sent."""
+        return kwargs if self.entity is None else {**kwargs, TO: self.entity}
+
     def check(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> None:
         """Raise `InvalidSpec` unless it can receive a stored call with these arguments."""
         if not self.is_in_this_cluster:
@@ -65,9 +72,11 @@ class ProxyMethod(NamedTuple):
             if self.signature is not None:
                 self.signature.bind(*args, **kwargs)
         except TypeError as error:
+            receiver = self.actor if self.entity is None else entity_text(self.entity)
+            lookup = f"actor({self.actor!r})" if self.entity is None else f"actors({self.entity[0]!r})"
             raise InvalidSpec(
-                f"The arguments do not fit {self.actor}.{self.name}{self.signature}: {error}; no call was stored. "
-                f"If a reload has changed that method, use a new proxy from cluster.actor({self.actor!r})."
+                f"The arguments do not fit {receiver}.{self.name}{self.signature}: {error}; no call was stored. "
+                f"If a reload has changed that method, use a new proxy from cluster.{lookup}."
             ) from None
 
 
@@ -170,5 +179,6 @@ def call_text(method: str, arguments: Payload) -> str:
         args, kwargs = loads(arguments)
     except Exception:
         return f"{method}(…)"
+    entities, kwargs = split_entities(kwargs)
     parts = [*map(public_repr, args), *(f"{name}={public_repr(value)}" for name, value in kwargs.items())]
-    return f"{method}({', '.join(parts)})"
+    return f"{entities.method(method)}({', '.join(parts)})"

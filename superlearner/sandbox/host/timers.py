@@ -27,6 +27,7 @@ from superlearner._util.durations import Duration, in_seconds
 from superlearner._util.immutable import immutable
 from superlearner._util.signatures import signature_of
 from superlearner.core.durability.failed_calls import Past
+from superlearner.core.durability.shards import split_entities
 from superlearner.core.durability.stored_calls import TimerKey as Key
 from superlearner.core.retry import MAX_DEATHS
 from superlearner.errors import InvalidSpec, NotInProcess, NotSerializable
@@ -44,6 +45,7 @@ from superlearner.otp.messages import one_line
 from superlearner.sandbox.host.failed_calls import FailingCall
 from superlearner.sandbox.host.lifecycle_hooks import START_HOOK
 from superlearner.sandbox.host.outbox import SKIPPED, Outbox, loaded_error
+from superlearner.sandbox.host.shard import method_of
 from superlearner.sandbox.host.stored_arguments import ProxyMethod, serialize
 from superlearner.sandbox.pickling.payload import dumps, loads
 
@@ -73,7 +75,7 @@ def call_later(delay: Duration, callback: Callable[..., Any], /, *args: Any, **k
         Seconds, a ``timedelta`` of Python, pandas or NumPy, or a string such as ``"15 minutes"``.
     callback
         A method of the actor, such as ``self.expire``. It is stored by name, and runs as a queued call.
-        Or the method of a proxy, such as ``other.deposit``, which makes a *stored call*.
+        Or the method of an actor's or an entity's proxy, such as ``other.deposit``, which makes a *stored call*.
     *args, **kwargs
         Its arguments, which are copied now.
 
@@ -144,17 +146,19 @@ def _set_timer(delay: Any, callback: Callable[..., Any], args: Any, kwargs: Any)
             "call_later() was given the future of an ordinary call, which has been made; no timer was set. Pass the "
             "method and its arguments separately: call_later(delay, other.method, *args)."
         )
-    if (method := ProxyMethod.of(callback)) is not None:
-        if method.actor != timers.actor or not method.is_in_this_cluster:
-            return timers.add_stored_call(seconds, method, args, kwargs)
-        callback = timers.own_method(method.name)
-    return timers.add(seconds, callback, loads(dumps((args, kwargs), "the timer's arguments")))
+    owner: Any = getattr(callback, "__self__", None)
+    if hasattr(type(owner), "_as_stored_call"):  # the proxy of a collection or an entity
+        method, args = owner._as_stored_call(callback.__name__, args, kwargs)  # noqa: SLF001
+    else:
+        method = ProxyMethod.of(callback)
+    return timers.schedule(seconds, callback, method, args, kwargs)
 
 
 @immutable
 class TimerHandle:
     """A timer from `call_later`. It can be kept in the actor's state; dropping it does not cancel the timer."""
 
+    #: The name of the actor that has set it, or an entity such as ``carts['ann']``.
     actor: str | None
     key: Key
 
@@ -168,13 +172,17 @@ class TimerHandle:
 
     def _cancel(self) -> bool:
         timers = timers_here()
-        if timers is None or timers.actor != self.actor:
-            error = NotInProcess(
-                f"Only the actor {self.actor!r} can cancel its timer; the timer is unchanged."
-            )
-            error.advice = "Call cancel() in one of its methods."
-            raise error
-        return timers.remove(self.key)
+        if timers is None:
+            raise not_the_owner(self)
+        return timers.cancel(self)
+
+
+def not_the_owner(handle: TimerHandle) -> NotInProcess:
+    """Return the error for other code than its owner's that cancels a timer."""
+    owner = f"entity {handle.actor}" if "[" in str(handle.actor) else f"actor {handle.actor!r}"
+    error = NotInProcess(f"Only the {owner} can cancel its timer; the timer is unchanged.")
+    error.advice = "Call cancel() in one of its methods."
+    return error
 
 
 class WithTimers(NamedTuple):
@@ -231,22 +239,29 @@ class Timers:
         """How many timers the actor has ever set."""
         return self._created
 
+    def schedule(
+        self, seconds: float, callback: Any, method: ProxyMethod | None, args: Any, kwargs: Any
+    ) -> TimerHandle:
+        """Implement `call_later`; `method` describes the callback if it belongs to a proxy."""
+        if method is not None:
+            if method.actor != self.actor or not method.is_in_this_cluster:
+                return self.add_stored_call(seconds, method, args, kwargs)
+            callback = self.own_method(method.name)
+        return self.add(seconds, callback, loads(dumps((args, kwargs), "the timer's arguments")))
+
+    def cancel(self, handle: TimerHandle) -> bool:
+        """Implement `TimerHandle.cancel`."""
+        if handle.actor != self.actor:
+            raise not_the_owner(handle)
+        return self.remove(handle.key)
+
     def add(self, seconds: float, callback: Any, arguments: tuple[Any, Any]) -> TimerHandle:
         """Set a timer."""
         owner = getattr(callback, "__self__", None)
         running = self._process.current
         is_own = owner is self._process.state or running in ("__init__", "__setstate__")  # not the state yet
-        name = _name_of(callback) if is_own and inspect.ismethod(callback) else None
-        if name is None:
-            raise InvalidSpec(
-                f"{callback!r} is not a method of this actor; no timer was set. Timers are stored by the name of "
-                "their method: use call_later(delay, self.method, *args)."
-            )
         args, kwargs = arguments
-        try:
-            signature_of(callback, follow_wrapped=False).bind(*args, **kwargs)
-        except TypeError as error:
-            raise InvalidSpec(f"The arguments do not fit {name}(): {error}; no timer was set.") from None
+        name = checked_name(callback, args, kwargs, is_own=is_own, of="actor")
         if running == "__init__":
             self._owners.append(owner)
         return self._add(seconds, name, args, kwargs)
@@ -259,7 +274,7 @@ class Timers:
         """Store a call to another actor; with a delay, set a timer that will."""
         self._check_sender()
         method.check(args, kwargs)
-        arguments = serialize(args, kwargs)
+        arguments = serialize(args, method.addressed(kwargs))
         if seconds > 0:
             return self._add(seconds, f"{method.actor}.{method.name}", *loads(arguments))
         # Not as a timer: those are sorted by the wall clock, which may step back between two calls.
@@ -371,7 +386,7 @@ class Timers:
         if not isinstance(table, DurableDict):
             return []
         keys = sorted(key for key in self._heap[: 50 * limit] if key in self._keys and key in table)
-        return [(peek(table, key)[0], max(0.0, key[0] - self._now())) for key in keys[:limit]]
+        return [(_entry_text(peek(table, key)), max(0.0, key[0] - self._now())) for key in keys[:limit]]
 
     def take_due(self) -> TimerCall | None:
         """Handle `TIMER_DUE`: return the call to run, if there still is one."""
@@ -509,8 +524,14 @@ class TimerCall(Sender):
 
 def call_for_timer(state: Any, method: str, args: Any, kwargs: Any) -> Awaitable[Any] | None:
     """Call the method of a timer or of its retry, which may be private; return what is left to await."""
-    value = getattr(state, method)(*args, **kwargs)
+    value = method_of(state, method)(*args, **kwargs)
     return value if inspect.iscoroutine(value) else None
+
+
+def _entry_text(entry: Entry) -> str:
+    name, _, kwargs = entry
+    entities, _ = split_entities(kwargs)
+    return entities.method(name.rpartition(".")[2]) if entities.receiver else name
 
 
 def _as_actor(work: Callable[[], T]) -> T:
@@ -526,6 +547,21 @@ def timers_here() -> Timers | None:
     server = getattr(current.get(None), "server", None)
     timers = getattr(server, "timers", None)
     return timers if isinstance(timers, Timers) else Timers.hosted
+
+
+def checked_name(callback: Any, args: Any, kwargs: Any, *, is_own: bool, of: str) -> str:
+    """Return the name under which a timer's method is stored; raise unless it `is_own`, and takes the arguments."""
+    name = _name_of(callback) if is_own and inspect.ismethod(callback) else None
+    if name is None:
+        raise InvalidSpec(
+            f"{callback!r} is not a method of this {of}; no timer was set. Timers are stored by the name of "
+            "their method: use call_later(delay, self.method, *args)."
+        )
+    try:
+        signature_of(callback, follow_wrapped=False).bind(*args, **kwargs)
+    except TypeError as error:
+        raise InvalidSpec(f"The arguments do not fit {name}(): {error}; no timer was set.") from None
+    return name
 
 
 def _name_of(method: Any) -> str | None:

@@ -210,6 +210,8 @@ _REPLACEMENTS: dict[str, Callable[..., Any]] = {
     "builtins.getattr": _attribute,
     "cloudpickle.cloudpickle._make_function": lambda *_: _Label("<function>"),
     "cluster.client.actor.Actor": lambda name, *_: _Label(f"<Actor {name}>"),
+    "cluster.client.collection.Collection": lambda name, *_: _Label(name),
+    "cluster.client.collection.Entity": lambda of, key: _Label(f"{of.arguments[0]}[{key!r}]"),
     "otp._class_data._load_class": _class_by_value,
     "otp._class_data.apply_updates": _with_class_attributes,
     "otp._state.layouts._layout": _layout,

@@ -7,8 +7,10 @@ from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
 
+from superlearner.core.durability.shards import ATTRIBUTE
 from superlearner.otp.lowlevel import content_hash, is_read_only
 from superlearner.sandbox.host.actor import stepped
+from superlearner.sandbox.host.shard import class_of
 from superlearner.sandbox.host.timers import TimerCall
 
 
@@ -17,7 +19,9 @@ def checked(changed: list[str], run: Callable[..., Any], saved: Callable[[Any], 
 
     def call(state: Any, name: str, *args: Any) -> Any:
         is_timer = any(type(argument) is TimerCall for argument in args)
-        if is_timer or not is_read_only(getattr(type(state), name, None)):
+        cls = class_of(state)
+        member = name.removeprefix(ATTRIBUTE)
+        if is_timer or not is_read_only(getattr(cls, member, None)):
             return run(state, name, *args)
 
         def step(work: Callable[..., Any], *values: Any) -> Any:
@@ -26,7 +30,7 @@ def checked(changed: list[str], run: Callable[..., Any], saved: Callable[[Any], 
                 return work(*values)
             finally:
                 if content_hash(saved(state)) != before:
-                    changed.append(f"{type(state).__name__}.{name}")
+                    changed.append(f"{cls.__name__}.{member}")
 
         async def step_by_step(coroutine: Any) -> Any:  # other code may change the state at each await
             return await stepped(coroutine, SimpleNamespace(run=step))  # type: ignore[arg-type]

@@ -1,0 +1,332 @@
+"""One call of one entity, and the timers of a shard.
+
+An entity that cannot be pickled would stop the checkpoints of its whole shard. So each call ends by pickling its
+entity, and is undone if that fails. The pickle is the entity's record in the `DurableDict`, so the checkpoint does not
+make another.
+"""
+
+from __future__ import annotations
+
+import inspect
+import pickle
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from superlearner._util.signatures import signature_of
+from superlearner.core.durability.shards import (
+    ATTRIBUTE,
+    DELETE,
+    EXISTS,
+    FROM,
+    KEYS,
+    TO,
+    Key,
+    ShardId,
+    as_key,
+    entity_text,
+    shard_of,
+)
+from superlearner.core.durability.stored_calls import TimerKey
+from superlearner.errors import InvalidSpec, NotInProcess, NotSerializable
+from superlearner.otp.lowlevel import DurableDict, ServerProcess, peek, record_now, snapshots
+from superlearner.sandbox.host.actor_messages import MethodResult
+from superlearner.sandbox.host.method_calls import is_method
+from superlearner.sandbox.host.outbox import Outbox
+from superlearner.sandbox.host.shard import Shard, current_turn
+from superlearner.sandbox.host.stored_arguments import ProxyMethod, serialize
+from superlearner.sandbox.host.timers import TimerHandle, Timers, checked_name, not_the_owner
+from superlearner.sandbox.pickling.payload import dumps, dumps_error, loads
+from superlearner.sandbox.pickling.unpicklable import find_unpicklable
+
+
+class Turn:
+    """One request to a shard, with the effects that wait for its end. Unless it `writes`, it has none."""
+
+    def __init__(self, shard: Shard, timers: ShardTimers, *, writes: bool) -> None:
+        self._shard = shard
+        self._timers = timers
+        self.writes = writes
+        #: None until the request has reached its entity.
+        self.key: Key | None = None
+        #: None while its constructor runs.
+        self.entity: Any = None
+        #: Returns a copy of the entity as it was before; None if it is new.
+        self._before: Callable[[], Any] | None = None
+        self._has_read_method = False
+        self.deletes = False
+        #: The timers that it has set, which an undo removes.
+        self.new_timers: list[TimerKey] = []
+        #: The timers that it cancels, and the receiver, method and arguments of each call that it stores.
+        self.cancelled: set[TimerKey] = set()
+        self.stored: list[tuple[str, str, bytes]] = []
+        #: The objects whose methods the constructor has set timers for.
+        self.owners: list[Any] = []
+        self._new_generation: int | None = None
+
+    @property
+    def text(self) -> str:
+        """Its entity, as a program writes it."""
+        return entity_text((self._timers.shard.collection, self.key))
+
+    def generation(self) -> int:
+        """Return the number that the entity's timers carry; see `Shard.generations`."""
+        assert self.key is not None
+        known = self._shard.generations.get(self.key, self._new_generation)
+        if known is None:
+            known = self._new_generation = self._timers.created + 1
+        return known
+
+    def call(self, name: str, /, *args: Any, **kwargs: Any) -> Any:
+        """Run a method of the entity that the keyword `TO` names, or an operation of the collection."""
+        entities = self._shard.entities
+        if name == KEYS:
+            return list(entities)
+        key, *generation = self._addressee(kwargs.pop(TO, None))
+        if generation and generation != [self._shard.generations.get(key)]:
+            return None  # the retry of a failed timer, whose entity was deleted since
+        if name == EXISTS:
+            return key in entities
+        if name == DELETE:
+            return self._delete(key)
+
+        self._enter(key)
+        if not name.startswith(ATTRIBUTE):
+            return getattr(self.entity, name)(*args, **kwargs)
+        attribute = name.removeprefix(ATTRIBUTE)
+        value = getattr(self.entity, attribute)
+        self._has_read_method = is_method(self.entity, attribute, value)
+        return None if self._has_read_method else value
+
+    def _addressee(self, to: Any) -> list[Any]:
+        """Return the key and, for a timer, the generation. The shard's own proxy and the REST API can send anything."""
+        shard = self._timers.shard
+        match to:
+            case (shard.collection, key, *generation) if shard_of(as_key(key), shard.shards) == shard.number:
+                return [as_key(key), *generation]
+        raise InvalidSpec(
+            f"{str(shard)!r} is a shard of a collection, and has no methods of its own; nothing was called. Call an "
+            f"entity: cluster.actors({shard.collection!r})[key].method()."
+        )
+
+    def _enter(self, key: Key) -> None:
+        """Find or create the entity."""
+        entities = self._shard.entities
+        self.key = key
+        if key in entities:
+            self._before = partial(
+                peek, entities, key
+            )  # if it is unpicklable already, a method may repair it
+            with suppress(Exception):
+                self._before = _savepoint(entities, key)
+            self.entity = entities[key] if self.writes else peek(entities, key)
+            return
+
+        made = self._shard.entity_class(key)
+        while self.owners:
+            if self.owners.pop() is not made:
+                raise InvalidSpec(
+                    "call_later() was given another object's method; pass a method of the entity."
+                )
+        self.entity = made
+        if self.writes:
+            entities[key] = made
+
+    def _delete(self, key: Key) -> bool:
+        self._timers.disarm(key)
+        self._shard.generations.pop(key, None)
+        return self._shard.entities.pop(key, None) is not None
+
+    def end(self, outcome: MethodResult) -> MethodResult:
+        """Keep or undo the call's effects, and return its reply."""
+        # The dictionary would take this reference for a sign that the entity is shared.
+        self.entity = None
+        self.owners.clear()
+        key = self.key
+        entities = self._shard.entities
+        if key is None:
+            return outcome
+        if key not in entities:  # its constructor has raised, or it was only read
+            self._undo_timers()
+        elif not self.deletes and (error := self._why_unpicklable(key)) is not None:
+            self._undo_timers()
+            if self._before is None:
+                del entities[key]
+            else:
+                entities[key] = self._before()
+            return "error", dumps_error(error)
+        else:
+            self._commit(key)
+        return ("method", b"") if self._has_read_method else outcome
+
+    def _why_unpicklable(self, key: Key) -> NotSerializable | None:
+        entities = self._shard.entities
+        try:
+            _savepoint(entities, key)
+        except Exception as raised:
+            reason = snapshots.describe_failure(raised)
+            if where := find_unpicklable(peek(entities, key), snapshots.dumps)[0]:
+                reason += f" (it is at {where})"
+            error = NotSerializable(f"the entity {self.text}", reason)
+            error.advice = (
+                "The call was undone, with its timers and stored calls. Keep locks, sockets and open files out of an "
+                "entity, or omit them in __getstate__."
+            )
+            return error
+        return None
+
+    def _undo_timers(self) -> None:
+        for timer in self.new_timers:
+            self._timers.remove(timer)
+
+    def _commit(self, key: Key) -> None:
+        if self._new_generation is not None:
+            self._shard.generations[key] = self._new_generation
+        for timer in self.cancelled:
+            self._timers.remove(timer)
+        for call in self.stored:
+            self._timers.outbox.add(*call)
+        if self.deletes:
+            self._delete(key)
+
+
+def _savepoint(entities: DurableDict[Key, Any], key: Key) -> Callable[[], Any]:
+    """Return a function that returns a copy of an entity as it is now; raise if it cannot be pickled."""
+    return record_now(entities, key) or partial(pickle.loads, snapshots.dumps(peek(entities, key)))
+
+
+class ShardTimers(Timers):
+    """The timers of all entities of a shard. Only the entity whose call is running can set or cancel one."""
+
+    def __init__(self, process: ServerProcess, outbox: Outbox, check_sender: Callable[[], None]) -> None:
+        super().__init__(process, outbox, check_sender)
+        shard = ShardId.parse(str(self.actor))
+        assert shard is not None
+        self.shard = shard
+        #: The request that is running.
+        self.turn: Turn | None = None
+        #: The entity of each timer, and the reverse; without the delayed calls to others, which outlive their sender.
+        self._entity_of: dict[TimerKey, Key] = {}
+        self._timers_of: dict[Key, set[TimerKey]] = {}
+
+    @property
+    def entity_class(self) -> type:
+        """The class of the entities, also while they are being restored."""
+        state = self._process.state
+        return state.entity_class if type(state) is Shard else self._process.spec.args[0]
+
+    def own_turn(self) -> Turn | None:
+        """Return the running call if the calling code belongs to it, unlike a task that an earlier call has started."""
+        turn = self.turn
+        return turn if turn is not None and turn is current_turn.get(None) and turn.key is not None else None
+
+    def writing_turn(self, what: str) -> Turn | None:
+        """Return the call of the code that wants to do `what`; None if a read is constructing its entity."""
+        turn = self.own_turn()
+        if turn is None:
+            raise NotInProcess(
+                f"An entity can {what} only in its constructor and its methods, not in __setstate__, a thread or a "
+                "background task; nothing was changed."
+            )
+        if not turn.writes and turn.entity is not None:
+            raise InvalidSpec(
+                f"A read-only method or a property of an entity cannot {what}; nothing was changed. Do that in an "
+                "ordinary method."
+            )
+        return turn if turn.writes else None
+
+    def schedule(
+        self, seconds: float, callback: Any, method: ProxyMethod | None, args: Any, kwargs: Any
+    ) -> TimerHandle:
+        """Set a timer of the running entity, or store its call to another entity or an actor."""
+        turn = self.writing_turn("set a timer or store a call")
+        timer = None
+        if turn is not None:
+            if method is None:
+                name = self._own_method(turn, callback, args, kwargs)
+                timer = self._set_own(turn, seconds, name, args, kwargs)
+            else:
+                timer = self._set_through_proxy(turn, seconds, method, args, kwargs)
+            if timer is not None:
+                turn.new_timers.append(timer)
+        assert self.turn is not None
+        return TimerHandle(self.turn.text, timer or (self._now(), 0))  # no timer has the number 0
+
+    def _own_method(self, turn: Turn, callback: Any, args: Any, kwargs: Any) -> str:
+        owner = getattr(callback, "__self__", None)
+        is_new = turn.entity is None
+        name = checked_name(callback, args, kwargs, is_own=is_new or owner is turn.entity, of="entity")
+        if is_new:
+            turn.owners.append(owner)
+        return name
+
+    def _set_own(self, turn: Turn, seconds: float, name: str, args: Any, kwargs: Any) -> TimerKey:
+        assert turn.key is not None
+        args, kwargs = loads(dumps((args, kwargs), "the timer's arguments"))
+        kwargs[TO] = self.shard.collection, turn.key, turn.generation()
+        timer = self._add(seconds, name, args, kwargs).key
+        self._note_entity(timer, turn.key)
+        return timer
+
+    def _set_through_proxy(
+        self, turn: Turn, seconds: float, method: ProxyMethod, args: Any, kwargs: Any
+    ) -> TimerKey | None:
+        sender = self.shard.collection, turn.key
+        if method.entity is not None and method.entity[0] == sender[0] and method.is_in_this_cluster:
+            method = self._with_current_signature(method)
+        method.check(args, kwargs)
+        if method.entity == sender:
+            return self._set_own(turn, seconds, method.name, args, kwargs)
+
+        # Even to this shard, it goes through the outbox, so that no rule depends on where an entity is.
+        arguments = serialize(args, {**method.addressed(kwargs), FROM: sender})
+        if seconds > 0:
+            return self._add(seconds, f"{method.actor}.{method.name}", *loads(arguments)).key
+        turn.stored.append((method.actor, method.name, arguments))
+        return None
+
+    def _with_current_signature(self, method: ProxyMethod) -> ProxyMethod:
+        """Describe a method of this collection from its class, which may be newer than the proxy."""
+        function = inspect.getattr_static(self.entity_class, method.name, None)
+        if not inspect.isfunction(function):
+            return method
+        return method._replace(signature=signature_of(function.__get__(self)))
+
+    def cancel(self, handle: TimerHandle) -> bool:
+        """Cancel a timer of the running entity when its call ends."""
+        turn = self.writing_turn("cancel a timer")
+        assert self.turn is not None
+        if handle.actor != self.turn.text:
+            raise not_the_owner(handle)
+        if turn is None or handle.key not in self._keys or handle.key in turn.cancelled:
+            return False
+        turn.cancelled.add(handle.key)
+        return True
+
+    def _note_entity(self, timer: TimerKey, key: Key) -> None:
+        self._entity_of[timer] = key
+        self._timers_of.setdefault(key, set()).add(timer)
+
+    def remove(self, key: TimerKey) -> bool:
+        """Remove a timer; return False if it is not set."""
+        if (entity := self._entity_of.pop(key, None)) is not None:
+            self._timers_of[entity].remove(key)
+            if not self._timers_of[entity]:
+                del self._timers_of[entity]
+        return super().remove(key)
+
+    def disarm(self, key: Key) -> None:
+        """Remove the timers of an entity."""
+        for timer in list(self._timers_of.get(key, ())):
+            self.remove(timer)
+
+    def restore(self, saved: Any) -> Any:
+        """Restore the timers, and find the entity of each."""
+        state = super().restore(saved)
+        if isinstance(self.table, DurableDict):
+            for timer in self.table:
+                _, _, kwargs = peek(self.table, timer)
+                if FROM not in kwargs:
+                    self._note_entity(timer, kwargs[TO][1])
+        return state

@@ -1,0 +1,52 @@
+"""The state of an actor that holds entities, and what the code for all actors needs to know about it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextvars import ContextVar
+from functools import partial
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from superlearner.core.durability.shards import ATTRIBUTE, EXISTS, KEYS, Key
+from superlearner.otp.lowlevel import DurableDict, is_read_only
+
+if TYPE_CHECKING:
+    from typing import Protocol
+
+    class _Turn(Protocol):
+        def call(self, name: str, /, *args: Any, **kwargs: Any) -> Any: ...
+
+
+#: The call of an entity that the running code belongs to, which may have ended.
+current_turn: ContextVar[_Turn] = ContextVar("turn")
+
+
+class Shard(NamedTuple):
+    """The state of one shard. Checkpoints refer to it by name, and a reload looks inside only because it is a tuple."""
+
+    entity_class: type
+    entities: DurableDict[Key, Any]
+    #: For each entity that has set a timer: a number which its timers carry, and which no successor of it will have.
+    generations: DurableDict[Key, int]
+    #: Has ``"complete"`` once all shards of the collection have existed. A shard that is missing after that is lost.
+    marks: set[str]
+
+
+def class_of(state: Any) -> type:
+    """Return the class whose methods an actor runs."""
+    return state.entity_class if type(state) is Shard else type(state)
+
+
+def only_reads(state: Any, name: str) -> bool:
+    """Return whether the method or attribute that a request names is read-only."""
+    if type(state) is Shard and (name in (KEYS, EXISTS) or name.startswith(ATTRIBUTE)):
+        return True
+    return is_read_only(getattr(class_of(state), name, None))
+
+
+def method_of(state: Any, name: str) -> Callable[..., Any]:
+    """Return a method of an actor's object; in a shard, of the entity that its arguments will name."""
+    if type(state) is Shard:
+        return partial(current_turn.get().call, name)
+    method: Callable[..., Any] = getattr(state, name)
+    return method

@@ -1,0 +1,95 @@
+"""The process of a shard: a durable actor whose calls run on the entities that it holds.
+
+Its application is that of an actor with the entities' class, so declarations and reloads treat it like one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable
+from typing import Any
+
+from superlearner.core.durability.shards import plain_name
+from superlearner.errors import InvalidSpec
+from superlearner.otp import Reply
+from superlearner.otp.lowlevel import Conversion, DurableDict, Sender
+from superlearner.sandbox.host.actor import ActorServer
+from superlearner.sandbox.host.actor_messages import Completion, MethodResult
+from superlearner.sandbox.host.entity_turns import ShardTimers, Turn
+from superlearner.sandbox.host.lifecycle_hooks import START_HOOK, STOP_HOOK
+from superlearner.sandbox.host.method_calls import Raised, failure
+from superlearner.sandbox.host.shard import Shard, current_turn, only_reads
+from superlearner.sandbox.host.timers import TimerCall
+from superlearner.sandbox.pickling.payload import dumps
+
+_COMPLETE = "complete"
+
+
+def refuse_hooks(cls: type) -> None:
+    """Raise if a class of entities has a start or a stop hook."""
+    for hook in (START_HOOK, STOP_HOOK):
+        if hasattr(cls, hook):
+            raise InvalidSpec(
+                f"{cls.__name__} has {hook}, which would never run, as an entity has no process of its own; nothing "
+                "was changed. Use sl.call_later for background work, or make it an actor."
+            )
+
+
+class ShardServer(ActorServer):
+    """Runs the methods of the entities of one shard. Stored applications refer to it by name."""
+
+    timers: ShardTimers
+    _timers_class = ShardTimers
+
+    def init(self, factory: Any, *_: Any) -> Any:
+        """Begin as an actor does. The operations of a collection include reads, whatever its class."""
+        self._reads.declared = True
+        return super().init(factory)
+
+    def _make(self) -> Shard:
+        return Shard(self._setup.factory, DurableDict(), DurableDict(), set())
+
+    def _converted(self, state: Shard, cls: type, conversion: Conversion) -> Any:
+        refuse_hooks(cls)
+        conversion.apply_code()
+        return conversion.convert(state, {id(state.entity_class): cls})
+
+    def format_status(self, state: Any) -> Any:
+        """Return the entities by key, or None before the shard exists."""
+        return state.entities if type(state) is Shard else None
+
+    def handle_call(self, request: Any, sender: Sender, state: Any) -> Any:
+        """Reply with a `MethodResult`."""
+        if type(request) is not Completion or type(state) is not Shard:
+            return super().handle_call(request, sender, state)
+        if request.marks:
+            state.marks.add(_COMPLETE)
+        else:
+            self._process.kernel.in_place.read_only += 1
+        return Reply(("value", dumps(_COMPLETE in state.marks or bool(state.entities))), state)
+
+    def _running_method(self) -> str:
+        turn = self.timers.turn
+        name = super()._running_method()
+        return name if turn is None or turn.key is None else f"{turn.text}.{plain_name(name)}"
+
+    def _call_method(self, state: Shard, name: str, arguments: Any, begins: Any = None) -> Any:
+        writes = type(arguments) is TimerCall or not only_reads(state, name)
+        turn = self.timers.turn = Turn(state, self.timers, writes=writes)
+        current_turn.set(turn)
+        try:
+            outcome = super()._call_method(state, name, arguments, begins)
+        except BaseException as error:
+            outcome = failure(error, state)
+        return self._end(turn, outcome) if type(outcome) is tuple else self._finish(turn, outcome, state)
+
+    async def _finish(self, turn: Turn, rest: Awaitable[MethodResult], state: Shard) -> MethodResult:
+        current_turn.set(turn)  # an async method continues in another context
+        try:
+            outcome = await rest
+        except Raised as error:
+            outcome = failure(error, state)
+        return outcome if self._process.dead else self._end(turn, outcome)
+
+    def _end(self, turn: Turn, outcome: MethodResult) -> MethodResult:
+        self.timers.turn = None
+        return turn.end(outcome)

@@ -1,0 +1,251 @@
+"""Declaring, finding, reloading and destroying a collection."""
+
+import asyncio
+
+import pytest
+
+import superlearner as sl
+from superlearner.errors import ReloadFailed
+from superlearner.sandbox.host.shard import Shard
+from tests.support.cluster.entities import ANN, DISTANT, SHARDS, Cart
+
+
+def ids(cluster):
+    return [info.id for info in cluster.sandboxes()]
+
+
+class Discounted(Cart):
+    def total(self):
+        return 2 * len(self.items)
+
+
+def test_the_stored_names_never_change(cluster, carts):
+    application = cluster._session.ask("application", sandbox="carts-1-of-2")
+    assert b"superlearner.sandbox.host.shard_server" in application
+    assert b"ShardServer" in application
+    assert type(cluster.sandbox("carts-1-of-2").get_state("actor")) is Shard
+    assert Shard.__module__ == "superlearner.sandbox.host.shard"
+    assert Shard._fields == ("entity_class", "entities", "generations", "marks")
+    classes = [type(proxy) for proxy in (carts, carts[1], carts[1].add)]
+    assert {cls.__module__ for cls in classes} == {"superlearner.cluster.client.collection"}
+    assert [cls.__name__ for cls in classes] == ["Collection", "Entity", "_Method"]
+
+
+def test_a_second_declaration_says_what_happens_to_the_first(cluster, carts):
+    carts[ANN].add("tea").result()
+    with pytest.raises(sl.SandboxExists, match=r"It is a collection.*if_exists"):
+        cluster.actors(Cart, name="carts")
+    assert cluster.actors(Cart, name="carts", get_if_exists=True)[ANN].items == ["tea"]
+    assert cluster.actors(Discounted, name="carts", if_exists="reload")[ANN].total().result() == 2
+    assert carts[ANN].total().result() == 2  # the old proxy finds the new method
+    assert cluster.actors(Cart, name="carts", shards=1, if_exists="replace").keys() == []
+    assert ids(cluster) == ["carts-0-of-1"]
+    with pytest.raises(sl.NoSandbox):
+        carts[ANN].add("lost").result()
+
+
+@pytest.mark.parametrize("options", [{}, {"if_exists": "reload"}, {"get_if_exists": True}])
+def test_another_number_of_shards_is_refused(cluster, carts, options):
+    with pytest.raises(sl.InvalidSpec, match="has shards=2, which cannot change to 3"):
+        cluster.actors(Cart, name="carts", shards=3, **options)
+    assert len(ids(cluster)) == SHARDS
+
+
+class Started(Cart):
+    def __actor_start__(self): ...
+
+
+class Stopped(Cart):
+    def __actor_stop__(self): ...
+
+
+class Keyless:
+    pass
+
+
+@pytest.mark.parametrize(
+    ("cls", "options", "why"),
+    [
+        (Started, {}, "__actor_start__, which would never run"),
+        (Stopped, {}, "__actor_stop__, which would never run"),
+        (Cart, {"max_concurrency": 2}, "no max_concurrency"),
+        (Cart, {"durable": False}, "always durable"),
+        (Cart, {"shard": 2}, "Did you mean 'shards'"),
+        (Cart, {"name": None}, "needs a name"),
+        (Cart, {"max_restarts": -1}, "max_restarts"),
+        (Keyless, {}, r"Define __init__\(self, key\)"),
+        (print, {}, "not a class"),
+    ],
+)
+def test_an_invalid_declaration_replaces_nothing(cluster, carts, cls, options, why):
+    carts[ANN].add("tea").result()
+    with pytest.raises(sl.InvalidSpec, match=why):
+        cluster.actors(cls, **{"name": "carts", "if_exists": "replace", **options})
+    assert carts.keys() == [ANN]
+
+
+def test_a_reload_of_one_shard_cannot_add_a_hook(cluster, carts):
+    with pytest.raises(ReloadFailed, match="would never run"):
+        cluster.sandbox("carts-0-of-2").reload(Started)
+
+
+def test_a_destroyed_collection_is_gone(cluster, carts):
+    carts[ANN].add("tea").result()
+    carts.destroy()
+    carts.destroy()
+    with pytest.raises(sl.NoSandbox, match="There is no collection 'carts'"):
+        cluster.actors("carts")
+    assert cluster.actors(Cart, name="carts", shards=SHARDS).keys() == []
+
+
+@pytest.mark.parametrize("lost", ["carts-0-of-2", "carts-1-of-2"])
+def test_a_destroyed_shard_is_never_recreated_even_if_the_others_are_empty(cluster, carts, lost):
+    for id in ids(cluster):
+        cluster.chaos.kill_sandbox(id)
+    cluster.destroy_sandbox(lost)
+    for options in ({}, {"if_exists": "reload"}, {"get_if_exists": True}):
+        with pytest.raises(sl.NoSandbox, match=f"has lost {lost}"):
+            cluster.actors(Cart, name="carts", **options)
+    with pytest.raises(sl.NoSandbox, match=f"has lost {lost}"):
+        cluster.actors("carts")
+    assert lost not in ids(cluster)
+    assert cluster.actors(Cart, name="carts", if_exists="replace")[ANN].add("tea").result() == 1
+
+
+def interrupted_after(cluster, seconds, cls, **options):
+    """Return whether a declaration was cancelled, as Ctrl-C cancels it."""
+
+    async def declare():
+        task = asyncio.ensure_future(cluster.awaited().actors(cls, name="carts", shards=SHARDS, **options))
+        await asyncio.wait([task], timeout=seconds)
+        return task.cancel() or task.result() is None
+
+    is_interrupted = cluster.run(declare())
+    cluster.sleep(0.5)
+    return is_interrupted
+
+
+def test_an_interrupted_creation_is_finished_by_a_rerun_with_edited_code(cluster):
+    began = cluster.time()
+    cluster.actors(Cart, name="carts", shards=SHARDS)
+    took = cluster.time() - began
+    left = set()
+    for tenths in range(1, 10):
+        cluster.actors("carts").destroy()
+        assert interrupted_after(cluster, took * tenths / 10, Cart)
+        left.add(len(ids(cluster)))
+        carts = cluster.actors(Discounted, name="carts", shards=SHARDS, if_exists="reload")
+        assert [carts[key].total().result() for key in (ANN, DISTANT)] == [0, 0]
+    assert left == {0, 1, 2}
+
+
+def test_an_unfinished_collection_is_not_found_and_needs_no_if_exists(cluster):
+    with pytest.raises(sl.SuperlearnerError):
+        cluster.actors(Cart, name="carts", shards=4, anti_affinity={"x": "y"}, labels={"x": "y"})
+    assert len(ids(cluster)) == 3
+    with pytest.raises(sl.NoSandbox, match="declare it again"):
+        cluster.actors("carts")
+    cluster.add_node()
+    assert cluster.actors(Cart, name="carts").keys() == []
+
+
+async def declare_twice(cluster, delay, shards):
+    async def declare(delay, shards):
+        await asyncio.sleep(delay)
+        return await cluster.actors(Cart, name="carts", shards=shards, if_exists="reload")
+
+    return await asyncio.gather(declare(0, SHARDS), declare(delay, shards), return_exceptions=True)
+
+
+@pytest.mark.parametrize("delay", [0, 0.01, 0.03, 0.05, 0.1])
+def test_two_programs_can_declare_it_concurrently(cluster, delay):
+    both = cluster.run(declare_twice(cluster.awaited(), delay, SHARDS))
+    assert [carts[ANN].add("tea").result() for carts in both] == [1, 2]
+
+
+@pytest.mark.parametrize("delay", [0, 0.05])
+def test_concurrent_declarations_never_leave_two_numbers_of_shards(cluster, delay):
+    outcomes = cluster.run(declare_twice(cluster.awaited(), delay, 3))
+    assert any(isinstance(outcome, sl.InvalidSpec) for outcome in outcomes)
+    assert len(ids(cluster)) in (0, 2, 3)
+    assert cluster.actors(Cart, name="carts", if_exists="reload")[ANN].add("tea").result() == 1
+
+
+@pytest.mark.parametrize("taken", ["carts", "carts-1-of-2"])
+def test_an_ordinary_actor_is_never_taken_for_a_collection(cluster, taken):
+    actor = cluster.actor(Cart, "plain", name=taken)
+    with pytest.raises(sl.SandboxExists, match=f"'{taken}'.*not part of a collection"):
+        cluster.actors(Cart, name="carts", shards=SHARDS, if_exists="replace")
+    with pytest.raises(sl.NoSandbox, match="no collection"):
+        cluster.actors("carts")
+    assert (actor.key, ids(cluster)) == ("plain", [taken])
+
+
+def test_a_later_actor_with_its_name_does_not_lock_a_collection_out(cluster, carts):
+    cluster.actor(Cart, "plain", name="carts")
+    assert cluster.actors(Cart, name="carts", if_exists="reload") == carts
+
+
+def test_a_collection_can_be_found_while_a_shard_is_stuck(cluster, carts):
+    carts[ANN].add_slowly("tea", 1000)
+    assert cluster.actors("carts")[DISTANT].add("jam").result(timeout=1) == 1
+
+
+class Counted(Discounted):
+    def __setstate__(self, saved):
+        vars(self).update(saved, conversions=saved.get("conversions", 0) + 1)
+        if "poison" in self.items:
+            raise ValueError("poisoned")
+
+
+def test_a_failed_reload_names_the_versions_and_is_finished_by_declaring_again(cluster, carts):
+    carts[ANN].add("tea").result()
+    carts[DISTANT].add("poison").result()
+    with pytest.raises(ReloadFailed, match="poisoned") as raised:
+        cluster.actors(Counted, name="carts", if_exists="reload")
+    assert "carts-0-of-2: version 2, as declared\n  carts-1-of-2: version 1, failed" in str(raised.value)
+    assert "as before" not in str(raised.value)
+    assert not raised.value.definite
+    assert carts[ANN].conversions == 1
+
+    carts[DISTANT].run(lambda self: self.items.clear()).result()
+    carts = cluster.actors(Counted, name="carts", if_exists="reload")
+    assert (carts[ANN].conversions, carts[DISTANT].conversions) == (1, 1)
+
+
+class Basket:
+    def __init__(self, key): ...
+
+
+def test_a_class_with_another_name_must_have_the_old_methods(cluster, carts):
+    with pytest.raises(sl.InvalidSpec, match="has no method add"):
+        cluster.actors(Basket, name="carts", if_exists="reload")
+
+
+class Generous(Cart):
+    def add(self, item, times=1):
+        self.items += [item] * times
+
+    def treat(self):
+        sl.call_later(0, self.friend.add, "gift", times=2)
+        sl.call_later(0, self.friend.thank)
+
+    def thank(self):
+        self.add("thanks")
+
+
+def test_timers_and_stored_proxies_follow_a_reload(cluster, carts):
+    carts[ANN].run(lambda self, friend: setattr(self, "friend", friend), carts[DISTANT]).result()
+    carts[ANN].add_later(50, "timer").result()
+    carts = cluster.actors(Generous, name="carts", if_exists="reload")
+    carts[ANN].treat().result()
+    cluster.sleep(50)
+    assert (carts[ANN].items, carts[DISTANT].items) == (["timer"], ["gift", "gift", "thanks"])
+
+
+def test_differences_are_reported_once_for_the_collection(cluster, carts, caplog):
+    cluster.actors(Discounted, name="carts", get_if_exists=True, max_restarts=9)
+    assert [message.split()[1:5] for message in caplog.messages] == [
+        ["collection", "'carts'", "has", "another"],
+        ["collection", "'carts'", "already", "exists,"],
+    ]
