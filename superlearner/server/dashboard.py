@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 from contextlib import aclosing, suppress
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from tornado.ioloop import PeriodicCallback
 from tornado.websocket import WebSocketClosedError, WebSocketHandler
@@ -15,6 +15,9 @@ from superlearner.arsenal.access import sees_attributes
 from superlearner.arsenal.http.context import ServerContext
 from superlearner.arsenal.http.handlers import RECHECK_INTERVAL, BaseHandler
 from superlearner.errors import SuperlearnerError
+
+if TYPE_CHECKING:
+    from superlearner.views.controls.payloads import Failure
 
 #: The WebSocket close code after which a page does not reconnect.
 _POLICY_VIOLATION = 1008
@@ -91,7 +94,7 @@ class DashboardSocket(BaseHandler, WebSocketHandler):
         if error is not None:
             with suppress(WebSocketClosedError):
                 # Not awaited: a page that has stopped reading must be closed too.
-                self.write_message(json.dumps({"error": f"{error.what()} Reload the page to log in again."}))
+                self.write_message(_failure(f"{error.what()} Reload the page to log in again."))
             self.close(_POLICY_VIOLATION)
         return error is not None
 
@@ -118,6 +121,11 @@ class DashboardSocket(BaseHandler, WebSocketHandler):
             first_visit = not self.get_query_argument("shown", "")
             if broadcast is not None and first_visit and (last := await asyncio.to_thread(broadcast.last)):
                 await self.write_message(last)
-            await self.write_message(json.dumps({"error": f"{error.what()} {error.next_step()}"}))
+            await self.write_message(_failure(f"{error.what()} {error.next_step()}"))
         finally:
             self.close()
+
+
+def _failure(text: str) -> str:
+    message: Failure = {"error": text}
+    return json.dumps(message)

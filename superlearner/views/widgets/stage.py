@@ -33,7 +33,15 @@ from superlearner.views.panels.series import Charted, SeriesPanel
 from superlearner.views.stage import predictions
 from superlearner.views.stage.layout import text
 from superlearner.views.stage.payloads import State
-from superlearner.views.stage.playback import BURST, KEPT, Playback, has_changed, live_playback, playback_of
+from superlearner.views.stage.playback import (
+    BURST,
+    KEPT,
+    Playback,
+    has_changed,
+    live_playback,
+    playback_of,
+    untyped,
+)
 from superlearner.views.stage.playback_payloads import RunView
 from superlearner.views.stage.still import still
 from superlearner.views.stage.tree import TreeView, tree
@@ -93,12 +101,12 @@ class StageWidget(ViewWidget):
             self._on_request(content)
 
     @property
-    def state(self) -> State:
+    def state(self) -> dict[str, Any]:
         """The latest cluster state."""
-        return self.view["state"]
+        return untyped(self.view["state"])
 
     def _shown(self) -> State:
-        state: State = self.state | {"selected": self.selected}
+        state: State = self.view["state"] | {"selected": self.selected}
         stale = self.view.get("stale")
         return state | {"glance": {"tone": "wrong", "text": stale}} if stale else state
 
