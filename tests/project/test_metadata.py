@@ -17,7 +17,16 @@ from superlearner.cluster.wire.tls import make_unused_defaults
 from superlearner.errors import Unsupported
 
 ROOT = Path(__file__).parents[2]
-PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
+PYPROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
+PROJECT = PYPROJECT["project"]
+
+
+def test_the_source_distribution_has_what_the_wheel_needs_but_no_recording_of_a_release():
+    """With ``include``, a name such as ``notebooks`` would also match the folders of the recordings."""
+    targets = PYPROJECT["tool"]["hatch"]["build"]["targets"]
+    included = targets["sdist"]["only-include"]
+    assert {Path(path).parts[0] for path in targets["wheel"]["only-include"]} <= set(included)
+    assert not any(Path(path).parts[0] == "tests" for path in included)
 
 
 def test_doctor_knows_the_newest_listed_python():

@@ -6,6 +6,7 @@ import pytest
 
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.site.build import build_site
+from tests.support.teaching.sites import shared_site
 from tests.support.views.lab import ROOT
 from tests.support.views.static import served
 from tests.support.views.webdriver import ENTER, browser_session, poll
@@ -20,8 +21,9 @@ FITS = "return document.querySelector('.sl-debugger').getBoundingClientRect().bo
 @pytest.fixture(scope="module")
 def server(tmp_path_factory):
     pytest.importorskip("jupyterlite_pyodide_kernel")
-    folder = tmp_path_factory.mktemp("browsers") / "site"
-    build_site(folder, [PUZZLES, RAFT], record=False)
+    folder = shared_site(
+        tmp_path_factory, "browsers", lambda new: build_site(new, [PUZZLES, RAFT], record=False)
+    )
     with served(folder) as running:
         yield f"127.0.0.1:{running.server_port}"
 

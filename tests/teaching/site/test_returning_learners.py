@@ -22,6 +22,7 @@ from superlearner.teaching.site.links import notebook_url
 from superlearner.teaching.ui.course_map import CourseMap
 from tests.support.pace import scaled
 from tests.support.teaching.course_lab import run_cell
+from tests.support.teaching.sites import shared_site
 from tests.support.teaching.work_archives import MANIFEST, download_work, import_work, read_dialog, zipped
 from tests.support.views.lab import FLAGS, browser_page, chromium, jupyterlab, open_notebook
 from tests.support.views.static import served
@@ -49,9 +50,9 @@ def site(tmp_path_factory):
     pytest.importorskip("jupyterlite_pyodide_kernel")
     if chromium() is None or shutil.which("npm") is None:
         pytest.skip("needs Chromium and npm")
-    folder = tmp_path_factory.mktemp("returning") / "site"
-    build_site(folder, [SIXTH, PUZZLES], record=False)
-    return folder
+    return shared_site(
+        tmp_path_factory, "returning", lambda new: build_site(new, [SIXTH, PUZZLES], record=False)
+    )
 
 
 @contextmanager

@@ -29,6 +29,7 @@ from superlearner.teaching.site.packages import WANTED, SiteNotBuilt, add_byteco
 from superlearner.teaching.submissions.starter import challenges
 from tests.support.pace import scaled
 from tests.support.teaching.lesson_kit import to_try
+from tests.support.teaching.sites import copy_of_site
 from tests.support.views.lab import browser_page, chromium, start_all
 from tests.support.views.static import served as static_server
 
@@ -273,9 +274,13 @@ def built(tmp_path_factory, own):
     pytest.importorskip("jupyterlite_pyodide_kernel")
     if chromium() is None or shutil.which("npm") is None:
         pytest.skip("needs Chromium and npm")
-    folder, manual = tmp_path_factory.mktemp("site") / "site", tmp_path_factory.mktemp("manual")
-    (manual / "index.html").write_text("<title>The manual</title>")
-    assert site.build_site(folder, [*LESSONS, own], manual=manual) == ""
+
+    def build(folder):
+        manual = tmp_path_factory.mktemp("manual")
+        (manual / "index.html").write_text("<title>The manual</title>")
+        assert site.build_site(folder, [*LESSONS, own], manual=manual) == ""
+
+    folder = copy_of_site(tmp_path_factory, "extended", build)
     for lesson in (*LESSONS, own):
         publish(folder, lesson)
     publish(
@@ -299,11 +304,13 @@ def small_site(tmp_path_factory, own):
     pytest.importorskip("jupyterlite_pyodide_kernel")
     if chromium() is None or shutil.which("npm") is None:
         pytest.skip("needs Chromium and npm")
-    folder = tmp_path_factory.mktemp("small") / "site"
-    stages = []
-    assert site.build_site(folder, [own], record=False, progress=stages.append) == ""
-    assert "Writing the readable pages" in stages
-    return folder
+
+    def build(folder):
+        stages = []
+        assert site.build_site(folder, [own], record=False, progress=stages.append) == ""
+        assert "Writing the readable pages" in stages
+
+    return copy_of_site(tmp_path_factory, "small", build)
 
 
 @in_a_browser

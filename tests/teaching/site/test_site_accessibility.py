@@ -11,6 +11,7 @@ from superlearner.teaching.site.build import build_site, write_static
 from superlearner.teaching.site.reading.edition import write_edition
 from superlearner.teaching.site.welcome import welcome_page
 from tests.support.pace import scaled
+from tests.support.teaching.sites import shared_site
 from tests.support.views import lab
 from tests.support.views.accessibility import (
     THEMES,
@@ -54,8 +55,7 @@ def sample(tmp_path_factory):
 def whole(tmp_path_factory):
     """The address of the whole site."""
     pytest.importorskip("jupyterlite_pyodide_kernel")
-    folder = tmp_path_factory.mktemp("whole") / "site"
-    build_site(folder, COURSE)
+    folder = shared_site(tmp_path_factory, "whole", lambda new: build_site(new, COURSE))
     with served(folder) as server:
         yield f"http://127.0.0.1:{server.server_port}/"
 
