@@ -22,6 +22,15 @@ FIRST = "01_a_process_that_dies"
 NOTEBOOK = "jupyterapp.shell.currentWidget.content"
 ACTIVE_SOURCE = f"{NOTEBOOK}.activeCell.model.sharedModel.getSource()"
 IS_IDLE = f"{NOTEBOOK}.widgets.every(cell => cell.model.executionState !== 'running')"
+#: Returns once the notebook has been still for 15 frames, however slowly the machine draws them.
+END_OF_SCROLLING = f"""async () => {{
+    const frame = {NOTEBOOK}.outerNode;
+    for (let still = 0; still < 15; ) {{
+        const top = frame.scrollTop;
+        await new Promise(requestAnimationFrame);
+        still = frame.scrollTop === top ? still + 1 : 0;
+    }}
+}}"""
 #: Adds the text of the paragraphs that are wholly in the window to `window.read`, and returns the others so far.
 UNREAD = f"""() => {{
     const frame = {NOTEBOOK}.outerNode.getBoundingClientRect();
@@ -58,8 +67,9 @@ def cell(page, source: str):
 
 def press(page) -> None:
     page.keyboard.press("Shift+Enter")
+    page.wait_for_timeout(300)  # a press may neither run nor scroll anything, so there is nothing to wait for
     page.wait_for_function(IS_IDLE)
-    page.wait_for_timeout(500)  # for scrolling
+    page.evaluate(END_OF_SCROLLING)
 
 
 def test_shift_enter_reveals_nothing_and_loses_nothing(page, tmp_path):
