@@ -32,6 +32,12 @@ export async function awaitsFirstRun(output) {
   return [...withoutKernel].find(([context]) => contains(context.model, output))?.[1] ?? false;
 }
 
+/** Wait until a kernel's connection has been opened, or given up. @param {any} kernel */
+async function untilConnected(kernel) {
+  if (kernel?.connectionStatus !== "connecting") return;
+  await new Promise((resolve) => kernel.connectionStatusChanged.connect(resolve));
+}
+
 /**
  * Hold back a session until something needs its kernel.
  * @param {any} context A document context that is still loading.
@@ -66,9 +72,13 @@ function defer(context, isLazy) {
   // The context calls this once, when it has loaded. Any other caller, such as Restart Kernel, needs the kernel.
   let calls = 0;
   sessionContext.initialize = async () => {
-    if (++calls > 1) need();
+    const startsKernel = ++calls > 1 && withoutKernel.has(context);
+    if (startsKernel) need();
     await released;
-    return initialize.call(sessionContext);
+    const needsSelection = await initialize.call(sessionContext);
+    // A kernel that JupyterLab restarts before its first connection may never get the cells that are run next.
+    if (startsKernel) await untilConnected(sessionContext.session?.kernel);
+    return needsSelection;
   };
   sessionContext.changeKernel = (/** @type {any} */ options) => {
     need();

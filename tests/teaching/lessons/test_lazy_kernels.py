@@ -106,7 +106,11 @@ def test_the_first_run_starts_the_kernel_which_stays_when_the_lesson_is_closed(s
     page.get_by_text(EARLIER).wait_for()
     assert with_kernels(page) == []
     execute(page, "notebook:restart-run-all")
-    page.get_by_role("button", name="Confirm Kernel Restart").click()
+    confirm = page.get_by_role("button", name="Confirm Kernel Restart")
+    confirm.wait_for()
+    assert page.evaluate(f"{CONTEXT}.sessionContext.session.kernel.connectionStatus") == "connected"
+    lab.wait_for_kernel(page, scaled(60_000))
+    confirm.click()
     page.get_by_role("button", name="Live").wait_for()
 
 
