@@ -25,6 +25,7 @@ SHARING = {
     "test_actor_timers.py",
     "test_bad_input.py",
     "test_between_sandboxes.py",
+    "test_call_batches.py",
     "test_call_metrics.py",
     "test_connect.py",
     "test_dual_manager.py",

@@ -198,6 +198,18 @@ async def test_held_replies_are_lost_with_their_host(handled, blamed):
     assert line.outcomes() == dict.fromkeys([1, 2, 3], "bystander") | {blamed: "died"}
 
 
+@pytest.mark.parametrize(("handled", "blamed"), [([], [2, 3]), ([1, 2], [3]), ([1, 2, 3], [4])])
+@in_a_loop
+async def test_a_crash_is_blamed_on_the_unfinished_calls_of_a_batch(handled, blamed):
+    line = Line(DurableRequestQueue)
+    line.call(1, 2, 3, 4, 5)
+    line.queue.batch = [2, 3]
+    for number in handled:
+        line.queue.hold_response(line.host, number, OK, b"")
+    line.queue.fail("killed")
+    assert line.outcomes() == dict.fromkeys([1, 2, 3, 4, 5], "bystander") | dict.fromkeys(blamed, "died")
+
+
 @pytest.mark.parametrize("trouble", [None, "the disk is full"])
 @in_a_loop
 async def test_a_barrier_passes_only_with_the_replies_before_it(trouble):

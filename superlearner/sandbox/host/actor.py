@@ -169,7 +169,9 @@ class ActorServer(ClassHost):
         self._context = contextvars.copy_context()
         limit = self._setup.max_concurrency
         self._concurrent = ConcurrentCalls(self._process, limit) if limit > 1 else None
-        self._quick = QuickCalls(self._process, self._thread, self._small_call_of, self._invoke_here)
+        self.quick = QuickCalls(
+            self._process, self._thread, self._small_call_of, self._invoke_here, self._may_share
+        )
         self._hooks = LifecycleHooks(self._process, self._context)
         self.outbox = Outbox(self._process)
         self.timers = self._timers_class(self._process, self.outbox, self._check_sender)
@@ -330,7 +332,7 @@ class ActorServer(ClassHost):
         if (unused := why_code_change_is_unused(cls)) is not None:
             conversion.warn(unused)
         self._adopt(cls)
-        self._quick.forget()
+        self.quick.forget()
         new = await self._rebuild(self._converted, state, cls, conversion)
         self.timers.convert(conversion)
         self.outbox.convert(conversion)
@@ -437,7 +439,7 @@ class ActorServer(ClassHost):
     async def _run_timer(self, call: TimerCall, state: Any) -> NoReply:
         self._reads.stored_after = self._process.handled
         request = Invoke(call.method, call)  # type: ignore[arg-type] # see `invoke`
-        result = await self._handle_call(request, call, state, NOT_RUN)
+        result = await self._handle_call(request, call, state)
         if isinstance(result, Reply):
             call.answer(result.value)
         return NoReply(state)
@@ -475,7 +477,7 @@ class ActorServer(ClassHost):
 
     def has_started(self, request: Any) -> bool:
         """Return whether the method of a call that is still in the mailbox has started."""
-        return self._quick.has_started(request)
+        return self.quick.has_started(request)
 
     def cancel_call(self, ticket: int) -> bool:
         """Withdraw a queued call; return False if any attempt of it may have started, or it is unknown."""
@@ -483,7 +485,7 @@ class ActorServer(ClassHost):
         entries = (entry[1].entry if entry[0] == TRACED else entry for entry in mailbox)
         for position, (kind, sender) in enumerate(entries):
             if kind == CALL and isinstance(sender.request, Invoke) and sender.request.ticket == ticket:
-                if self._quick.has_started(sender.request):
+                if self.quick.has_started(sender.request):
                     return False
                 del mailbox[position]
                 if isinstance(sender, OnceSender) and sender.is_retry:
@@ -499,18 +501,22 @@ class ActorServer(ClassHost):
             self._reads.note(request, sender, state)
         if self.outbox.is_full and self._is_new_work(request, sender):
             return Reply(self._noted(request, sender, self.outbox.overloaded()), state)
-        outcome = self._quick.take(request, sender)
-        if type(outcome) is tuple:
+        outcome = self.quick.take(request, sender)
+        if outcome is not None:
             return Reply(self._noted(request, sender, outcome), state)
         if is_stored(request):
             return self._handle_stored_call(request, sender, state)
-        return self._handle_call(request, sender, state, outcome)
+        return self._handle_call(request, sender, state)
 
     def _is_new_work(self, request: Any, sender: Sender) -> bool:
         """Return whether a full outbox refuses a call. A receiver may need its own to handle the pending calls."""
         if type(request) is not Invoke or is_stored(request) or self._reads.is_reading:
             return False
-        return not self.outbox.waits_for(sender.pid.sandbox)
+        return not (self.outbox.waits_for(sender.pid.sandbox) or self.quick.has_started(request))
+
+    def _may_share(self, request: Any) -> bool:
+        """Return whether a durable call may be in a batch with others, which run before `handle_call` sees them."""
+        return not (self.outbox.is_full or self._reads.includes(request, self._process.state))
 
     async def _handle_stored_call(self, request: Any, sender: Sender, state: Any) -> Any:
         if isinstance(state, _Unmade):
@@ -520,13 +526,13 @@ class ActorServer(ClassHost):
         if (outcome := self.outbox.admit(request.method, request.arguments)) is not None:
             return Reply(outcome, state)
         timers_before = self.timers.created
-        reply = await self._handle_call(request, sender, state, NOT_RUN)
+        reply = await self._handle_call(request, sender, state)
         has_set_timer = self.timers.created > timers_before
         self.outbox.finish(request.method, request.arguments, reply.value, has_set_timer=has_set_timer)
         return reply
 
-    async def _handle_call(self, request: Any, sender: Sender, state: Any, begun: Any) -> Any:
-        """Reply on the slow path; `begun` is the coroutine that the method has returned, or `NOT_RUN`."""
+    async def _handle_call(self, request: Any, sender: Sender, state: Any) -> Any:
+        """Reply on the slow path."""
         if isinstance(state, _Unmade):
             assert state.error is not None
             self.on_raised()
@@ -549,7 +555,7 @@ class ActorServer(ClassHost):
                 sender.fail(Unsupported(_ONLY_METHODS))
                 return NoReply(state)
         try:
-            outcome = await self._answer(request, state, begun)
+            outcome = await self._answer(request, state)
         except Exception as error:
             outcome = failure(error, state)
         return Reply(self._noted(request, sender, outcome), state)
@@ -614,12 +620,11 @@ class ActorServer(ClassHost):
         begins = functools.partial(loop.call_soon_threadsafe, loop.call_later, _HEAD_START, started)
         return self._invoke, state, request.method, request.arguments, begins
 
-    async def _answer(self, request: Any, state: Any, begun: Any) -> MethodResult:
+    async def _answer(self, request: Any, state: Any) -> MethodResult:
         """Finish a request, from where `QuickCalls` has left it, and return its reply."""
         outcome: MethodResult
         self.ticket = getattr(request, "ticket", 0)
-        if begun is NOT_RUN:
-            begun = await self._quick.wait()
+        begun = await self.quick.wait()
         match request:
             case Invoke() if type(begun) is tuple:
                 outcome = begun
@@ -634,7 +639,7 @@ class ActorServer(ClassHost):
             case Invoke(name):
                 self._process.current = name
                 with self._process.kernel.in_place:
-                    value = await self._process.loop.run_in_executor(self._thread, self._quick.timed, request)
+                    value = await self._process.loop.run_in_executor(self._thread, self.quick.timed, request)
                     outcome = value if type(value) is tuple else await stepped(value, self._context)
             case Read(name):
                 outcome = await self._run(name, self._read, state, name)

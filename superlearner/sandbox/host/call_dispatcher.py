@@ -174,6 +174,7 @@ class CallDispatcher:
                 admit=admit,
                 retry=retry,
                 arrived=arrived,
+                number=number,
             )
         except BaseException as error:
             self._encoder.fail(self._write, number, error)

@@ -35,7 +35,7 @@ class CoveredResponse(tuple[int, Payload]):
 class OnceSender(Sender):
     """The caller of a call with a request id. One that is stored in a state can still reply after a restore."""
 
-    __slots__ = ("calls", "covered", "id", "is_retry", "read_only")
+    __slots__ = ("calls", "covered", "id", "is_retry", "number", "read_only")
 
     def __init__(
         self,
@@ -47,12 +47,15 @@ class OnceSender(Sender):
         request: Any = None,
         arrived: float = 0.0,
         is_retry: bool = False,
+        number: int = 0,
     ) -> None:
         super().__init__(pid, future, callee, request, arrived)
         self.id = id
         self.calls = calls
         #: Whether an earlier attempt may have run, although the state has no trace of it.
         self.is_retry = is_retry
+        #: By which the node knows this attempt.
+        self.number = number
         #: Whether the reply is not recorded, as the call has no effect; and whether it is a `CoveredResponse`.
         self.read_only = self.covered = False
 
@@ -98,8 +101,6 @@ class OnceCalls:
     def __init__(self, memory: RequestMemory, encode: Encode) -> None:
         _hosts[id(asyncio.get_running_loop())] = self
         self.memory = memory
-        #: Returns whether the sandbox is durable, and its instance has confirmed all responses so far.
-        self.all_confirmed: Callable[[], bool] = lambda: False
         self._encode = encode
         self._waiting: dict[str, list[asyncio.Future[Response]]] = {}
         #: Replies of handlers that are still running; recorded together with the new state.
@@ -118,6 +119,7 @@ class OnceCalls:
         admit: Callable[[], None] | None,
         retry: bool,
         arrived: float,
+        number: int = 0,
     ) -> asyncio.Future[Response]:
         """Start a call, wait for a running one with this id, or return a recorded response.
 
@@ -137,7 +139,8 @@ class OnceCalls:
             case "new":
                 if admit is not None:
                     self._admit(id, admit)
-                self._start(kernel, id, target, request, caller, arrived, retry)
+                sender = OnceSender(id, self, caller, None, None, request, arrived, retry, number)
+                self._start(kernel, target, sender)
             case RequestRecord(status=int(status), body=answer):
                 if kernel.tracer is not None:
                     kernel.tracer.note_duplicate(target, request, caller, id)
@@ -160,15 +163,13 @@ class OnceCalls:
             self.memory.withdraw(id)
             raise
 
-    def _start(
-        self, kernel: Kernel, id: str, target: Any, request: Any, caller: Pid, arrived: float, retry: bool
-    ) -> None:
+    def _start(self, kernel: Kernel, target: Any, sender: OnceSender) -> None:
         try:
-            callee = kernel.find(target)
-            future = kernel.loop.create_future()
-            kernel.deliver_call(OnceSender(id, self, caller, future, callee, request, arrived, retry))
+            sender.callee = kernel.find(target)
+            sender.future = kernel.loop.create_future()
+            kernel.deliver_call(sender)
         except BaseException:
-            self.memory.withdraw(id)
+            self.memory.withdraw(sender.id)
             raise
 
     def answered(

@@ -48,6 +48,7 @@ from superlearner.sandbox.host.inspector import Inspector
 from superlearner.sandbox.host.long_methods import LongMethods
 from superlearner.sandbox.host.message_reporter import MessageReporter, arriving, trace_for
 from superlearner.sandbox.host.method_waits import MethodWaits
+from superlearner.sandbox.host.quick_calls import NodeLink
 from superlearner.sandbox.host.response_encoder import ResponseEncoder, Write
 from superlearner.sandbox.host.state_losses import actor_of, check_restore, report_dropped, report_reset
 from superlearner.sandbox.host.ticketed import Ticketed
@@ -450,6 +451,10 @@ class Host:
             self.write(actors.StoredCallRunning(call=actors.StoredCallId(sender, str(number))))
             self._stream.flush()  # it may block this process
 
+    def _report_batch(self, numbers: list[int]) -> None:
+        self.write(actors.BatchRunning(numbers=numbers))
+        self._stream.flush()  # it may kill this process
+
     def _pong(self, ping: inspection.Ping) -> None:
         if self._trees is not None and self._rt.handled != self._seen:
             self._trees.schedule_states()  # caused by internal messages or timers
@@ -664,8 +669,10 @@ class Host:
             write_durable = self._checkpointed.write
             kernel.on_reset = report_reset
             kernel.save_then = self._checkpointed.save_then
-            once_calls.all_confirmed = self._checkpointed.all_confirmed
             if isinstance(actor, ActorServer):
+                actor.quick.node = NodeLink(
+                    self._report_batch, self._stream.flush, self._checkpointed.all_confirmed
+                )
                 actor.outbox.store_then = self._checkpointed.store_then
                 actor.outbox.on_change = actor.timers.on_change
                 actor.outbox.on_status = lambda status: self.write(actors.OutboxChanged(status=status))

@@ -3,6 +3,10 @@
 A method that has returned quickly will probably do so again. So the event loop briefly blocks for its result instead of
 creating a task, and the thread also runs the quick calls that are next in the mailbox. These stay in the mailbox, and
 find their results ready. If a method is slow after all, the thread stops after it and the loop awaits it as usual.
+
+No checkpoint is taken until a batch's last call has its reply, so a stored state and its request ids agree. If a
+durable call kills the process, the node must count that against the call, or it would be retried too often. So the node
+is told of a batch before it begins, and counts a crash against every call in it. A retry always runs alone.
 """
 
 from __future__ import annotations
@@ -13,7 +17,7 @@ from collections.abc import Callable
 from concurrent.futures import Executor, Future
 from itertools import islice
 from time import perf_counter
-from typing import Any
+from typing import Any, NamedTuple
 
 from superlearner.otp.lowlevel import CALL, Process, Sender
 from superlearner.sandbox.host.batched_calls import MAX_BATCH, BatchedCall
@@ -26,11 +30,23 @@ _BLOCK = 0.002
 NOT_RUN = object()
 
 
+class NodeLink(NamedTuple):
+    """How a durable actor lets its node know which calls are running."""
+
+    #: Sends the numbers of a batch's calls immediately.
+    report_batch: Callable[[list[int]], None]
+    #: Sends the responses that have been written.
+    flush: Callable[[], None]
+    #: Returns whether the node has confirmed all of those.
+    all_confirmed: Callable[[], bool]
+
+
 class QuickCalls:
     """The quick calls of one actor that runs one method at a time.
 
     `method_of` returns the method that a request invokes, or None if the request must take the usual path. `invoke`
-    runs a request in `thread`; it returns a tuple unless the call is still unfinished, and never raises.
+    runs a request in `thread`; it returns a tuple unless the call is still unfinished, and never raises. `may_share`
+    returns whether a durable request may be in a batch with others.
     """
 
     def __init__(
@@ -39,11 +55,15 @@ class QuickCalls:
         thread: Executor,
         method_of: Callable[[Any], str | None],
         invoke: Callable[[Any], Any],
+        may_share: Callable[[Any], bool],
     ) -> None:
+        #: None unless the actor is durable.
+        self.node: NodeLink | None = None
         self._process = process
         self._thread = thread
         self._method_of = method_of
         self._invoke = invoke
+        self._may_share = may_share
         self._changes = process.kernel.in_place
         self._quick: set[str | None] = set()
         #: The thread's current batch, until all its results are taken; its requests, and how many have started.
@@ -52,6 +72,8 @@ class QuickCalls:
         self._started = 0
         self._results: deque[Any] = deque()
         self._stop = False
+        #: Whether calls were queued when the last durable batch began, so that its responses may not be written yet.
+        self._had_backlog = False
 
     def timed(self, request: Any) -> Any:
         """Run a request in the actor's thread, and record whether its method was quick."""
@@ -66,14 +88,17 @@ class QuickCalls:
         return result
 
     def take(self, request: Any, sender: Sender) -> Any:
-        """Return the result of the process's current call if it is ready soon; else `NOT_RUN`, and await `wait`."""
+        """Return the result of the process's current call if it finishes soon; else None, and await `wait`."""
         # A postponed checkpoint needs a gap between two methods.
         if self._batch is None and self._is_quick(request, sender) and not self._changes.postponed:
-            self._start(request)
-        return self._next() if self._results else NOT_RUN
+            self._start(request, sender)
+        # An unfinished call stays in the batch, which holds back checkpoints until the caller of `wait` does.
+        return self._next() if self._results and type(self._results[0]) is tuple else None
 
     async def wait(self) -> Any:
         """Return the result of the current call if the thread has started it; else `NOT_RUN`."""
+        if self.node is not None and self._had_backlog:
+            self.node.flush()  # without the last batch's responses, the node would blame it for a crash
         if self._batch is None:
             return NOT_RUN
         self._process.current = self._method_of(self._requests[max(self._started - 1, 0)])
@@ -91,23 +116,42 @@ class QuickCalls:
     def _is_quick(self, request: Any, sender: Sender) -> bool:
         if self._method_of(request) not in self._quick:
             return False
-        if type(sender) is OnceSender:
-            # If a durable call kills the process, the node must know which: so no earlier response may be unsent.
-            return not self._process.mailbox and sender.calls is not None and sender.calls.all_confirmed()
-        # Not an actor's calls to itself.
         kind = type(sender)
+        if self.node is not None:
+            return kind is OnceSender
+        # Not an actor's calls to itself.
         return kind is BatchedCall or (kind is Sender and sender.pid != self._process.kernel.outside)
 
-    def _start(self, request: Any) -> None:
-        self._requests = [request]
+    def _shares(self, request: Any, sender: Sender) -> bool:
+        return type(sender) is not OnceSender or (not sender.is_retry and self._may_share(request))
+
+    def _following(self, request: Any, sender: Sender) -> list[Any]:
+        """Return the senders of the queued calls that run in one batch with the current call."""
+        following: list[Any] = []
+        # A traced reply is reported with the state, which no later call may have changed yet.
+        if self._process.kernel.tracer is None and self._shares(request, sender):
+            for kind, queued in islice(self._process.mailbox, MAX_BATCH - 1):
+                if kind != CALL or not self._is_quick(queued.request, queued):
+                    break
+                if not self._shares(queued.request, queued):
+                    break
+                following.append(queued)
+        return following
+
+    def _report(self, node: NodeLink, senders: list[Any]) -> None:
+        """Tell the node which calls begin, unless it is just the first one that the node has no response to."""
+        has_backlog = bool(self._process.mailbox)
+        if has_backlog or self._had_backlog or not node.all_confirmed():
+            node.report_batch([sender.number for sender in senders])
+        self._had_backlog = has_backlog
+
+    def _start(self, request: Any, sender: Sender) -> None:
+        following = self._following(request, sender) if self._process.mailbox else []
+        if self.node is not None:
+            self._report(self.node, [sender, *following])
+        self._requests = [request, *(queued.request for queued in following)]
         self._started = 0
         self._stop = False
-        # A traced reply is reported with the state, which no later call may have changed yet.
-        following = MAX_BATCH - 1 if self._process.kernel.tracer is None else 0
-        for kind, sender in islice(self._process.mailbox, following):
-            if kind != CALL or not self._is_quick(sender.request, sender):
-                break
-            self._requests.append(sender.request)
         self._changes.begin()
         self._batch = self._thread.submit(self._run)
         try:

@@ -26,17 +26,22 @@ class ReadOnlyCalls:
         """Whether the actor's current message is a read-only call."""
         return self._last_read == self._process.handled
 
+    def includes(self, request: Any, state: Any) -> bool:
+        """Return whether a request is for a read-only method or property."""
+        if not self.declared:
+            return False
+        name = getattr(request, "method", None) or getattr(request, "attribute", "")
+        return only_reads(state, name)
+
     def note(self, request: Any, sender: Sender, state: Any) -> None:
         """Record the call that the actor is about to handle."""
         # Otherwise it may see unstored changes: from a restore, a hook, or the actor's call to itself.
         covered = self.stored_after == self._process.handled - 1
         if type(sender) in (OnceSender, DeferredSender):
             self.stored_after = self._process.handled
-        method = getattr(request, "method", None)
-        name = method or getattr(request, "attribute", "")
-        if only_reads(state, name):
+        if self.includes(request, state):
             self._last_read = self._process.handled
-            self._process.kernel.in_place.skip_message(counted=method is None)
+            self._process.kernel.in_place.skip_message(counted=not hasattr(request, "method"))
             if type(sender) is OnceSender:
                 sender.read_only = True
                 sender.covered = covered

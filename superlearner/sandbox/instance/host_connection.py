@@ -585,6 +585,8 @@ class HostConnection:
                 self.runs_stored_call = frame.call is not None
             case actors.TimerRunning():
                 self._requests.note_timer(frame.id, running=frame.running)
+            case actors.BatchRunning():
+                self._requests.batch = frame.numbers
             case actors.Raised():
                 self._requests.statistics.errors += 1
             case _:

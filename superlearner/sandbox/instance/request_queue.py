@@ -87,6 +87,8 @@ class RequestQueue:
         self.skipped_timers: set[str] = set()
         #: The stored call that is running, or was when the last host ended.
         self.stored_call: StoredCallId | None = None
+        #: The numbers of the durable calls in the batch that the host has begun last.
+        self.batch: list[int] = []
         self._backlog.add(self)
 
     @property
@@ -216,11 +218,14 @@ class RequestQueue:
     def _suspects(self, handled: list[int]) -> set[int]:
         """Return the calls that may have killed the host; `handled` are those that it replied to, in order.
 
-        A process handles its calls in order, so these are the first unhandled call to each target. If there is none, it
-        is the last handled call: a process can crash after its reply, for example in ``handle_continue``.
+        While a batch is unfinished, any of its calls may be running. Otherwise they are the first unhandled call to
+        each target, as a process handles its calls in order. If there is none, it is the last handled call: a process
+        can crash after its reply, for example in ``handle_continue``.
         """
-        first: dict[str, int] = {}
         replied = set(handled)
+        if in_batch := {number for number in self.batch if number in self._inflight} - replied:
+            return in_batch
+        first: dict[str, int] = {}
         for number, (_, _, target, came, _) in self._inflight.items():
             if came and number not in replied:
                 first.setdefault(str(target), number)

@@ -63,6 +63,13 @@ class StoredCallRunning(Frame):
 
 
 @immutable_kw_only
+class BatchRunning(Frame):
+    """The actor begins these durable calls, and may run all of them before it responds to the first."""
+
+    numbers: list[int]
+
+
+@immutable_kw_only
 class OutboxChanged(Frame):
     """The status of the actor's stored calls has changed."""
 
@@ -70,4 +77,4 @@ class OutboxChanged(Frame):
 
 
 ToHost: TypeAlias = PauseTimers | PauseStoredCalls | SaveAnswers
-ToNode: TypeAlias = Raised | TimerRunning | StoredCallRunning | OutboxChanged
+ToNode: TypeAlias = Raised | TimerRunning | StoredCallRunning | BatchRunning | OutboxChanged
