@@ -17,6 +17,7 @@ from unittest import mock
 
 import cloudpickle
 import numpy as np
+from isolation import require_loopback_only
 
 
 class Plain:
@@ -57,6 +58,7 @@ def _superlearner(tls: bool) -> Iterator[Library]:
 
 @contextmanager
 def _dask(tls: bool) -> Iterator[Library]:
+    require_loopback_only()
     from distributed import Client, LocalCluster, Security
 
     with (

@@ -1,4 +1,7 @@
-"""Runs one measurement in its own process, so that its imports and leftovers cannot affect the next one."""
+"""Runs one measurement in its own process, so that its imports and leftovers cannot affect the next one.
+
+The process gets a network namespace with nothing but loopback. Where that is impossible, only our own measurements run.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +19,7 @@ from pathlib import Path
 from typing import Any
 
 import psutil
+from isolation import can_isolate, isolated
 
 #: Seconds that a measurement may take.
 _TIMEOUT = 900.0
@@ -34,14 +38,17 @@ def measure(module: str, function: str, arguments: Sequence[Any], runs: int) -> 
     """
     with tempfile.TemporaryDirectory(prefix="bench-", ignore_cleanup_errors=True) as directory:
         log = Path(directory, "log")
-        environment = os.environ | {"TMPDIR": directory}
+        environment = {
+            name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")
+        }
+        environment |= {"TMPDIR": directory, "DO_NOT_TRACK": "1"}
         # The peers were installed with bytecode, so compile the source tree too.
         environment.pop("PYTHONDONTWRITEBYTECODE", None)
         command = [sys.executable, __file__, module, function, json.dumps(list(arguments)), str(runs)]
         try:
             with log.open("wb") as errors:
                 done = subprocess.run(
-                    command,
+                    isolated(command) if can_isolate() else command,
                     stdin=subprocess.DEVNULL,
                     stdout=subprocess.PIPE,
                     stderr=errors,

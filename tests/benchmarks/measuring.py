@@ -75,17 +75,18 @@ def start_time(program: str) -> float:
         return time.perf_counter() - began
 
 
+def cpu_seconds() -> float:
+    """Return the CPU time that this process and its descendants have used."""
+    mine = psutil.Process()
+    return sum(sum(process.cpu_times()[:2]) for process in (mine, *mine.children(recursive=True)))
+
+
 def idle_share() -> float:
     """Return the CPU use of this process and its descendants, in percent of one core, over 20 s after a pause."""
-
-    def used() -> float:
-        mine = psutil.Process()
-        return sum(sum(process.cpu_times()[:2]) for process in (mine, *mine.children(recursive=True)))
-
     time.sleep(8)
-    began, before = time.perf_counter(), used()
+    began, before = time.perf_counter(), cpu_seconds()
     time.sleep(20)
-    return 100 * (used() - before) / (time.perf_counter() - began)
+    return 100 * (cpu_seconds() - before) / (time.perf_counter() - began)
 
 
 def proportional(processes: Iterable[psutil.Process]) -> float:

@@ -14,7 +14,10 @@ from typing import Any
 import psutil
 from distributed import Client, LocalCluster, Security
 from distributed.core import Server, rpc
+from isolation import require_loopback_only
 from measuring import idle_share, latency, processor_time, proportional, start_time
+
+require_loopback_only()
 
 
 def _cluster(**options: Any) -> LocalCluster:

@@ -1,11 +1,17 @@
 """Pykka as a peer: actors that are threads of one process."""
 
+# ruff: noqa: E402 - the peer is imported only once it is known to be isolated
+
 from __future__ import annotations
 
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
+
+from isolation import require_loopback_only
+
+require_loopback_only()
 
 import pykka
 

@@ -1,5 +1,7 @@
 """Ray as a peer, on the loopback, without its dashboard and its statistics. Each of its actors is an OS process."""
 
+# ruff: noqa: E402 - the peer is imported only once it is known to be isolated
+
 from __future__ import annotations
 
 import logging
@@ -11,7 +13,9 @@ from contextlib import contextmanager
 from unittest import mock
 
 import psutil
+from isolation import require_loopback_only
 
+require_loopback_only()
 os.environ.update(
     RAY_USAGE_STATS_ENABLED="0",
     RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER="0",  # otherwise Ray replaces 127.0.0.1 with the external address

@@ -1,5 +1,7 @@
 """xoscar as a peer: actors in a pool of processes. Its messages are not encrypted, ours are."""
 
+# ruff: noqa: E402 - the peer is imported only once it is known to be isolated
+
 from __future__ import annotations
 
 import asyncio
@@ -9,8 +11,12 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from typing import Any
 
-import xoscar
+from isolation import require_loopback_only
 from measuring import IN_FLIGHT, latency, rate
+
+require_loopback_only()
+
+import xoscar
 
 
 class Counter(xoscar.Actor):

@@ -2,7 +2,8 @@
 
 Each benchmark is repeated in this run, together with the peers that are installed; machines differ
 and are shared, so the ratio to a peer says more than the absolute result. Nothing is asserted here. Our own
-benchmarks and each peer's run in separate processes (`alone`), so that they do not disturb each other.
+benchmarks and each peer's run in separate processes (`alone`), so that they do not disturb each other. The
+peers run only in a network namespace with nothing but loopback (`isolation`).
 """
 
 from __future__ import annotations
@@ -122,7 +123,47 @@ def _actor(part: str, note: str, *, tls: bool = False) -> dict[str, Figure]:
     return {f"actor_{part}{'_tls' * tls}": Figure("ms", own, peers, runs=3, note=f"{note} {fairness}")}
 
 
+def _durable(part: str, note: str) -> dict[str, Figure]:
+    """Return a workload of `durable_workloads`, without and with ``fsync``."""
+    modules = {"restate": "peers_restate", "dbos": "peers_dbos", "dask with sqlite": "peers_dask_sqlite"}
+    return {
+        f"durable_{part}{'_fsync' * fsync}": Figure(
+            "us",
+            Source("durable_calls", "durable", (fsync,), part),
+            {peer: Source(module, "durable", (fsync,), part) for peer, module in modules.items()},
+            runs=3,
+            note=f"{note} Only ours replicates, and DBOS makes no RPC.",
+        )
+        for fsync in (False, True)
+    }
+
+
+def _entity_writes(name: str, in_flight: int) -> dict[str, Figure]:
+    """Return the CPU time of a write to a small collection, and to a large one."""
+
+    def source(size: int) -> Source:
+        return Source("entities", "write_cost", (1000, 100_000), f"{size} {in_flight}")
+
+    note = f"CPU time of all processes, with {in_flight} in flight. Target: ratio <= 1.5."
+    return {
+        f"{name}_1000": Figure("us", source(1000), runs=3),
+        f"{name}_100000": Figure("us", source(100_000), runs=3, against=f"{name}_1000", note=note),
+    }
+
+
 FIGURES = {
+    **_durable("increment", "One durable increment at a time."),
+    **_durable("one_key", "Time per increment of one counter, with several in flight."),
+    **_durable("keys", "Time per increment of 1,000 counters, with several in flight."),
+    **_durable("transfers", "Time per transfer until its deposit is stored, with several in flight."),
+    "entities_memory": Figure(
+        "MB PSS",
+        Source("entities", "memory", (1_000_000,)),
+        runs=1,
+        note="The eight shards of a million small entities without timers. Target: <= 2,000.",
+    ),
+    **_entity_writes("entity_write", 1),
+    **_entity_writes("entity_writes_in_flight", 100),
     "import": Figure(
         "s",
         _own("import_time"),

@@ -2,6 +2,8 @@
 
 import json
 import os
+import runpy
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -62,6 +64,19 @@ def test_every_benchmark_is_listed_and_runnable():
     )
     listed = run("--list")
     assert listed.stdout == named.stdout
+
+
+@pytest.mark.parametrize("peer", sorted(path.stem for path in RUN.parent.glob("peers_*.py")))
+def test_a_peer_refuses_to_run_beside_another_network_interface(peer, monkeypatch):
+    monkeypatch.syspath_prepend(RUN.parent)
+    monkeypatch.setattr(socket, "if_nameindex", lambda: [(1, "lo"), (2, "eth0")])
+    before = set(sys.modules)
+    with pytest.raises(SystemExit, match="nothing but loopback"):
+        runpy.run_module(peer)
+    imported = set(sys.modules) - before
+    for name in imported & {path.stem for path in RUN.parent.glob("*.py")}:
+        del sys.modules[name]
+    assert not imported & {"dbos", "pykka", "ray", "restate", "xoscar"}
 
 
 def test_unknown_benchmark_lists_known_ones():
