@@ -488,7 +488,7 @@ class Manager(HasMode[Mode]):
         """
         from superlearner.views.replay.block_recording import BlockRecording
 
-        return BlockRecording(self)
+        return BlockRecording(cast("Manager[Blocking]", self))  # it refuses an asynchronous one
 
     def wait(self, happened: threading.Event, timeout: Duration) -> bool:
         """Wait until a handler given to `subscribe` has set `happened`; return False after `timeout` seconds.

@@ -5,11 +5,12 @@ from __future__ import annotations
 import asyncio
 import math
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Protocol
 
+from superlearner.core.info import SandboxInfo
 from superlearner.core.link_faults import CLIENT
 from superlearner.errors import NoSandbox, SuperlearnerError
 from superlearner.views.text.error_text import explain
@@ -20,6 +21,30 @@ TIMEOUT = 2.0
 WINDOW = 60
 #: Seconds between two checks for changed settings.
 _TICK = 0.1
+
+
+class LoadedSandbox(Protocol):
+    """What the load needs of a `Sandbox` of an asynchronous cluster."""
+
+    def call(self, target: str, request: Any, timeout: float, /) -> Awaitable[object]:
+        """Call one of its processes."""
+
+    def info(self) -> Awaitable[SandboxInfo]:
+        """Describe it."""
+
+
+class LoadedCluster(Protocol):
+    """What the load needs of an asynchronous cluster."""
+
+    @property
+    def chaos(self) -> Any:
+        """Its `Chaos`, whose methods the sliders choose by name."""
+
+    def sandbox(self, id: str) -> LoadedSandbox:
+        """Return the handle of a sandbox."""
+
+    def time(self) -> float:
+        """Return the cluster's time, in seconds."""
 
 
 @dataclass
@@ -53,7 +78,7 @@ class LoadGenerator:
     """
 
     def __init__(
-        self, cluster: Any, sandbox: str, process: str, request: Any, changed: Callable[[], None]
+        self, cluster: LoadedCluster, sandbox: str, process: str, request: Any, changed: Callable[[], None]
     ) -> None:
         self._cluster = cluster
         self._sandbox = cluster.sandbox(sandbox)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import ExitStack
-from typing import Any, Self
+from typing import Self
 
 from superlearner.cluster.client import call_reports
 from superlearner.core.history import Event
@@ -12,13 +12,14 @@ from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.views.display import kernel_shell
 from superlearner.views.replay.live import LiveReplay
 from superlearner.views.replay.storyboard import Storyboard
+from superlearner.views.replay.subjects import ObservedCluster
 from superlearner.views.replay.task_recording import TaskRecording
 
 
 class BlockRecording(TaskRecording):
     """See `superlearner.Cluster.record`."""
 
-    def __init__(self, cluster: Any) -> None:
+    def __init__(self, cluster: ObservedCluster) -> None:
         super().__init__(cluster)
         #: The sandboxes of the nodes that get a fault.
         self._bystanders: frozenset[str] = frozenset()

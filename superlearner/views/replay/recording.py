@@ -15,6 +15,7 @@ from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.rows import MEASURED, RECONNECTED, EventWithRows
 from superlearner.errors import InvalidSpec, SuperlearnerError
 from superlearner.views.replay.gaps import Gaps, fewer_events, fewer_reports
+from superlearner.views.replay.subjects import ObservedCluster
 
 if TYPE_CHECKING:
     from superlearner.views.replay.storyboard import Storyboard
@@ -52,12 +53,13 @@ class Recording:
     >>> recording.replay()                         # doctest: +SKIP
     """
 
-    def __init__(self, cluster: Any) -> None:
+    def __init__(self, cluster: ObservedCluster) -> None:
         if getattr(cluster, "asynchronous", False) or not hasattr(cluster, "subscribe"):
             raise InvalidSpec(
                 "Recording needs a blocking cluster, such as superlearner.connect(); nothing is recorded."
             )
-        self._cluster = cluster
+        #: None after the block.
+        self._observed: ObservedCluster | None = cluster
         self._undo_on_exit = ExitStack()
         self._reloading: asyncio.Task[None] | None = None
         #: Whether the cluster consists of real processes.
@@ -76,10 +78,14 @@ class Recording:
         #: Called after each addition, on the thread that serves the connection; must not block.
         self.on_change: Callable[[], None] | None = None
 
+    @property
+    def _cluster(self) -> ObservedCluster:
+        if self._observed is None:
+            raise InvalidSpec("This recording has finished, and is unchanged. Create a new Recording.")
+        return self._observed
+
     def __enter__(self) -> Self:
         cluster = self._cluster
-        if cluster is None:
-            raise InvalidSpec("This recording has finished, and is unchanged. Create a new Recording.")
         with ExitStack() as cleanup:
             cleanup.callback(cluster.subscribe(self._add_event))
             cleanup.callback(cluster.subscribe(self._add_measured, MEASURED))
@@ -94,7 +100,7 @@ class Recording:
 
     def __exit__(self, *_: object) -> None:
         self._undo_on_exit.close()
-        self._cluster = self._reloading = self.on_change = None
+        self._observed = self._reloading = self.on_change = None
 
     def replay(self, title: str = "") -> ReplayWidget:
         """Return a widget that steps through the recording; its ``close()`` releases it."""
@@ -154,9 +160,9 @@ class Recording:
             notify()
 
     def _reconnected(self, _event: Event) -> None:
-        async def reload(cluster: Any) -> None:
+        async def reload(cluster: ObservedCluster) -> None:
             with suppress(SuperlearnerError):  # disconnected again
                 self._add_event(await cluster.awaited().snapshot())
 
-        if (cluster := self._cluster) is not None:
+        if (cluster := self._observed) is not None:
             self._reloading = asyncio.create_task(reload(cluster))

@@ -225,7 +225,7 @@ class Storyboard:
             for call in calls
             if call.outcome and call.outcome.report.phase == "returned" and not call.attempts[-1].delivery
         } - self._skipped(reports).keys()
-        has_block_ended = self._chosen is not None and self._recording._cluster is None  # noqa: SLF001
+        has_block_ended = self._chosen is not None and self._recording._observed is None  # noqa: SLF001
         if has_block_ended and not self._chosen:
             notes.append(_NO_CALLS)
         if has_block_ended and unseen:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter, defaultdict
 from contextlib import ExitStack, suppress
-from typing import Any, Self
+from typing import Self
 
 from superlearner.cluster.client.trace_requests import TraceRequests
 from superlearner.core.history import Event
@@ -15,6 +15,7 @@ from superlearner.errors import SuperlearnerError
 from superlearner.sandbox.host.message_reporter import SKIP_INTERVAL
 from superlearner.views.replay.calls import sandbox_of
 from superlearner.views.replay.recording import Recording
+from superlearner.views.replay.subjects import ObservedCluster
 
 #: Seconds that the end of a block waits for what it has caused, and then for the last reports.
 PATIENCE = 5.0
@@ -24,7 +25,7 @@ _FLUSH_TIMEOUT = 3.0
 class TaskRecording(Recording):
     """Used as it is by the experiments of lessons, whose other sandboxes are traced for life."""
 
-    def __init__(self, cluster: Any) -> None:
+    def __init__(self, cluster: ObservedCluster) -> None:
         super().__init__(cluster)
         #: The sandboxes that the block has reached, and those that have sent messages to them.
         self._used: frozenset[str] = frozenset()
