@@ -12,7 +12,7 @@ def broken(event):
             return "process"
         case "host_exited":
             return "program"
-        case "sandbox_restarting" if "was lost" in str(event.reason):
+        case "sandbox_restarting" if event.reason_code == "node_lost":
             return "node"
         case "sandbox_lost":  # the node that was killed before is not back yet, so none may take over
             return "node"

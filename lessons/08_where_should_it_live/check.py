@@ -55,7 +55,7 @@ def places(seen):
 
 def without_a_place(seen):
     """Find a service that waits because each node has a neighbour that it must avoid."""
-    lost = [event for event in seen.of("sandbox_lost") if "quorum" not in str(event.reason)]
+    lost = [event for event in seen.of("sandbox_lost") if event.reason_code != "no_quorum"]
     return ("down", lost) if lost else None
 
 

@@ -12,6 +12,7 @@ from typing import Any
 
 from superlearner._util.immutable import immutable
 from superlearner._util.terminal_text import printable
+from superlearner.core.reason_codes import ReasonCode
 
 
 @immutable
@@ -40,6 +41,8 @@ class Event:
     #: The id of the request or event that led to this one.
     cause: str | None = None
     detail: Mapping[str, Any] = field(default_factory=dict)
+    #: A stable name for some reasons, whose wording may change: see `superlearner.core.reason_codes`.
+    reason_code: ReasonCode | None = field(default=None, repr=False)
 
     def as_dict(self) -> dict[str, Any]:
         """Return the event as a plain dict, ready for JSON or msgpack."""

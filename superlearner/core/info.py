@@ -12,6 +12,7 @@ from superlearner._util.terminal_text import printable
 from superlearner.core.childspec import Strategy
 from superlearner.core.health.alerts import Alert, by_cause
 from superlearner.core.health.findings import Finding
+from superlearner.core.reason_codes import PlacementCode, ReasonCode
 
 SandboxStatus = Literal[
     "starting", "running", "suspended", "migrating", "restarting", "stopped", "failed", "lost"
@@ -290,6 +291,8 @@ class NodeInfo:
     reason: Any = None
     #: When its worker joined: Unix time in seconds.
     joined_at: float = 0.0
+    #: A stable name for the reason, if it has one.
+    reason_code: ReasonCode | None = field(default=None, repr=False)
 
     @property
     def reachable(self) -> bool:
@@ -363,3 +366,5 @@ class PlacementRow:
     #: Why it was chosen, ranked lower, or rejected.
     reason: str
     chosen: bool = False
+    #: A stable name for the reason; None if the node was rejected.
+    reason_code: PlacementCode | None = field(default=None, repr=False)

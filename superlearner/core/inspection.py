@@ -12,6 +12,7 @@ from typing import Literal
 
 from superlearner._util.immutable import immutable
 from superlearner.core.history import Event
+from superlearner.core.scheduling.placement import VERDICTS
 
 ProcessKind = Literal["actor", "server", "supervisor", "task"]
 #: A frame of a traceback: the file without its folder, the line and the function.
@@ -167,5 +168,5 @@ def _choice(event: Event) -> str:
     rows = event.detail.get("placement")
     if not rows:
         return ""
-    verdict, _, _unmeasured = rows[0]["reason"].partition(";")
+    verdict = VERDICTS.get(rows[0].get("reason_code"), rows[0]["reason"])  # without what was not measured
     return f" (placement: {verdict})"

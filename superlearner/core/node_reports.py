@@ -12,6 +12,7 @@ from superlearner._util.immutable import immutable_kw_only
 from superlearner.core.control.instructions import StartInstance
 from superlearner.core.health.deadlocks import Waits
 from superlearner.core.health.deliveries import OutboxStatus
+from superlearner.core.reason_codes import SandboxDownCode
 from superlearner.core.scheduling.lease import RenewerHeartbeat
 from superlearner.core.snapshot.saved_values import Saved
 
@@ -150,12 +151,18 @@ class StartFailedReport:
     #: The cause of the order to start it.
     cause: str
     reason: Any
+    reason_code: SandboxDownCode | None = None
 
     @classmethod
-    def of(cls, order: StartInstance, reason: Any) -> StartFailedReport:
+    def of(cls, order: StartInstance, reason: Any, code: SandboxDownCode | None = None) -> StartFailedReport:
         """Return the report on an order."""
         return cls(
-            sandbox=order.spec.id, node=order.node, epoch=order.epoch, cause=order.cause, reason=reason
+            sandbox=order.spec.id,
+            node=order.node,
+            epoch=order.epoch,
+            cause=order.cause,
+            reason=reason,
+            reason_code=code,
         )
 
 

@@ -32,7 +32,7 @@ from superlearner.core.health.state_loss import risk_of
 from superlearner.core.health.thresholds import DISK_LOW_BELOW, Thresholds
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
-from superlearner.core.supervision.restart import ASKED, LEFT, RESTART, RESTORED, RETIRED
+from superlearner.core.supervision.restart import ASKED, RESTART, RESTORED
 from superlearner.errors import NoAlert
 
 LIMITS = Thresholds(processes=10, memory=100)
@@ -137,8 +137,8 @@ def test_planned_worker_close_is_not_a_failure():
         ends.note(event)
         return flaps.note(event, ends)
 
-    for turn, reason in enumerate([LEFT, RETIRED, LEFT]):
-        assert not happens("node_lost", f"end-{turn}", node="a", reason=reason)
+    for turn, code in enumerate(["left", "retired", "left"]):
+        assert not happens("node_lost", f"end-{turn}", node="a", reason_code=code)
         assert not happens("sandbox_restarting", f"end-{turn}", sandbox="moves", reason="node 'a' was lost")
         assert not happens("sandbox_lost", f"end-{turn}", sandbox="waits", reason="no worker is connected")
         assert (ends.nodes, ends.sandboxes) == ({"a"}, {"moves", "waits"})

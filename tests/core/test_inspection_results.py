@@ -13,7 +13,7 @@ from superlearner.core.inspection import (
     why_here,
 )
 
-FREEST = {"placement": [{"reason": "the freest; not measured"}]}
+FREEST = {"placement": [{"reason": "the freest; not measured", "reason_code": "freest"}]}
 
 
 def actor(**fields):

@@ -8,7 +8,6 @@ from superlearner.core.health.latency import BOUNDS, CallDurations, LatencyHisto
 from superlearner.core.health.node_losses import MISSED_FOR, NodeLosses
 from superlearner.core.health.overload import Overloads, admits
 from superlearner.core.history import Event
-from superlearner.core.supervision.restart import RETIRED
 
 
 @given(st.lists(st.tuples(st.integers(0, 4), st.integers(1, 30)), max_size=100))
@@ -63,8 +62,8 @@ def losses_after(*events):
     return losses.total, [node.name for node in losses.missing(events[-1].at)]
 
 
-def gone(node, reason="its process has ended", at=0.0):
-    return Event("node_lost", at=at, node=node, reason=reason), Event("node_forgotten", at=at, node=node)
+def gone(node, code=None, at=0.0):
+    return Event("node_lost", at=at, node=node, reason_code=code), Event("node_forgotten", at=at, node=node)
 
 
 def test_each_join_replaces_one_lost_worker():
@@ -80,7 +79,7 @@ def test_an_expired_loss_does_not_use_up_a_join():
 
 
 def test_a_retired_worker_is_no_loss():
-    assert losses_after(Event("node_joined", node="a"), *gone("a", RETIRED)) == (0, [])
+    assert losses_after(Event("node_joined", node="a"), *gone("a", "retired")) == (0, [])
 
 
 def test_a_call_just_above_a_second_is_not_counted_below_it():

@@ -29,7 +29,7 @@ def test_an_exit_and_the_restart_it_led_to_are_one_sentence():
 
 def test_start_after_quorum_wait_names_the_quorum():
     reason = "Only 1 of 3 nodes can be reached: no quorum."
-    event = Event("sandbox_restarting", 9, 1.0, "shop", "beta", 8, reason=reason)
+    event = Event("sandbox_restarting", 9, 1.0, "shop", "beta", 8, reason=reason, reason_code="no_quorum")
     assert describe(event).text == "shop is restarting on beta (epoch 8) now that quorum is restored."
 
 
@@ -152,7 +152,7 @@ CASES = {
         "Node beta has sent no heartbeat for 1.5 s; it gets no new sandboxes.",
     ),
     "node_lost in order": (
-        Event("node_lost", node="beta", reason="it has left", detail={"sandboxes": 0}),
+        Event("node_lost", node="beta", reason="it has left", reason_code="left", detail={"sandboxes": 0}),
         "Node beta left; it hosted no sandboxes.",
     ),
     "sandbox_moved": (

@@ -234,7 +234,7 @@ def test_a_storm_has_one_headline():
     assert glance(*died) == "Many processes died within a minute."
 
 
-@pytest.mark.parametrize("reason", ["shutdown", "destroyed", "moved to beta", ["shutdown", "scaled down"]])
+@pytest.mark.parametrize("reason", ["shutdown", "destroyed", ["shutdown", "scaled down"]])
 def test_terminated_processes_raise_no_warning(reason):
     ends = [
         told("process_exited", seq, 10.0 + seq, **FAILING, reason=reason, detail={"path": ["counter"]})

@@ -96,13 +96,13 @@ from superlearner.core.node_reports import (
     ValuesStoredReport,
 )
 from superlearner.core.plain_data import from_plain
+from superlearner.core.reason_codes import NodeLossCode
 from superlearner.core.scheduling.lease import RenewerHeartbeat
 from superlearner.core.scheduling.placement import Domain
 from superlearner.core.snapshot.rows import MEASURED, EventWithRows, Rows
 from superlearner.core.snapshot.saved_values import Saved
 from superlearner.core.snapshot.trees import TreeRows
 from superlearner.core.spec import SandboxSpec
-from superlearner.core.supervision.restart import LEFT
 from superlearner.errors import StartFailed, UnknownNode, Unsupported, no_such_node
 
 
@@ -254,7 +254,7 @@ class ControlDriver(Effects):
                 if self._is_up(node) and self.known_nodes[node].address == address:
                     self.alert_monitor.planned.expect(node)
             case NodeLeftReport(node=node, address=address, failure=failure):
-                self._node_ended(node, address, failure or LEFT)
+                self._node_ended(node, address, failure or "it has left", None if failure else "left")
             case NodeFailedReport(node=node, reason=reason):
                 self.failed[node] = reason
                 self.record(Event("node_failed", at=now, node=node, reason=reason, cause=cause))
@@ -269,7 +269,9 @@ class ControlDriver(Effects):
             ):
                 self.handle(control_event(report, cause, now))
             case StartFailedReport():
-                self._start_failed(report.sandbox, report.node, report.epoch, report.reason, report.cause)
+                self._start_failed(
+                    report.sandbox, report.node, report.epoch, report.reason, report.cause, report.reason_code
+                )
             case CheckpointStoredReport():
                 self.handle(control_event(report, cause, now))
                 if report.is_durable:
@@ -562,6 +564,7 @@ class ControlDriver(Effects):
                     events.append(logged)
                     if logged.kind == "node_lost" and logged.node in self.known_nodes:
                         self.known_nodes[logged.node].reason = logged.reason
+                        self.known_nodes[logged.node].reason_code = logged.reason_code
                 case StartInstance():
                     self._spawn(self._start(instruction), instruction.address)
                 case WindDownInstance():
@@ -616,7 +619,7 @@ class ControlDriver(Effects):
                 if self.state.sandboxes.get(id) is not record and not future.done():
                     future.set_result(None)
 
-    def _node_ended(self, node: str, address: str, reason: str) -> None:
+    def _node_ended(self, node: str, address: str, reason: str, code: NodeLossCode | None = None) -> None:
         """Handle the confirmed exit of a node and everything on it.
 
         An externally managed node is also forgotten: it may never be replaced, and a replacement joins as a new node.
@@ -625,7 +628,7 @@ class ControlDriver(Effects):
             return
         if self._is_up(node):
             cause = self.new_cause("node-lost")
-            self.handle(NodeLost(node, address, reason, cause=cause, at=self.now()))
+            self.handle(NodeLost(node, address, reason, code, cause=cause, at=self.now()))
         if self.launcher is None:
             self.forget(node)
 

@@ -52,6 +52,7 @@ from superlearner.core.history import Event
 from superlearner.core.info import CheckpointInfo, CheckpointListing
 from superlearner.core.instance.decisions import Interrupted
 from superlearner.core.node_reports import Restoration
+from superlearner.core.reason_codes import SandboxDownCode
 from superlearner.core.snapshot.saved_values import WATCH_SECONDS
 from superlearner.errors import NotDurable, StaleEpoch, SuperlearnerError
 
@@ -353,9 +354,17 @@ class Effects:
             self.handle(CheckpointStored(*fields, cause=i.cause, at=seed.at))
         return refusals[0]
 
-    def _start_failed(self, sandbox: str, node: str, epoch: int, reason: Any, cause: str) -> None:
+    def _start_failed(
+        self,
+        sandbox: str,
+        node: str,
+        epoch: int,
+        reason: Any,
+        cause: str,
+        code: SandboxDownCode | None = None,
+    ) -> None:
         self.release(sandbox, epoch)
-        self.handle(InstanceStartFailed(sandbox, node, epoch, reason, cause=cause, at=self.now()))
+        self.handle(InstanceStartFailed(sandbox, node, epoch, reason, code, cause=cause, at=self.now()))
 
     async def _wind_down(self, i: WindDownInstance) -> None:
         with suppress(InstanceGone, SuperlearnerError):  # the stop that follows reports any loss

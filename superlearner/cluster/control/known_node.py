@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from superlearner.core.node_reports import NodeReadyReport
+from superlearner.core.reason_codes import ReasonCode
 
 
 @dataclass
@@ -21,6 +22,7 @@ class KnownNode:
     is_up: bool = True
     #: Why it was lost.
     reason: Any = None
+    reason_code: ReasonCode | None = None
     #: Its distance from the control plane, if that may have to hold its checkpoints.
     distance: int | None = None
 

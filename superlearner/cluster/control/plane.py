@@ -65,11 +65,11 @@ from superlearner.core.node_reports import (
     NodeReport,
     SandboxExposedReport,
 )
+from superlearner.core.reason_codes import NodeLossCode
 from superlearner.core.scheduling.crowding import Crowding
 from superlearner.core.scheduling.lease import safe_expiry
 from superlearner.core.scheduling.placement import Domain
 from superlearner.core.spec import SandboxSpec
-from superlearner.core.supervision.restart import RETIRED
 from superlearner.errors import InvalidSpec, Unsupported
 from superlearner.sandbox.host.actor import UNNAMED_ACTOR
 from superlearner.sandbox.host.held_actors import CREATOR
@@ -471,16 +471,19 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         elif not known.is_watched and self.state.policy.lease is None:
             self._node_ended(node, worker, "its connection was closed")
 
-    def _node_ended(self, node: str, address: str, reason: str) -> None:
+    def _node_ended(self, node: str, address: str, reason: str, code: NodeLossCode | None = None) -> None:
         """Also recognise an expected kill, which the kernel may report before Dask does."""
         if self._node_at(address) == node:
             self._job_stops.kills.disconnected(node)
-        super()._node_ended(node, address, reason)
+        super()._node_ended(node, address, reason, code)
+
+    def _node_retired(self, node: str, address: str) -> None:
+        self._node_ended(node, address, "it was retired", "retired")
 
     async def _fail_over_retired(self, node: str, address: str) -> None:
         """Have a retired worker save and stop its sandboxes, and start them elsewhere."""
         if await self._ask_to_leave(node, address):
-            self._node_ended(node, address, RETIRED)
+            self._node_retired(node, address)
 
     def _on_events(self, report: EventsReport) -> None:
         """Record each loss once: a retired worker repeats them in its reply, as Dask may have closed its stream."""
@@ -523,7 +526,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         left = await asyncio.gather(*(self._ask_to_leave(node.name, node.address) for node in records))
         # Only now, and the idle nodes first: sandboxes would fail over to those that are about to follow.
         for node in compress(records, left):
-            self._node_ended(node.name, node.address, RETIRED)
+            self._node_retired(node.name, node.address)
 
     def restart(self, scheduler: Scheduler) -> None:
         """Mark all nodes' exits as planned before ``client.restart()`` closes them."""

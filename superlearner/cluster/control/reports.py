@@ -78,7 +78,9 @@ def control_event(report: ControlReport, cause: str, at: float) -> ControlEvent:
         case InstanceStartedReport(sandbox=sandbox, node=node, epoch=epoch, pid=pid):
             return InstanceStarted(sandbox, node, epoch, pid, *report.restored, cause=report.cause, at=at)
         case StartFailedReport(sandbox=sandbox, node=node, epoch=epoch, reason=reason):
-            return InstanceStartFailed(sandbox, node, epoch, reason, cause=report.cause, at=at)
+            return InstanceStartFailed(
+                sandbox, node, epoch, reason, report.reason_code, cause=report.cause, at=at
+            )
         case InstanceRestartedReport(sandbox=sandbox, epoch=epoch, pid=pid, reason=reason):
             return InstanceRestarted(sandbox, epoch, pid, reason, *report.restored, cause=cause, at=at)
         case InstanceExitedReport(sandbox=sandbox, epoch=epoch, reason=reason, gave_up=gave_up):

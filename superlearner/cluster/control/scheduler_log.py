@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 
 from superlearner.core.history import Event
-from superlearner.core.supervision.restart import LEFT, RETIRED
+from superlearner.core.reason_codes import GRACEFUL
 from superlearner.errors import NoQuorum, in_words
 
 #: A child of Dask's logger, so that ``client.get_scheduler_logs()`` has its records.
@@ -32,7 +32,7 @@ class SchedulerLog:
 
     def note(self, event: Event, no_quorum: NoQuorum | None) -> None:
         """Log an event of a node; `no_quorum` is the control plane's state after it."""
-        if event.kind == "node_lost" and event.reason in (LEFT, RETIRED):
+        if event.kind == "node_lost" and event.reason_code in GRACEFUL:
             logger.info("Node %s has left", event.node)
             return  # its effect on the quorum is known once it is forgotten
         if event.kind in _NODE_EVENTS:

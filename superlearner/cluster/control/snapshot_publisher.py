@@ -291,6 +291,7 @@ class SnapshotPublisher:
             labels=known.ready.labels,
             lease=lease,
             reason=known.reason if record is None else None,
+            reason_code=known.reason_code if record is None else None,
             joined_at=known.joined_at,
         )
 

@@ -23,7 +23,7 @@ from superlearner.core.control.instructions import StartInstance
 from superlearner.core.durability.checkpoints import CheckpointVersion, TornCheckpoint
 from superlearner.core.health.latency import CallDurations
 from superlearner.core.history import Event
-from superlearner.core.instance.decisions import Interrupted
+from superlearner.core.instance.decisions import Interrupted, StartTimedOut
 from superlearner.core.node_reports import (
     EventsReport,
     InstanceStartedReport,
@@ -278,7 +278,12 @@ class Node(NodeServices):
         try:
             started = await instance.start()
         except Exception as error:
-            self.report(StartFailedReport.of(order, failure_reason(error)))
+            has_timed_out = isinstance(error, StartTimedOut)
+            self.report(
+                StartFailedReport.of(
+                    order, failure_reason(error), "start_timed_out" if has_timed_out else None
+                )
+            )
         else:
             self.report(InstanceStartedReport.of(order, started))
 

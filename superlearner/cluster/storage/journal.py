@@ -2,6 +2,7 @@
 
 The table ``events`` has the events, and ``samples`` the newest samples of the nodes. ``routine`` lists the events that
 may be pruned. Releases without that table attached snapshot rows to routine records too, so theirs are never listed.
+Events without ``reason_code`` get their codes as they are read; the file is not changed.
 """
 
 from __future__ import annotations
@@ -10,9 +11,10 @@ import json
 import os
 import sqlite3
 from collections import Counter
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
+from typing import Any
 from urllib.parse import quote
 
 from superlearner._util.clocks import unix_time
@@ -20,6 +22,7 @@ from superlearner._util.os_compat.own_files import open_own, why_foreign
 from superlearner.cluster.storage.connection_file import DAMAGED
 from superlearner.core.health.samples import KEPT, CompactSample
 from superlearner.core.history import Event, is_routine
+from superlearner.core.snapshot.legacy_reasons import with_codes
 from superlearner.core.snapshot.serialization import event_from_plain, event_to_plain
 from superlearner.errors import SuperlearnerError
 
@@ -84,7 +87,7 @@ class Journal:
     def newest(self, limit: int) -> list[Event]:
         """Return the newest events in the file, at most `limit`, oldest first."""
         rows = self._database.execute("SELECT event FROM events ORDER BY seq DESC LIMIT ?", (limit,))
-        return [Event.from_dict(json.loads(text)) for (text,) in rows][::-1]
+        return [Event.from_dict(_parsed(text)) for (text,) in rows][::-1]
 
     def recall(self, limit: int) -> list[Event]:
         """Return the routine records and the newest `limit` other events, oldest first."""
@@ -94,7 +97,7 @@ class Journal:
             "ORDER BY seq",
             (limit,),
         )
-        return [Event.from_dict(json.loads(text)) for (text,) in rows]
+        return [Event.from_dict(_parsed(text)) for (text,) in rows]
 
     def append(self, *events: Event) -> None:
         """Append numbered events atomically; raise `sqlite3.Error` or `OSError` if the write fails."""
@@ -168,6 +171,10 @@ def _row(event: Event) -> tuple[int, float, str, str | None, str]:
     return event.seq, event.at, event.kind, event.sandbox, text
 
 
+def _parsed(text: str) -> Mapping[str, Any]:
+    return with_codes(json.loads(text))
+
+
 def _identity(path: str | Path) -> tuple[int, int]:
     found = os.stat(path)  # noqa: PTH116 - runs per event; twice as fast
     return found.st_dev, found.st_ino
@@ -209,14 +216,14 @@ def read_newest_run(path: str | Path, kinds: Collection[str]) -> Iterator[Event]
 def _read_events(path: str | Path, condition: str, values: tuple[object, ...]) -> Iterator[Event]:
     with _opened(path) as database:
         for (text,) in database.execute(f"SELECT event FROM events WHERE {condition} ORDER BY seq", values):  # noqa: S608
-            yield Event.from_dict(json.loads(text))
+            yield Event.from_dict(_parsed(text))
 
 
 def read_broken_off(path: str | Path) -> float | None:
     """Return the time of the previous run's last activity; None if it stopped cleanly or there was none."""
     with _opened(path) as database:
         rows = database.execute("SELECT event FROM events ORDER BY seq DESC")
-        newest = (Event.from_dict(json.loads(text)) for (text,) in rows)
+        newest = (Event.from_dict(_parsed(text)) for (text,) in rows)
         if any(event.kind == "cluster_started" for event in newest):
             before = next(newest, None)
             if before is not None and before.kind == "run_ended":
@@ -243,7 +250,7 @@ def read_changes(path: str | Path, time: float, *, routine: int | None = None) -
             {"start": found[0] if found else 0, "time": time, "routine": routine},
         )
         for (text,) in rows:
-            yield event_from_plain(json.loads(text))
+            yield event_from_plain(_parsed(text))
 
 
 def read_samples(path: str | Path, since: float = 0.0) -> list[CompactSample]:

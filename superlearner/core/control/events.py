@@ -9,6 +9,7 @@ from typing import Any
 from superlearner._util.immutable import immutable
 from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.durability.checkpoints import CheckpointVersion
+from superlearner.core.reason_codes import NodeLossCode, SandboxDownCode
 from superlearner.core.scheduling.placement import Domain
 from superlearner.core.spec import GroupSpec, SandboxSpec
 
@@ -77,6 +78,7 @@ class NodeLost(ControlEvent):
     node: str
     address: str
     reason: Any = "its connection was closed"
+    reason_code: NodeLossCode | None = None
 
 
 @immutable
@@ -201,6 +203,7 @@ class InstanceStartFailed(ControlEvent):
     node: str
     epoch: int
     reason: Any = None
+    reason_code: SandboxDownCode | None = None
 
 
 @immutable

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple, TypeAlias
 
+from superlearner.core.reason_codes import SandboxDownCode
+
 
 class Started(NamedTuple):
     """The awaited instance is serving requests."""
@@ -22,6 +24,7 @@ class FailedToStart(NamedTuple):
     """The awaited instance could not start, and has been cleaned up."""
 
     reason: Any
+    reason_code: SandboxDownCode | None = None
 
 
 class HostRestarted(NamedTuple):

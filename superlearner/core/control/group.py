@@ -244,7 +244,7 @@ class Group:
         """Roll back the migration: the supervisor must decide before anything starts."""
         node = str(entry.record.node)
         self._migrations.roll_back(entry, event, reason, resume=False)
-        self._sandboxes.leave_node(entry, reason, "held")
+        self._sandboxes.leave_node(entry, reason, "held", code="node_lost" if node_lost else None)
         entry.prefer = node
         self._exited(entry, event, reason, counts=not node_lost)
 

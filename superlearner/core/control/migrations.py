@@ -19,6 +19,7 @@ from superlearner.core.control.registry import Registry
 from superlearner.core.control.replicas import Replicas
 from superlearner.core.control.sandboxes import Sandboxes, explain
 from superlearner.core.info import Migration, MoveInfo
+from superlearner.core.reason_codes import SandboxDownCode
 from superlearner.core.scheduling.placement import Placement
 from superlearner.errors import MoveFailed, NoPlacement, SuperlearnerError, in_words
 
@@ -155,13 +156,17 @@ class Migrations:
         if resume and entry.waiters:
             self._sandboxes.restart_host(entry, event)  # requested during the migration
 
-    def adopt(self, entry: SandboxEntry, event: ControlEvent, reason: Any) -> None:
+    def adopt(
+        self, entry: SandboxEntry, event: ControlEvent, reason: Any, code: SandboxDownCode | None
+    ) -> None:
         """Make the starting instance the owner, since the old one is gone: a restart on the target."""
         active = _active(entry)
         self._take_over(entry, "starting", pid=None, reason=reason)
         self._replicas.set_peers(entry, self._replicas.choose_peers(entry, active.target, active.peers))
         detail = {"note": f"its instance on {active.source!r} was lost during the move, which goes on"}
-        self._output.record("sandbox_restarting", event, entry, reason=reason, detail=detail)
+        self._output.record(
+            "sandbox_restarting", event, entry, reason=reason, reason_code=code, detail=detail
+        )
 
     def finish_adopted(self, entry: SandboxEntry, event: ControlEvent, failure: str | None) -> None:
         """Reply to the migration whose new instance was adopted, if any; a `failure` of None means success."""

@@ -23,6 +23,7 @@ from superlearner.core.control.records import NodeRecord
 from superlearner.core.control.registry import Registry
 from superlearner.core.control.replicas import Replicas
 from superlearner.core.control.transitions import Lifecycle
+from superlearner.core.reason_codes import NodeLossCode
 from superlearner.core.scheduling.node_loads import NodeLoad
 
 
@@ -51,7 +52,7 @@ class NodeEvents:
             if not same:
                 self._nodes.process_exited(known)
             why = "it had stopped everything, past its lease" if same else "it was restarted"
-            self._lose(known, event, why)
+            self._lose(known, event, why, "lease_expired" if same else None)
         load = NodeLoad(event.node, memory_limit=event.memory, cpus=event.cpus, labels=event.labels)
         node = NodeRecord(
             event.node,
@@ -77,9 +78,9 @@ class NodeEvents:
         node = self._nodes.records.get(event.node)
         if node is not None and node.address == event.address:
             self._nodes.process_exited(node)
-            self._lose(node, event, str(event.reason))
+            self._lose(node, event, str(event.reason), event.reason_code)
 
-    def _lose(self, node: NodeRecord, event: ControlEvent, why: str) -> None:
+    def _lose(self, node: NodeRecord, event: ControlEvent, why: str, code: NodeLossCode | None) -> None:
         name = node.name
         entries = self._registry.entries
         self._nodes.remove(name)
@@ -88,7 +89,7 @@ class NodeEvents:
         reason = f"node {name!r} was lost: {why}"
         hosted = self._registry.by_node.at(name)
         detail = {"address": node.address, "sandboxes": len(hosted)}
-        self._output.record("node_lost", event, node=name, reason=why, detail=detail)
+        self._output.record("node_lost", event, node=name, reason=why, reason_code=code, detail=detail)
         self._replicas.holder_lost(name)
         for sandbox in self._registry.by_target.at(name):
             self._lifecycle.apply(entries[sandbox], TargetLost(reason), event)
@@ -127,7 +128,9 @@ class NodeEvents:
         silent = self._leases.check(event)
         if silent is not None:
             node, seconds = silent
-            self._lose(node, event, f"it was silent for {seconds:.1f} s, longer than its lease")
+            self._lose(
+                node, event, f"it was silent for {seconds:.1f} s, longer than its lease", "lease_expired"
+            )
             if node.removed is not None:
                 self.removed(node.removed)
 

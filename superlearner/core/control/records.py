@@ -11,6 +11,7 @@ from superlearner.core.control.events import InstanceExited, InstanceRestarted, 
 from superlearner.core.control.instructions import Addresses
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.info import CheckpointInfo, Migration, Partition, SandboxInfo, SandboxStatus
+from superlearner.core.reason_codes import SandboxDownCode
 from superlearner.core.scheduling.node_loads import NodeLoad
 from superlearner.core.scheduling.placement import Domain
 from superlearner.core.spec import SandboxSpec
@@ -44,6 +45,8 @@ class SandboxRecord:
     reason: Any = None
     #: Its last completed migration.
     moved: Migration | None = None
+    #: The code of the reason, for the event of its restart.
+    reason_code: SandboxDownCode | None = None
 
     def info(self, *, failed_starts: int = 0, **measured: Any) -> SandboxInfo:
         """Return the sandbox as users see it, with `measured` fields, and with `failed_starts` added to its restarts.

@@ -71,6 +71,8 @@ class Registry:
         """Change the phase and the record of a sandbox: the only place where either changes."""
         if "epoch" in changes and changes["epoch"] < entry.record.epoch:
             raise InvalidTransition(f"The epoch of {entry.id!r} would go down to {changes['epoch']}.")
+        if "reason" in changes:
+            changes.setdefault("reason_code", None)
         if phase is not None:
             if entry.phase == "lost" and phase != "lost":
                 del self.lost[entry.id]

@@ -121,7 +121,7 @@ class Reports:
                 case Role.OWNER:  # the node may be the cause
                     self._lifecycle.apply(entry, facts.OwnerExited(event.reason, gave_up=True), event)
                 case Role.AWAITED:
-                    self._lifecycle.apply(entry, facts.FailedToStart(event.reason), event)
+                    self._lifecycle.apply(entry, facts.FailedToStart(event.reason, event.reason_code), event)
                 case Role.STOPPING:
                     self._lifecycle.apply(entry, facts.InstanceGone(event.epoch), event)
 

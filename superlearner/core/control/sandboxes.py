@@ -27,6 +27,8 @@ from superlearner.core.control.replicas import Replicas
 from superlearner.core.control.restarter import Restarter
 from superlearner.core.control.saved_registry import SavedSandbox
 from superlearner.core.durability.checkpoints import ANY_VERSION
+from superlearner.core.info import PlacementRow
+from superlearner.core.reason_codes import SandboxDownCode
 from superlearner.core.scheduling.placement import Placement
 from superlearner.core.spec import SandboxSpec
 from superlearner.core.supervision.restart import ASKED, RESTART, Intensity
@@ -90,10 +92,10 @@ class Sandboxes:
 
     def restart(self, entry: SandboxEntry, event: ControlEvent, placement: Placement) -> None:
         """Restart a sandbox, and log why."""
-        reason = entry.record.reason
+        why = {"reason": entry.record.reason, "reason_code": entry.record.reason_code}
         self.start(entry, event, placement)
         detail = explain(placement, entry.record.spec)
-        self._output.record("sandbox_restarting", event, entry, reason=reason, detail=detail)
+        self._output.record("sandbox_restarting", event, entry, detail=detail, **why)
 
     def order_start(
         self,
@@ -172,11 +174,18 @@ class Sandboxes:
         """Order the instance that owns the sandbox to stop."""
         self.stop_instance(entry, entry.record.epoch, str(entry.record.node), event, reason, keep=keep)
 
-    def leave_node(self, entry: SandboxEntry, reason: Any, phase: Phase = "waiting") -> None:
+    def leave_node(
+        self,
+        entry: SandboxEntry,
+        reason: Any,
+        phase: Phase = "waiting",
+        *,
+        code: SandboxDownCode | None = None,
+    ) -> None:
         """Remove a sandbox from its node: its owner has exited, was lost, or was ordered to stop."""
         self._registry.disown(entry)
         entry.early.clear()
-        self._registry.set(entry, phase, node=None, address=None, pid=None, reason=reason)
+        self._registry.set(entry, phase, node=None, address=None, pid=None, reason=reason, reason_code=code)
 
     # -- Down --
 
@@ -191,8 +200,11 @@ class Sandboxes:
     def lose(self, entry: SandboxEntry, event: ControlEvent, placement: Placement) -> str:
         """Leave a sandbox lost until a node can take it; return why none can."""
         why = self.why_waiting
-        self._registry.set(entry, "lost", reason=why)
-        self._output.record("sandbox_lost", event, entry, reason=why, detail=explain(placement))
+        code = "no_quorum" if self._nodes.records and self._nodes.no_quorum else None
+        self._registry.set(entry, "lost", reason=why, reason_code=code)
+        self._output.record(
+            "sandbox_lost", event, entry, reason=why, reason_code=code, detail=explain(placement)
+        )
         return why
 
     def wait(self, entry: SandboxEntry, event: ControlEvent, delay: float, intensity: Intensity) -> None:
@@ -278,8 +290,12 @@ class Sandboxes:
 
 def explain(placement: Placement, spec: SandboxSpec | None = None) -> dict[str, Any]:
     """Return a placement as plain values, for an event's detail, with a note if a named node was not taken."""
-    rows = [{"node": row.node, "total": round(row.total, 4), "reason": row.reason} for row in placement.rows]
-    detail: dict[str, Any] = {"placement": rows[:ROWS]}
+    detail: dict[str, Any] = {"placement": list(map(_plain_row, placement.rows[:ROWS]))}
     if spec is not None and spec.node not in ("auto", placement.node):
         detail["note"] = f"its own node {spec.node!r} cannot take it now, so it runs on {placement.node!r}"
     return detail
+
+
+def _plain_row(row: PlacementRow) -> dict[str, Any]:
+    plain = {"node": row.node, "total": round(row.total, 4), "reason": row.reason}
+    return plain | {"reason_code": row.reason_code} if row.reason_code else plain

@@ -80,7 +80,7 @@ class StandaloneRestarter:
         self, entry: SandboxEntry, event: ControlEvent, reason: Any, *, node_lost: bool
     ) -> None:
         """Adopt the new instance of the migration as the restart."""
-        self._migrations.adopt(entry, event, reason)
+        self._migrations.adopt(entry, event, reason, "node_lost" if node_lost else None)
 
     def instance_gone(self, entry: SandboxEntry) -> None:
         """Do nothing: no other sandbox waits for it."""

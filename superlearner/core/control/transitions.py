@@ -110,7 +110,7 @@ class Lifecycle:
         """Reject a creation, or retry a restart on another node."""
         self._migrations.finish_adopted(entry, event, str(fact.reason))
         node = str(entry.record.node)
-        self._output.record("start_failed", event, entry, reason=fact.reason)
+        self._output.record("start_failed", event, entry, reason=fact.reason, reason_code=fact.reason_code)
         self._sandboxes.leave_node(entry, fact.reason)
         if entry.fresh:
             self._sandboxes.refuse_creation(entry, event, StartFailed(fact.reason, entry.id))
@@ -174,7 +174,7 @@ class Lifecycle:
     def lose_owner(self, entry: SandboxEntry, fact: OwnerLost, event: ControlEvent) -> None:
         """Fail over to another node; reject a creation that no other node can take."""
         self._migrations.finish_adopted(entry, event, fact.reason)
-        self._sandboxes.leave_node(entry, fact.reason)
+        self._sandboxes.leave_node(entry, fact.reason, code="node_lost")
         if not entry.fresh:
             entry.restarter.node_lost(entry, event, fact.reason)
             return

@@ -12,7 +12,8 @@ from superlearner.core.health.state_loss import Risk, ends, loss_of, risk_of
 from superlearner.core.health.thresholds import DISK_FULL_BELOW, DISK_LOW_BELOW, Thresholds
 from superlearner.core.history import Event
 from superlearner.core.info import SandboxStatus
-from superlearner.core.supervision.restart import LEFT, RETIRED, was_requested
+from superlearner.core.reason_codes import GRACEFUL
+from superlearner.core.supervision.restart import was_requested
 from superlearner.errors import StateLost, is_state_lost
 
 #: The events that indicate a failure of a node or a sandbox.
@@ -350,7 +351,7 @@ class PlannedShutdowns:
     announced stays planned however it ends: a worker that is too slow to close is killed.
 
     >>> planned = PlannedShutdowns()
-    >>> planned.note(Event("node_lost", node="beta", reason="it has left", cause="e1"))
+    >>> planned.note(Event("node_lost", node="beta", reason_code="left", cause="e1"))
     >>> planned.note(Event("sandbox_lost", sandbox="shop", reason="no worker is connected", cause="e1"))
     >>> planned.nodes, planned.sandboxes
     ({'beta'}, {'shop'})
@@ -376,7 +377,7 @@ class PlannedShutdowns:
         match event.kind:
             case "node_draining":
                 self.nodes.add(event.node)
-            case "node_lost" if event.reason in (LEFT, RETIRED) or event.node in self.nodes:
+            case "node_lost" if event.reason_code in GRACEFUL or event.node in self.nodes:
                 self.nodes.add(event.node)
                 self._cause = event.cause
             case "node_joined" | "node_forgotten" | "drain_failed":

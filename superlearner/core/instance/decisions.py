@@ -34,6 +34,10 @@ class Interrupted(StartFailed):
     """A start was interrupted externally, which says nothing about the checkpoint or the application."""
 
 
+class StartTimedOut(StartFailed):
+    """The host was killed because it was not ready within the ``start_timeout``."""
+
+
 @immutable
 class HostCheckpoint:
     """A checkpoint as the host took it."""

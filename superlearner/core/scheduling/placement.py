@@ -13,8 +13,17 @@ from heapq import nlargest
 from typing import NamedTuple
 
 from superlearner.core.info import PlacementRow
+from superlearner.core.reason_codes import PlacementCode
 from superlearner.core.scheduling.node_loads import NodeLoad, Ranking, Shares, unmeasured
 from superlearner.core.spec import SandboxSpec
+
+#: The words for an acceptable node.
+VERDICTS: Mapping[PlacementCode, str] = {
+    "freest": "the freest",
+    "highest_hash": "highest hash",
+    "requested": "it was asked for",
+    "outranked": "ranks {rank}",
+}
 
 
 class Placement(NamedTuple):
@@ -65,13 +74,16 @@ def place(
             refused.append(PlacementRow(load.node, None, None, None, 0.0, reason))
             continue
         rank = len(fit) + 1
-        verdict = _verdict(spec, rank, node)
+        code = _code(spec, rank, node)
+        verdict = VERDICTS[code].format(rank=rank)
         if by_hash:
-            row = PlacementRow(load.node, None, None, None, weight(spec.id, load.node), verdict, rank == 1)
+            row = PlacementRow(
+                load.node, None, None, None, weight(spec.id, load.node), verdict, rank == 1, code
+            )
         else:
             shares = Shares.of(load)
             reason = "; ".join(filter(None, (verdict, unmeasured(load))))
-            row = PlacementRow(load.node, *shares, shares.total, reason, rank == 1)
+            row = PlacementRow(load.node, *shares, shares.total, reason, rank == 1, code)
         fit.append(row)
         if rank == among:
             break
@@ -179,12 +191,12 @@ def _by_hash(spec: SandboxSpec, ranking: Ranking) -> list[NodeLoad]:
     return [loads[name] for _weight, name in sorted(_weights(spec.id, loads), reverse=True)]
 
 
-def _verdict(spec: SandboxSpec, rank: int, node: str | None) -> str:
+def _code(spec: SandboxSpec, rank: int, node: str | None) -> PlacementCode:
     if rank > 1:
-        return f"ranks {rank}"
+        return "outranked"
     if node is not None:
-        return "it was asked for"
-    return "highest hash" if spec.placement == "uniform" else "the freest"
+        return "requested"
+    return "highest_hash" if spec.placement == "uniform" else "freest"
 
 
 def spare_hosts(checkpoints: int, most: int) -> int:

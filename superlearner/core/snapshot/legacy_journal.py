@@ -76,7 +76,9 @@ def _node(snapshot: ClusterSnapshot, event: Event) -> NodeInfo:
     known = snapshot.node_rows.get(name) or NodeInfo(name, "", None, status, "healthy")
     if event.kind == "node_joined":
         known = replace(known, address=str(event.detail.get("address", "")), joined_at=event.at)
-    return replace(known, status=status, reason=event.reason if status == "down" else None)
+    if status == "down":
+        return replace(known, status=status, reason=event.reason, reason_code=event.reason_code)
+    return replace(known, status=status, reason=None, reason_code=None)
 
 
 def _sandbox(snapshot: ClusterSnapshot, event: Event) -> SandboxInfo:

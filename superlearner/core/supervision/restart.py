@@ -9,12 +9,10 @@ from superlearner._util.immutable import immutable
 
 Restart = Literal["permanent", "transient", "temporary"]
 #: The reasons for requested restarts: of a sandbox, of its OS process, and (a prefix) from a chosen checkpoint.
+#: These are exit reasons, which applications see and may compare, so they cannot be reworded.
 ASKED = "it was asked for"
 RESTART = "restart"
 RESTORED = "restored from checkpoint"
-#: The reasons for a worker's graceful exit: its own shutdown, and retirement by Dask.
-LEFT = "it has left"
-RETIRED = "it was retired"
 
 
 def was_requested(reason: Any) -> bool:

@@ -178,6 +178,10 @@ export interface NodeRow {
   killed?: boolean;
   why?: string;
   /**
+   * Whether it is down because its worker has shut down gracefully.
+   */
+  has_left?: boolean;
+  /**
    * Its reports do not arrive, so what is shown of it may be out of date.
    */
   unheard?: boolean;
@@ -353,7 +357,7 @@ export interface Side {
   scheduler: boolean;
   clients: boolean;
   count?: string;
-  verdict?: string;
+  verdict?: "a majority" | "a majority, but no scheduler" | "no majority";
 }
 
 /**
@@ -523,3 +527,5 @@ export interface TimedRows {
 }
 
 export type Fate = "lost" | "silent" | "fenced" | "moved";
+
+export type Verdict = "a majority" | "a majority, but no scheduler" | "no majority";

@@ -125,15 +125,16 @@ function heading({ state, followed }, { scheduler, count, verdict }) {
   const [reachable, known] = state.reach ?? [0, 0];
   if (!count && (!known || state.ended || !(shows(state, "registry") || shows(state, "leases")))) return null;
   const entries = shows(state, "registry") ? followed : [];
+  const isMinority = count ? verdict === "no majority" : 2 * reachable <= known;
   const reach = count
     ? `${count}: ${verdict}`
-    : `reaches ${reachable} of ${known} nodes${2 * reachable > known ? "" : ": no majority"}`;
+    : `reaches ${reachable} of ${known} nodes${isMinority ? ": no majority" : ""}`;
   return part("side-title scheduler", [
     part("name", "scheduler"),
     ...entries.map((id) =>
       part("registered", `${labelOf(state, id)} → ${state.sandboxes[id].node ?? "no node"}`),
     ),
-    part(reach.endsWith("no majority") ? "remark alarm" : "remark", reach),
+    part(isMinority ? "remark alarm" : "remark", reach),
   ]);
 }
 

@@ -17,7 +17,7 @@ from superlearner.core.durability.overdue_changes import OverdueChanges
 from superlearner.core.durability.segments import SEGMENT_LOST, SegmentId, ids_in, size_of
 from superlearner.core.health.deliveries import OutboxStatus
 from superlearner.core.health.lost_calls import discarded_replies
-from superlearner.core.instance.decisions import HostCheckpoint, Interrupted, StartedHost
+from superlearner.core.instance.decisions import HostCheckpoint, Interrupted, StartedHost, StartTimedOut
 from superlearner.core.node_reports import OutboxReport
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import CheckpointFailed, StaleEpoch, StartFailed
@@ -232,13 +232,16 @@ class HostConnection:
             and not self.ended.done()
         ):
             return host
-        if not self._ready.done() and not self.ended.done():
+        has_timed_out = not self._ready.done() and not self.ended.done()
+        if has_timed_out:
             self._cause = f"start timed out after {timeout:g} s"
         await self.kill()
         if self._ready.done() and isinstance(error := self._ready.result(), StartFailed):
             # A new error: the original's traceback would keep this object and the checkpoint alive until a collection.
             raise StartFailed(error.reason)
         reason = await self.ended
+        if has_timed_out:
+            raise StartTimedOut(reason)
         if self._cause is None and self._process.exited.result().code in _EXTERNAL_EXITS:
             raise Interrupted(reason)
         raise StartFailed(reason if self._cause is not None else self._with_last_words(reason))

@@ -47,8 +47,6 @@ _BACKGROUND_EVENTS = (
     "sandbox_unresponsive",
     "sandbox_responsive",
 )
-#: The start of the reason for a start that timed out.
-_START_TIMED_OUT = "start timed out"
 
 
 class CheckAborted(Exception):
@@ -455,6 +453,12 @@ def script_of(exercise: Exercise) -> Callable[[Trial], None]:
 
 
 @sandbox_output.hidden("all")
+def _has_timed_out(error: StartFailed, manager: Any) -> bool:
+    """Return whether a sandbox did not start in time, which only the event of its failure records."""
+    failures = manager.events(kind="start_failed")
+    return any((event.reason, event.reason_code) == (error.reason, "start_timed_out") for event in failures)
+
+
 def observe(
     script: Callable[[Trial], None],
     given: Any = None,
@@ -489,7 +493,7 @@ def observe(
         except NeverEnds as error:
             aborted = str(timed_out(f"{error} did not return"))
         except StartFailed as error:
-            if _START_TIMED_OUT in str(error.reason):
+            if _has_timed_out(error, manager):
                 aborted = str(timed_out("It did not finish starting"))
             else:
                 crash = Raised.of(error)

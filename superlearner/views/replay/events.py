@@ -94,9 +94,7 @@ def notable(events: Sequence[Event], early: Sequence[Event] = ()) -> Iterator[tu
             case "process_started" if event.sandbox in starting:
                 wanted = event in early
             case "process_exited":  # the root's exit is reported as its sandbox's
-                wanted = bool(event.detail.get("path", True)) and not str(event.reason).startswith(
-                    "moved to "
-                )
+                wanted = bool(event.detail.get("path", True))
             case "node_lost":  # a drained node is meant to exit
                 wanted = event.node not in drained
                 drained.discard(event.node)

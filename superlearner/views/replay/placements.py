@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from typing import Any
 
 from superlearner.core.history import Event
 from superlearner.views.replay.steps import ReplayStep
@@ -24,7 +25,7 @@ class Placements:
         for event in events:
             match event:
                 case Event(detail={"placement": [best, *others]}):
-                    latest[event.sandbox] = _reason(best["reason"], [row["reason"] for row in others])
+                    latest[event.sandbox] = _reason(best, others)
                     self._events.append(event)
                 case Event(kind="node_joined"):
                     self._events.append(event)
@@ -52,14 +53,17 @@ class Placements:
         }
 
 
-def _reason(chosen: str, others: Iterable[str]) -> str:
-    """Shorten the scheduler's verdicts on the chosen node and on the others.
+def _reason(chosen: Mapping[str, Any], others: Iterable[Mapping[str, Any]]) -> str:
+    """Say in a few words why a row of a placement was chosen over the others.
 
-    >>> _reason("the freest", ["ranks 2"]), _reason("the freest", ["it is being drained"])
+    >>> freest, second, drained = {"reason_code": "freest"}, {"reason_code": "outranked"}, {}
+    >>> _reason(freest, [second]), _reason(freest, [second, drained])
     ('the freest node', 'the freest allowed')
     """
-    verdict = chosen.partition(";")[0]
-    if verdict == "the freest":
-        all_allowed = all(other.startswith("ranks") for other in others)
-        return "the freest node" if all_allowed else "the freest allowed"
-    return "as requested" if verdict == "it was asked for" else verdict
+    match chosen.get("reason_code"):
+        case "freest":
+            all_allowed = all(other.get("reason_code") == "outranked" for other in others)
+            return "the freest node" if all_allowed else "the freest allowed"
+        case "requested":
+            return "as requested"
+    return str(chosen["reason"])

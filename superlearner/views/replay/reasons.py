@@ -50,13 +50,13 @@ def reason_of(event: Event, restart: Event | None = None) -> str:
         case "sandbox_moved", {"source": source, "target": target}:
             return f"{source} → {target}"
         case "sandbox_lost", _:
-            return "no quorum" if "no quorum" in reason else reason
+            return "no quorum" if event.reason_code == "no_quorum" else reason
         case "checkpoint_incomplete", {"skipped": skipped}:
             explanation = re.search(r"\(([^()]+)\)$", " ".join(skipped.values()))
             return explanation[1] if explanation else f"cannot save {', '.join(skipped)}"
         case "node_recovered", _:
             return "before its lease expired"
-        case "node_lost", _ if "lease" in reason:
+        case "node_lost", _ if event.reason_code == "lease_expired":
             return "lease expired"
         case "node_fenced", {"sandboxes": [_, *_]}:
             return "old instance stopped"

@@ -100,7 +100,7 @@ def _lost_nodes(state: Facts) -> Iterator[Headline]:
             id for id, place in state["left"].items() if place["node"] == name and id in state["sandboxes"]
         ]
         if not gone:
-            how = "has left" if node.get("why") == "it has left" else f"is {word}"
+            how = "has left" if node.get("has_left") else f"is {word}"
             yield {"tone": "busy", "text": f"{name} {how}.", "about": f"@{name}"}
             continue
         homes = sorted({str(state["sandboxes"][id]["node"] or "no node") for id in gone})

@@ -170,8 +170,10 @@ def _node(row: NodeInfo, snapshot: ClusterSnapshot, recent: RecentEvents) -> Nod
         fields["cut"] = list(apart)
         fields["apart"] = endpoints(apart)
     if status == "down":
-        if "unheard" in fields and "lease" in str(row.reason):
+        if "unheard" in fields and row.reason_code == "lease_expired":
             fields["expired"] = True
+        if row.reason_code == "left":
+            fields["has_left"] = True
     elif row.lease is not None and (is_frozen or row.lease.suspected):
         fields["lease"] = [row.lease.heard_at, row.lease.ends_at]
     elif row.lease is not None and is_withheld(row.lease):

@@ -13,7 +13,7 @@ from collections.abc import Container, Iterable, Iterator, Sequence
 
 from superlearner.core.link_faults import CLIENT, SCHEDULER, FaultRecord, Link
 from superlearner.core.scheduling.quorum import has_quorum
-from superlearner.views.stage.payloads import FaultyLink, Side
+from superlearner.views.stage.payloads import FaultyLink, Side, Verdict
 from superlearner.views.text.numbers import size
 
 _ENDS = {"*": "all others", CLIENT: "clients"}
@@ -54,7 +54,7 @@ def sides(
     for group in sorted(groups, key=lambda group: min(map(ends.index, group))):
         members = [name for name in nodes if name in group]
         alive = sum(name not in dead for name in members)
-        verdict = "no majority"
+        verdict: Verdict = "no majority"
         if has_quorum(alive, known):
             verdict = "a majority" if SCHEDULER in group else "a majority, but no scheduler"
         found.append(

@@ -11,6 +11,8 @@ from superlearner._util.typed_dict import TypedDict
 
 #: What has become of an old instance. ``silent``: its node is cut off or frozen, so it may still exist.
 Fate = Literal["lost", "silent", "fenced", "moved"]
+#: What one side of a partition has. Saved pages contain these values, and the browser compares them.
+Verdict = Literal["a majority", "a majority, but no scheduler", "no majority"]
 
 
 class NodeRow(TypedDict):
@@ -20,6 +22,8 @@ class NodeRow(TypedDict):
     frozen: NotRequired[bool]
     killed: NotRequired[bool]
     why: NotRequired[str]
+    #: Whether it is down because its worker has shut down gracefully.
+    has_left: NotRequired[bool]
     #: Its reports do not arrive, so what is shown of it may be out of date.
     unheard: NotRequired[bool]
     #: What it has rejoined after.
@@ -135,7 +139,7 @@ class Side(TypedDict):
     scheduler: bool
     clients: bool
     count: NotRequired[str]
-    verdict: NotRequired[str]
+    verdict: NotRequired[Verdict]
 
 
 FaultyLink = TypedDict("FaultyLink", {"from": str, "to": str, "one_way": bool, "text": str})

@@ -9,8 +9,8 @@ from typing import TypedDict
 
 from superlearner._util.immutable import immutable
 from superlearner.core.history import Event
+from superlearner.core.reason_codes import GRACEFUL
 from superlearner.core.snapshot.cluster import ClusterSnapshot
-from superlearner.core.supervision.restart import LEFT, RETIRED
 from superlearner.views.stage.aftermath import Aftermath, without
 from superlearner.views.text.sentences import reason, was_intended
 
@@ -194,7 +194,7 @@ def _restart(event: Event) -> str:
 
 def _is_failure(event: Event) -> bool:
     if event.kind in {"process_exited", "node_lost"}:
-        return not was_intended(event) and event.reason not in (LEFT, RETIRED)
+        return not was_intended(event) and event.reason_code not in GRACEFUL
     return event.kind in {"host_exited", "sandbox_exited", "sandbox_unresponsive", "node_fenced"}
 
 

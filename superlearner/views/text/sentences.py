@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from superlearner._util.stderr_tail import last_words
 from superlearner.core.health.state_loss import what_was_lost
 from superlearner.core.history import Event
-from superlearner.core.supervision.restart import LEFT, is_normal
+from superlearner.core.supervision.restart import is_normal
 from superlearner.views.text import numbers as fmt
 from superlearner.views.text.faults import describe_injection, describe_revert, endpoints
 from superlearner.views.text.status_marks import Tone
@@ -314,7 +314,7 @@ def _variant(event: Event, restart: Event | None) -> str:
             return "no_budget"
         case "sandbox_exited" if detail.get("gave_up") or event.reason == "shutdown":
             return "gave_up" if detail.get("gave_up") else "shutdown"
-        case "sandbox_restarting" if "no quorum" in str(event.reason):
+        case "sandbox_restarting" if event.reason_code == "no_quorum":
             return "quorum"
         case "sandbox_restarted" if detail.get("restored") and detail.get("restored_at"):
             return "aged"
@@ -322,7 +322,7 @@ def _variant(event: Event, restart: Event | None) -> str:
             return "member"
         case "group_restored" if detail.get("status") == "failed":
             return "failed"
-        case "node_lost" if event.reason == LEFT:
+        case "node_lost" if event.reason_code == "left":
             return "left" if detail.get("sandboxes") else "empty"
         case "messages_dropped" if "receiver" in detail:
             return "calls"
@@ -440,13 +440,13 @@ def is_notable(event: Event) -> bool:
 
 
 def was_intended(event: Event) -> bool:
-    """Return whether an exit was intended: normal in OTP's sense, or due to a destroy or a migration.
+    """Return whether an exit was intended: normal in OTP's sense, or due to a destroy.
 
     >>> [was_intended(Event("process_exited", reason=reason)) for reason in ("destroyed", "killed")]
     [True, False]
     """
     value = tuple(event.reason) if isinstance(event.reason, list) else event.reason  # JSON has no tuples
-    return is_normal(value) or value == "destroyed" or str(value).startswith("moved to ")
+    return is_normal(value) or value == "destroyed"
 
 
 def _exit_reason(event: Event) -> str:

@@ -82,7 +82,10 @@ class Notebook:
         self.event("node_lost", sandbox=None)
         self.nodes.reverse()
         self.event(
-            "sandbox_restarting", reason="node 'x' was lost: its process has ended", epoch=self.epoch + 1
+            "sandbox_restarting",
+            reason="node 'x' was lost: its process has ended",
+            reason_code="node_lost",
+            epoch=self.epoch + 1,
         )
         self.back()
 
