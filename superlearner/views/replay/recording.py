@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Any, Self, cast
 
 from superlearner.cluster.client import call_reports
 from superlearner.cluster.client.session_calls import SessionCalls
@@ -16,6 +16,7 @@ from superlearner.core.snapshot.rows import MEASURED, RECONNECTED, EventWithRows
 from superlearner.errors import InvalidSpec, SuperlearnerError
 from superlearner.views.replay.gaps import Gaps, fewer_events, fewer_reports
 from superlearner.views.replay.subjects import ObservedCluster
+from superlearner.views.subjects import LiveCluster
 
 if TYPE_CHECKING:
     from superlearner.views.replay.storyboard import Storyboard
@@ -53,13 +54,13 @@ class Recording:
     >>> recording.replay()                         # doctest: +SKIP
     """
 
-    def __init__(self, cluster: ObservedCluster) -> None:
+    def __init__(self, cluster: LiveCluster) -> None:
         if getattr(cluster, "asynchronous", False) or not hasattr(cluster, "subscribe"):
             raise InvalidSpec(
                 "Recording needs a blocking cluster, such as superlearner.connect(); nothing is recorded."
             )
-        #: None after the block.
-        self._observed: ObservedCluster | None = cluster
+        #: None after the block. The signature is wider because of Pyright; see `Dashboard`.
+        self._observed: ObservedCluster | None = cast("ObservedCluster", cluster)
         self._undo_on_exit = ExitStack()
         self._reloading: asyncio.Task[None] | None = None
         #: Whether the cluster consists of real processes.

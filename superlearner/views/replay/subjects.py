@@ -9,6 +9,7 @@ from typing import Any, Protocol
 from superlearner.cluster.client.session import Session
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.views.subjects import LiveCluster
 
 
 class AwaitedSnapshots(Protocol):
@@ -17,11 +18,9 @@ class AwaitedSnapshots(Protocol):
     def snapshot(self) -> Awaitable[ClusterSnapshot]: ...
 
 
-class ObservedCluster(Protocol):
+class ObservedCluster(LiveCluster, Protocol):
     """A real or simulated cluster with blocking methods."""
 
-    @property
-    def real(self) -> bool: ...
     @property
     def _session(self) -> Session: ...
     def subscribe(self, handler: Callable[[Event], None], kind: str | None = None) -> Callable[[], None]: ...

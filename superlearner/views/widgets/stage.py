@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from typing import Any, cast
 
 import ipywidgets
 import traitlets
@@ -45,7 +45,7 @@ from superlearner.views.stage.playback import (
 from superlearner.views.stage.playback_payloads import RunView
 from superlearner.views.stage.still import still
 from superlearner.views.stage.tree import TreeView, tree
-from superlearner.views.subjects import RecordedRun, SandboxOf
+from superlearner.views.subjects import LiveCluster, RecordedRun, SandboxOf
 from superlearner.views.text import placement
 from superlearner.views.text.alerts import alerts
 from superlearner.views.text.faults import faults
@@ -378,8 +378,8 @@ class StageBoard(Board[ControlledCluster]):
         import superlearner
 
         before = self._own
-        self._own = superlearner.connect()
-        self.watch(self._own)
+        self._own = own = superlearner.connect()
+        self.watch(own)
         if before is not None:
             before.close()
         return f"Connected to {self._own.address}."
@@ -404,9 +404,10 @@ class Dashboard(StageBoard):
     >>> Dashboard(superlearner.connect())      # doctest: +SKIP
     """
 
-    def __init__(self, cluster: ControlledCluster) -> None:
+    def __init__(self, cluster: LiveCluster) -> None:
         refuse_async(cluster, "The dashboard")
-        super().__init__(("cluster", cluster.address), cluster, None)
+        # Not in the signature: Pyright does not see that a method with `awaitable_if_async` fits a protocol.
+        super().__init__(("cluster", cluster.address), cast("ControlledCluster", cluster), None)
 
     @property
     def nodes(self) -> Part:
@@ -467,7 +468,7 @@ def sandbox_panel(sandbox: Reference) -> SandboxPanel:
     return SandboxPanel(sandbox)
 
 
-def watch(sandbox: Reference | ControlledCluster) -> StageBoard:
+def watch(sandbox: Reference | LiveCluster) -> StageBoard:
     """Display the live panel of `sandbox` here, without charts and tables, and return it.
 
     Given a cluster, it shows all its nodes and sandboxes. Outside a notebook the panel's text is printed instead.
@@ -481,7 +482,7 @@ def watch(sandbox: Reference | ControlledCluster) -> StageBoard:
     return panel
 
 
-def dashboard(subject: ControlledCluster | RecordedRun) -> Dashboard | RecordedDashboard:
+def dashboard(subject: LiveCluster | RecordedRun) -> Dashboard | RecordedDashboard:
     """Return a dashboard for display in a notebook.
 
     Parameters

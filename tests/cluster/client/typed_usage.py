@@ -15,7 +15,7 @@ from superlearner import (
 from superlearner.cluster.client.manager import Manager
 from superlearner.core.info import ClusterStatus, Migration, ProcessInfo
 from superlearner.testing.virtual.cluster import VirtualCluster
-from superlearner.views import series_panel, watch
+from superlearner.views import Recording, series_panel, watch
 
 
 def real_or_simulated() -> None:
@@ -79,5 +79,6 @@ def views_accept_their_subjects(cluster: Cluster, actor: Actor) -> None:
         dashboard(shown)
         series_panel(shown)
     watch(cluster)
+    Recording(cluster)
     watch(cluster.sandbox("shop"))
     series_panel(actor)
