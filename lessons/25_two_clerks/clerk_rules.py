@@ -6,10 +6,11 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
+from clerk_lanes import ClerkNetwork
 from clerk_pictures import OUTCOME, WRITES, draw_versions
 from clerks import ABORTED, CLERKS, STORE, Clerk, any_transaction, has_committed, overlap, used, written
 
-from superlearner.teaching.protocols import LATENCY, LessonNetwork, names, text_of
+from superlearner.teaching.protocols import LATENCY, names, text_of
 from superlearner.testing import Contradiction, Network, Transactions
 
 #: Failures show the learner's lines, not these.
@@ -106,7 +107,7 @@ def a_sale_commits(run: Any) -> bool:
 
 
 def _network(store: type, model: Transactions, build: Callable[[type], Network]) -> Network:
-    return LessonNetwork(
+    return ClerkNetwork(
         {STORE: store},
         disk=True,
         clients=dict.fromkeys(CLERKS, Clerk),

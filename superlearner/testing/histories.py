@@ -16,6 +16,8 @@ from superlearner.core.checking.linearizability import STEPS, Model, Register
 from superlearner.core.checking.operations import Operation, describe_call, describe_client
 from superlearner.core.checking.protocol_trace import TracedDependency
 from superlearner.core.checking.timelines import Bar, timeline, timeline_lines
+from superlearner.core.checking.transaction_lanes import Lanes, lanes_of_operations, lanes_of_transactions
+from superlearner.core.checking.transactions import Transactions
 from superlearner.errors import InvalidSpec
 
 MODELS = "an object with `initial` and `step`, such as Register(), or a model of transactions"
@@ -39,7 +41,7 @@ class Unordered(AssertionError):
 class HistoryReport(Judgement):
     """What `superlearner.testing.check_history` has found. It is true only if the guarantee holds.
 
-    Its text is the verdict with a timeline. A notebook draws the timeline, and the cycle if there is one.
+    Its text is the verdict with a timeline. A notebook draws the timeline, or a lane for each transaction.
     """
 
     #: All the operations that were judged, and by what.
@@ -152,6 +154,16 @@ def timeline_of(report: HistoryReport) -> list[str]:
 def cycle_of(report: HistoryReport) -> tuple[TracedDependency, ...]:
     """Return the cycle of a violation as text, ready to be drawn."""
     return tuple(TracedDependency(*_describe(report, one.earlier), one.kind, one.why) for one in report.cycle)
+
+
+def lanes_of(report: HistoryReport) -> Lanes | None:
+    """Return the lanes of a violation that names transactions or has a cycle."""
+    if report.operations and isinstance(report.model, Transactions):
+        return lanes_of_transactions(report)
+    if not report.cycle:
+        return None
+    operations = (*report.operations, *(one.earlier for one in report.cycle))
+    return lanes_of_operations(report, {one.number: _describe(report, one)[1] for one in operations})
 
 
 def _shown(report: HistoryReport) -> Sequence[Operation]:

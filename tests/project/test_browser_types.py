@@ -16,6 +16,7 @@ from tests.support.project.browser_types import COMMAND, GENERATED, MODULES, ROO
 KEYS = [
     ("dashboard", "DashboardTraits", "part"),
     ("dashboard", "PageRequest", "page"),
+    ("debugger", "StepView", "omittedCalls"),
     ("details", "Details", "has_failed"),
     ("details", "Create", "durable"),
     ("playback", "Change", "hold"),

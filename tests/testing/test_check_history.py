@@ -207,10 +207,11 @@ def test_cycle_is_shown_in_the_report_the_transcript_and_a_figure(tmp_path):
 
     run.save(tmp_path / "skew.svg")
     figure = " ".join(text.text for text in ET.parse(tmp_path / "skew.svg").findall(".//{*}text"))
-    cycle, _ = drawn(report)
+    [lanes] = drawn(report)
+    assert "reads jazz empty adds Ada to rock" in lanes
     assert len(report.cycle) == 2
     for one in report.cycle:
-        assert cycle.count(one.why) == figure.count(one.why) == 1
+        assert lanes.count(one.why) == figure.count(one.why) == 1
         assert f"{one.earlier.client} → {one.later.client} (read-write): {one.why}" in transcript(run.trace)
 
 

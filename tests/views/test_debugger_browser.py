@@ -174,9 +174,9 @@ def test_failed_check_is_in_view_and_survives_a_theme_change(tmp_path):
         page.locator(".jp-InputPrompt").first.click()
         page.keyboard.press("Shift+Enter")
         debugger = page.locator(".sl-debugger")
-        debugger.locator(".code-line").first.wait_for()
-        for part in (".verdict", ".picture", ".code"):
-            expect(debugger.locator(part)).to_be_in_viewport(ratio=0.99)
+        debugger.locator(".failure").wait_for()
+        expect(debugger).to_be_in_viewport(ratio=0.99)
+        debugger.get_by_role("button", name="Show: All").click()
         steps = debugger.locator(".step").count()
 
         page.evaluate("jupyterapp.commands.execute('apputils:change-theme', {theme: 'JupyterLab Dark'})")
@@ -185,4 +185,4 @@ def test_failed_check_is_in_view_and_survives_a_theme_change(tmp_path):
         expect(debugger.locator(".step")).to_have_count(steps)
         expect(debugger.locator(".step.current")).to_be_in_viewport()
         debugger.get_by_role("button", name="Hint").click()
-        expect(debugger.locator(".banner")).to_contain_text("hint", ignore_case=True)
+        expect(debugger.locator(".failed-check .banner")).to_contain_text("hint", ignore_case=True)

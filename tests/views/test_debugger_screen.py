@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from io import BytesIO
 
 import pytest
@@ -19,10 +20,10 @@ from tests.support.testing import unguarded_store
 from tests.support.views import accessibility, lab
 from tests.support.views.debugger_page import PANE, mount, press
 from tests.support.views.debugger_runs import (
-    EXERCISES,
+    WRONG_SOLUTIONS,
     Copier,
     captioned_run,
-    first_mistake_checked,
+    edit_checked,
     solution_checked,
     words,
 )
@@ -57,45 +58,101 @@ def show(page, request):
     return show
 
 
-@pytest.mark.parametrize(("name", "id"), EXERCISES)
-def test_a_failed_check_fits_one_screen(name, id, show):
-    shown = first_mistake_checked(name, id)
-    debugger = show(shown.widget)
-    assert debugger.bounding_box()["height"] <= PANE["height"]
-    expect(debugger).to_contain_text(shown.verdict.mismatch.requirement)
-    text = debugger.inner_text()
-    observed = shown.verdict.mismatch.observed
-    for why in debugger.locator(".dependencies .why").all_inner_texts():
-        observed = observed.replace(f" {why.strip()}", "")
-        assert text.count(why.strip()) == 1
-    assert text.count(observed) == 1
-    for part in (".verdict", ".controls", ".timeline", ".picture", ".code"):
-        expect(debugger.locator(part)).to_be_in_viewport(ratio=0.99)
-    expect(debugger.locator(".listing").first.locator(".ran").last).to_be_in_viewport()
+#: The visible parts whose text is under 12 px, or that scroll or cut what they hold. A long diagram scrolls sideways.
+CRAMPED = """(root) => [...root.querySelectorAll("*")].filter((part) => {
+    if (!part.checkVisibility() || part.closest(".unseen, title") || part.matches(".sheet .scroller")) return false;
+    const { fontSize, overflowX, overflowY } = getComputedStyle(part);
+    const hasText = [...part.childNodes].some((node) => node.nodeType === Node.TEXT_NODE && node.data.trim());
+    return (hasText && parseFloat(fontSize) < 12)
+        || (overflowX !== "visible" && part.scrollWidth > part.clientWidth + 1)
+        || (["auto", "scroll"].includes(overflowY) && part.scrollHeight > part.clientHeight + 1);
+}).map((part) => part.outerHTML.slice(0, 150))"""
 
-    press(debugger, "Previous")
-    position = debugger.locator(".position").inner_text()
-    press(debugger, "Hint")
-    press(debugger, "Hint")
-    expect(debugger.locator(".banner")).to_contain_text(shown.verdict.hint.replace("`", ""))
-    expect(debugger.locator(".position")).to_have_text(position)
-    assert debugger.bounding_box()["height"] <= PANE["height"]
-    press(debugger, "All variables")
-    expect(debugger.locator(".variables td").last).to_be_visible()
+
+@pytest.mark.parametrize(("name", "id", "file"), WRONG_SOLUTIONS)
+def test_a_failed_checks_card_is_short_legible_and_works_by_keyboard(
+    name, id, file, show, page, monkeypatch, tmp_path
+):
+    monkeypatch.setenv("SUPERLEARNER_PROGRESS", str(tmp_path / "progress.json"))  # without earlier hints
+    shown = solution_checked(name, id, file)
+    debugger = show(shown.widget)
+    for theme in accessibility.THEMES:
+        page.emulate_media(color_scheme=theme)
+        page.wait_for_selector(f"[data-jp-theme-light={str(theme == 'light').lower()}]", state="attached")
+        expect(debugger).to_be_in_viewport(ratio=0.999)
+        assert debugger.evaluate(CRAMPED) == []
+        assert accessibility.violations(page, ".sl-debugger") == []
+    text = debugger.inner_text()
+    assert len(text.split()) <= 200
+    assert text.count(shown.verdict.message.replace("`", "")) == 1
+    assert text.count(debugger.locator(".failure").inner_text()) == 1
+    assert shown.verdict.mismatch.requirement not in text
+    expect(debugger.locator(".code-line")).to_have_count(0)
+
+    page.keyboard.press("Tab")
+    page.keyboard.press("Enter")
+    expect(debugger.locator(".own-code")).to_be_visible()
+    expect(debugger.locator(".evidence :focus")).to_have_count(1)
+    debugger.get_by_role("button", name="Hint").press("Enter")
+    expect(debugger.locator(".failed-check .banner")).to_contain_text(shown.verdict.hint.replace("`", ""))
+    page.keyboard.press("Tab")
+    page.keyboard.press("Enter")
+    expect(debugger.locator(".verdict")).to_contain_text(shown.verdict.mismatch.requirement)
+    assert debugger.evaluate(CRAMPED) == []
 
 
 @pytest.mark.full
-def test_a_failed_check_with_a_cycle_of_three_fits_one_screen(show):
-    debugger = show(solution_checked("25", "serializable", "wrong_finds_only_cycles_of_two.toml").widget)
-    assert debugger.bounding_box()["height"] <= PANE["height"]
-    expect(debugger.locator(".verdict").get_by_role("listitem")).to_contain_text(
-        [
-            "ann read-write → bob ann read 'rock'",
-            "bob read-write → cy bob read 'folk'",
-            "cy read-write → ann cy read 'jazz'",
-        ]
-    )
-    assert accessibility.violations(debugger.page, ".verdict") == []
+def test_the_debugger_opens_at_the_selected_step_and_can_be_taken_over(show):
+    debugger = show(solution_checked("15", "votes", "wrong_counts_old_votes.toml").widget)
+    expect(debugger.locator(".failed-check .marked")).to_have_text(["alpha"])  # and no cell of votes
+    press(debugger, "Step 4")
+    expect(debugger.locator(".own-code")).to_contain_text("current = False")
+    press(debugger, "Show: All 6 steps")
+    expect(debugger.locator(".position")).to_contain_text("Step 4 of 6")
+    press(debugger, "Take over")
+    expect(debugger.locator(".failure")).to_be_hidden()
+    press(debugger, "Kill: beta")
+    expect(debugger.get_by_role("button", name="Back to the verdict")).to_have_count(0)
+    press(debugger, "Undo")
+    press(debugger, "Back to the verdict")
+    expect(debugger.locator(".failure")).to_be_visible()
+
+
+@pytest.mark.full
+def test_a_traceback_opens_its_line_also_without_a_kernel(page):
+    shown = edit_checked("15", "votes", "node.votes.add(peer)", "node.vots.add(peer)")
+    shown.widget.close()
+    page.set_content(shown.html)
+    expect(page.locator(".own-code .raised")).to_contain_text("node.vots.add(peer)")
+    expect(page.get_by_role("button", name="Hint")).to_have_count(0)
+
+
+@pytest.mark.full
+def test_an_operation_opens_the_code_of_its_client_and_of_the_replicas(show):
+    debugger = show(solution_checked("16", "versions", "wrong_local_counter.toml").widget)
+    press(debugger, "bob: write(25)")
+    for function in ("def write(", "def handle_call("):
+        expect(debugger.locator(".own-code")).to_contain_text(function)
+
+
+@pytest.mark.full
+def test_a_walkthrough_of_transactions_has_their_lanes_so_far(page):
+    lesson = find_lesson("25", lab.ROOT / "lessons")
+    page.set_content(saved(walkthroughs_of(lesson)["half"].play(lesson).trace, walkthrough="Half"))
+    steps = page.locator(".lane-step")
+    expect(steps).to_have_text(["begins", "reads jazz empty"])
+    page.locator(".sl-debugger").press("End")
+    expect(steps.last).to_have_text("reads rock Ada")
+    expect(page.locator(".timeline")).to_be_hidden()
+
+
+@pytest.mark.full
+def test_a_check_that_an_earlier_release_saved_opens_with_its_debugger(page):
+    run = unguarded_store.write_skew()
+    verdict = {"outcome": "wrong", "title": "Old", "message": "A mistake.", "written": [], "extras": []}
+    verdict |= {"rows": [("Observed", "A skew.")], "notes": ["Shrunk from a run."]}
+    page.set_content(saved(run.trace, verdict=verdict))
+    expect(page.locator(".sl-debugger")).to_contain_text(re.compile("A mistake.*A skew.*Step .*Shrunk from"))
 
 
 @pytest.mark.full
@@ -239,6 +296,7 @@ def test_a_stall_points_at_a_message_without_effect_and_at_a_new_variable(show):
     ignored, late = debugger.locator(".card.finding").all()
     expect(ignored).to_have_text("cpoy arrived in step 3, and had no effect.")
     expect(late).to_have_text("Not set at the start, but from step 1 on: wrods")
+    ignored.get_by_role("button", name="step 3").click()
     expect(debugger.locator(".code-line").first).to_contain_text("message = 'cpoy'")
 
 

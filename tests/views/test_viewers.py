@@ -154,6 +154,8 @@ def test_a_failed_check_is_accessible(page, name, id, request):
     request.addfinalizer(widget.close)
     debugger = mount(page, widget)
     found = violations_in_both_themes(page)
+    press(debugger, "Show: ")
+    found += violations_in_both_themes(page)
     press(debugger, "Take over")
     press(debugger, "All variables")
     assert found + violations_in_both_themes(page) == []

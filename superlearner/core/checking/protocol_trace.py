@@ -8,6 +8,7 @@ from typing import Literal
 
 from superlearner.core.checking.pictures import Position, Row
 from superlearner.core.checking.step_kinds import StepKind
+from superlearner.core.checking.transaction_lanes import Lanes, TransactionStep
 
 #: What a member did during a step: a timer fired, it sent a message (the text is its id), printed, wrote to its disk,
 #: lost power during such a write, raised an exception, or began or finished a client's operation. Or a call timed
@@ -142,6 +143,8 @@ class Frame:
     defers: bool = False
     #: The seconds by which its timer was overdue.
     lateness: float = 0.0
+    #: The step of a client's transaction that its message is, if the network knows that.
+    transaction_step: TransactionStep | None = None
 
 
 @dataclass(frozen=True)
@@ -212,6 +215,10 @@ class TracedViolation:
     anomaly: str = ""
     #: Dependencies between `operations` that no order can satisfy.
     cycle: tuple[TracedDependency, ...] = ()
+    #: The picture of `operations`, if they are transactions or form a cycle.
+    lanes: Lanes | None = field(default=None, hash=False)
+    #: What remains of the message once `operations` and `cycle` are drawn; empty if that is all of it.
+    conclusion: str = ""
 
 
 @dataclass

@@ -1,6 +1,7 @@
 // The buttons that change a run, and the exchange with the kernel that applies them.
 import { button, html } from "../shared/elements.js";
 
+/** @import { ActionRequest } from "../generated/debugger.js" */
 /** @typedef {import("./run.js").ProtocolRun} ProtocolRun */
 
 /** Milliseconds after which a silent kernel is pointed out. */
@@ -20,7 +21,7 @@ const PATIENCE = 1500;
 export class Actions {
   /**
    * @param {Host} host
-   * @param {(message: object) => void} send
+   * @param {(message: ActionRequest) => void} send
    */
   constructor(host, send) {
     this.host = host;

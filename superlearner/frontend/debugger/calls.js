@@ -1,9 +1,10 @@
-// Which calls of the user's functions to list for a step, and in which order. It relies only on what the run recorded.
+// Which calls of the user's functions to list for a step, and in which order. None is blamed for a violation, unless it raised.
+
+/** @import { CallView } from "../generated/debugger.js" */
 
 /**
  * @typedef {import("./run.js").ProtocolRun} ProtocolRun
- * @typedef {import("./run.js").Call} Call
- * @typedef {{call: Call, step: number}} Execution A call, and the step in which it ran.
+ * @typedef {{call: CallView, step: number}} Execution A call, and the step in which it ran.
  */
 
 /** @type {(run: ProtocolRun, execution: Execution) => number | undefined} */
@@ -15,15 +16,16 @@ export function failingLine(run, { call, step }) {
 
 /**
  * The calls of a step: the one that raised, the one named after the message, then those in which the most lines ran,
- * and last those that a property has made.
+ * those that a property has made, and last those that were not written for the exercise.
  * @type {(run: ProtocolRun, step: number) => Execution[]}
  */
 function executionsIn(run, step) {
   const { calls = [], message = "" } = run.view.steps[step] ?? {};
   const tag = run.messages.get(message)?.tag;
   const raised = calls.findLast((call) => failingLine(run, { call, step }));
-  const rank = (/** @type {Call} */ call) => {
+  const rank = (/** @type {CallView} */ call) => {
     if (call === raised) return 0;
+    if (!run.isWritten(call.source)) return 4;
     if (call.asked) return 3;
     return tag && call.name.endsWith(`_${tag}`) ? 1 : 2;
   };
@@ -31,80 +33,52 @@ function executionsIn(run, step) {
   return ranked.map((call) => ({ call, step }));
 }
 
-/** The steps that changed a cell which the violation marks, latest first. @param {ProtocolRun} run */
-function stepsThatChangedMarks(run) {
-  /** @type {(step: number, flag: "marked" | "changed") => string[]} */
-  const cells = (step, flag) => {
-    const { rows = [], columns = [] } = run.view.steps[step].picture ?? {};
-    return rows.flatMap(({ label, boxes }) =>
-      boxes.flatMap((box, column) => (box[flag] ? JSON.stringify([label, columns[column].label]) : [])),
-    );
-  };
-  const marked = new Set(cells(run.failed, "marked"));
-  const steps = marked.size ? [...run.view.steps.keys()].reverse() : [];
-  return steps.filter((step) => cells(step, "changed").some((cell) => marked.has(cell)));
+/** One call of each function that ran in a step. @type {(run: ProtocolRun, step: number) => Execution[]} */
+export function executionsFor(run, step) {
+  const byFunction = Map.groupBy(executionsIn(run, step), ({ call }) => call.source);
+  return [...byFunction.values()].map(([first]) => first);
 }
 
 /**
- * Some steps and their causes, nearest first. A step is caused by those that sent its messages, and by the last one
- * that changed its member's variables.
- * @type {(run: ProtocolRun, effects: number[]) => number[]}
+ * The steps of a client's operation: the client's own, and those that deliver its requests, however late.
+ * @type {(run: ProtocolRun, operation: number) => number[]}
  */
-function withCauses(run, effects) {
-  const { steps } = run.view;
-  const found = new Set(effects);
-  for (const index of found) {
-    const { member, message } = steps[index];
-    const changed = steps
-      .slice(0, index)
-      .findLastIndex(({ changes }) => Object.keys(changes[member] ?? {}).length);
-    const taken = steps[index].effects.flatMap(([kind, , , ids]) => (kind === "dequeue" ? ids : []));
-    const sends = run.find([message, ...taken]).map(({ sent }) => sent);
-    for (const cause of [...sends, changed]) if (cause > 0) found.add(cause);
+export function stepsOfOperation(run, operation) {
+  const { steps, operations } = run.view;
+  const { client, began, ended } = operations[operation];
+  const isOwn = (/** @type {number} */ step) =>
+    steps[step].member === client && began <= step && step <= (ended ?? run.last);
+  return [...steps.keys()].filter((step) => {
+    const message = steps[step].kind === "deliver" ? run.messages.get(steps[step].message) : undefined;
+    return isOwn(step) || (message && isOwn(message.sent));
+  });
+}
+
+/**
+ * The calls of some steps in the order in which they began, those written for the exercise first. A call that goes on
+ * after an `await` is one entry, and calls of a function that run the same lines are listed once.
+ * @type {(run: ProtocolRun, steps: number[]) => Execution[]}
+ */
+export function executionsOver(run, steps) {
+  /** @type {Execution[]} */
+  const all = [];
+  for (const step of steps) {
+    for (const call of run.view.steps[step].calls) {
+      const isContinued = (/** @type {Execution} */ { call: other }) =>
+        other.waiting && other.source === call.source && other.member === call.member;
+      const begun = call.resumed ? all.findLast(isContinued) : undefined;
+      if (begun) {
+        const lines = [...new Map([...begun.call.lines, ...call.lines])];
+        begun.call = { ...call, arguments: begun.call.arguments, lines };
+      } else all.push({ call, step });
+    }
   }
-  return [...found];
-}
-
-/**
- * All steps, beginning with those that bear most directly on the violation. For a liveness failure, those are the ones
- * that went on without progress, and first those in which a message got no response.
- * @param {ProtocolRun} run
- */
-function stepsBehindViolation(run) {
-  const { violation, steps } = run.view;
-  const all = [...steps.keys()];
-  const ignored = run.ignored.map((deliveries) => deliveries[0]);
-  const stalled = violation?.stalled ?? null;
-  if (stalled !== null) {
-    const later = all.slice(stalled);
-    const deadEnds = later.filter((step) => steps[step].kind === "deliver" && !steps[step].sent.length);
-    return [...ignored, ...deadEnds, ...later, ...all.slice(0, stalled).reverse()];
-  }
-
-  const cited = [run.failed, violation?.earlier ?? run.failed];
-  const marks = stepsThatChangedMarks(run);
-  return [run.failed, ...ignored, ...marks, ...withCauses(run, cited), ...all.reverse()];
-}
-
-/**
- * One call of each function to list for a step, with those that were written for the exercise first. The cause of a
- * failure is often far from its effect, so where a run has failed, the calls of the other steps are listed too.
- * @type {(run: ProtocolRun, index: number) => Execution[]}
- */
-export function executionsFor(run, index) {
-  const isFailure = run.showsFailure(index);
-  const steps = isFailure ? [...new Set(stepsBehindViolation(run))] : [index];
-  const executions = steps.flatMap((step) => executionsIn(run, step));
-  const listed = [...Map.groupBy(executions, ({ call }) => call.source).values()].map(([first]) => first);
-
-  // Where progress has stopped, a branch that was never taken, in a step that sent nothing, says most.
-  const isStall = isFailure && run.view.violation?.stalled !== null;
-  const rank = (/** @type {Execution} */ each) => {
-    if (each === listed[0] && failingLine(run, each)) return 0;
-    if (!run.isWritten(each.call.source)) return 4;
-    const isSilent = !run.view.steps[each.step].sent.length;
-    if (isStall && isSilent && run.neverRun(each.call.source).length) return 1;
-    return each.step === index ? 2 : 3;
-  };
+  const paths = Map.groupBy(all, ({ call }) =>
+    JSON.stringify([call.source, call.lines.map(([line]) => line)]),
+  );
+  const listed = [...paths.values()].map(
+    (same) => same.findLast((each) => failingLine(run, each)) ?? same[0],
+  );
+  const rank = (/** @type {Execution} */ { call }) => Number(!run.isWritten(call.source));
   return listed.toSorted((a, b) => rank(a) - rank(b));
 }

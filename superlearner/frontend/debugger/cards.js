@@ -2,9 +2,10 @@
 import { button, html } from "../shared/elements.js";
 import { describeOperation } from "./run.js";
 
+/** @import { MessageView } from "../generated/debugger.js" */
+
 /**
  * @typedef {import("./run.js").ProtocolRun} ProtocolRun
- * @typedef {import("./run.js").Message} Message
  * @typedef {import("./actions.js").Actions} Actions
  */
 
@@ -13,7 +14,7 @@ const MAX_LISTED = 30;
 /** @type {Record<string, string>} */
 const SENDS = { call: "calls", reply: "replies" };
 
-/** A message's fields by name; or all of it, if their names are unknown. @param {Message} message */
+/** A message's fields by name; or all of it, if their names are unknown. @param {MessageView} message */
 function fieldsOf({ fields, text, tag }) {
   const isNamed = fields.some(([name]) => Number.isNaN(Number(name)));
   // The fields omit a leading string, also if that is a member's name and so no tag.
@@ -37,7 +38,7 @@ function fieldsOf({ fields, text, tag }) {
   return html("div", { class: "fields" }, ...named);
 }
 
-/** @type {(message: Message, kind: string, before: string, after: string) => HTMLElement} */
+/** @type {(message: MessageView, kind: string, before: string, after: string) => HTMLElement} */
 function messageCard(message, kind, before, after) {
   const heading = html("span", {}, `${before} `, html("b", {}, message.tag), `${after} `);
   return html("div", { class: `card ${kind}` }, heading, fieldsOf(message));
@@ -68,8 +69,8 @@ export function stepCards(run, index, brief) {
   }
 
   const sent = step.kind === "duplicate" ? [] : run.find(step.sent);
-  const isLost = (/** @type {Message} */ { id }) => step.lost.includes(id);
-  /** A card for each message, which names all receivers of its copies. @param {Message[]} messages */
+  const isLost = (/** @type {MessageView} */ { id }) => step.lost.includes(id);
+  /** A card for each message, which names all receivers of its copies. @param {MessageView[]} messages */
   const sendCards = (messages) => {
     const groups = Map.groupBy(messages, (each) => JSON.stringify([each.source, each.text, isLost(each)]));
     return [...groups.values()].map((same) => {

@@ -2,9 +2,11 @@
 import { button, html } from "../shared/elements.js";
 import { pictureLegend, pictureRows, pictureShape } from "./picture.js";
 
+/** @import { ClipView } from "../generated/debugger.js" */
+
 /**
  * One picture at a time, so that it has the room of the live one. The last comes first: it shows what was replaced.
- * @param {import("./run.js").Clip} clip
+ * @param {ClipView} clip
  */
 export function clipPictures({ pictures }) {
   const shape = pictureShape(

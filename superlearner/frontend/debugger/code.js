@@ -1,10 +1,11 @@
 // The user's code in one step: the functions that ran, their executed lines, and the values on those lines.
 import { button, html } from "../shared/elements.js";
-import { executionsFor, failingLine } from "./calls.js";
+import { executionsFor, executionsOver, failingLine } from "./calls.js";
+
+/** @import { Named } from "../generated/debugger.js" */
 
 /**
  * @typedef {import("./run.js").ProtocolRun} ProtocolRun
- * @typedef {import("./run.js").Named} Named
  * @typedef {import("./calls.js").Execution} Execution
  */
 
@@ -45,9 +46,7 @@ function statementOf(text) {
 }
 
 export class CodeView {
-  /** @param {(step: number) => Node} link */
-  constructor(link) {
-    this.link = link;
+  constructor() {
     this.tabs = html("div", { class: "code-tabs" });
     this.tabs.addEventListener("focusin", () => {
       const tab = /** @type {HTMLElement | null} */ (this.tabs.querySelector(":scope > :focus-visible"));
@@ -96,17 +95,16 @@ export class CodeView {
    */
   show = (run, index, listed, top) => {
     const { omittedCalls } = run.view.steps[top.step];
-    const when = top.step === index ? [] : [" in ", this.link(top.step)];
     const heading = run.view.actions?.puzzle ? "The code" : "Your code";
     this.tabs.replaceChildren(
-      html("span", {}, html("b", {}, heading), ` on ${top.call.member}`, ...when),
+      html("span", {}, html("b", {}, heading), ` on ${top.call.member}`),
       ...listed.flatMap((each) => this.tabsOf(run, index, listed, each, top)),
       omittedCalls ? html("span", { class: "soft" }, `${omittedCalls} more calls were not recorded`) : "",
     );
-    const first = this.listing(run, top, top);
+    const first = listing(run, top, top);
     const others = listed
       .filter(({ call }) => call.source !== top.call.source)
-      .map((each) => this.listing(run, each, top));
+      .map((each) => listing(run, each, top));
     this.lines.replaceChildren(first, ...others);
 
     const pressed = /** @type {HTMLElement} */ (this.tabs.querySelector('[aria-pressed="true"]'));
@@ -114,12 +112,12 @@ export class CodeView {
     const room = this.lines.clientHeight;
     if (this.lines.scrollHeight > room) {
       const compact = top.call.source === this.chosen ? others : [first, ...others];
-      for (const listing of compact) {
-        listing.classList.add("compact");
-        if (run.showsFailure(index)) foldLines(listing, ".never", Infinity);
+      for (const each of compact) {
+        each.classList.add("compact");
+        if (run.showsFailure(index)) foldLines(each, ".never", Infinity);
       }
-      const excesses = compact.map((listing) => listing.offsetTop + listing.offsetHeight - room);
-      for (const [position, listing] of compact.entries()) foldLines(listing, ".skipped", excesses[position]);
+      const excesses = compact.map((each) => each.offsetTop + each.offsetHeight - room);
+      for (const [position, each] of compact.entries()) foldLines(each, ".skipped", excesses[position]);
     }
     const last = first.querySelector(".raised") ?? [...first.querySelectorAll(".ran")].at(-1);
     this.lines.scrollTop = last instanceof HTMLElement ? last.offsetTop + last.offsetHeight - room : 0;
@@ -141,9 +139,8 @@ export class CodeView {
     const isOverridden = listed.some(({ call }) => call.name === name && call.source !== source);
     const isOnTop = source === top.call.source;
     const tab = button(isOverridden ? title : name, choose(own, '[aria-pressed="true"]'), {
-      class: own.step === index ? "" : "earlier",
       "aria-pressed": String(isOnTop),
-      title: own.step === index ? title : `${title}, in step ${own.step}`,
+      title,
     });
     const calls = run.view.steps[own.step].calls.filter((call) => call.source === source);
     if (!isOnTop || calls.length === 1) return [tab];
@@ -152,62 +149,83 @@ export class CodeView {
     const label = `call ${position + 1} of ${calls.length} ›`;
     return [tab, button(label, choose(next, ".repeat"), { class: "repeat" })];
   };
+}
 
-  /** @type {(run: ProtocolRun, execution: Execution, top: Execution) => HTMLElement} */
-  listing = (run, execution, top) => {
-    const { call, step } = execution;
-    const source = run.view.sources[call.source];
-    if (!source?.lines.length) {
-      const missing = `The source of ${call.name} cannot be found. `;
-      return html("p", { class: "listing soft" }, missing, valuesOf(call.arguments));
-    }
-    const ran = new Map(call.lines);
-    const failing = failingLine(run, execution);
-    const lastRun = Math.max(...ran.keys());
-    /** @type {Named} */
-    const result = call.result ? [["returns", call.result]] : [];
-    // The step's card has the message's fields already.
-    const fields = new Map(run.messages.get(run.view.steps[step].message)?.fields);
-    const given = call.arguments.filter(([name, value]) => fields.get(name) !== value);
-    const isElsewhere = step !== top.step || call.member !== top.call.member;
-    const place = call.asked ? [`a check asks ${call.member}`] : [`on ${call.member} in `, this.link(step)];
-    const where = isElsewhere || call.asked ? html("span", { class: "where" }, ...place) : "";
-    const covered = run.covered.get(call.source);
-    const hasEverRun = (/** @type {number} */ offset) => Boolean(covered?.has(source.first_line + offset));
+/**
+ * A function with the lines that ran. It says where it ran, unless that is where `top` did.
+ * @type {(run: ProtocolRun, execution: Execution, top: Execution) => HTMLElement}
+ */
+function listing(run, execution, top) {
+  const { call, step } = execution;
+  const source = run.view.sources[call.source];
+  if (!source?.lines.length) {
+    const missing = `The source of ${call.name} cannot be found. `;
+    return html("p", { class: "listing soft" }, missing, valuesOf(call.arguments));
+  }
+  const ran = new Map(call.lines);
+  const failing = failingLine(run, execution);
+  const lastRun = Math.max(...ran.keys());
+  /** @type {Named} */
+  const result = call.result ? [["returns", call.result]] : [];
+  // The step's card has the message's fields already.
+  const fields = new Map(run.messages.get(run.view.steps[step].message)?.fields);
+  const given = call.arguments.filter(([name, value]) => fields.get(name) !== value);
+  const isElsewhere = step !== top.step || call.member !== top.call.member;
+  const place = call.asked ? [`a check asks ${call.member}`] : [`on ${call.member} in step ${step}`];
+  const where = isElsewhere || call.asked ? html("span", { class: "where" }, ...place) : "";
+  const covered = run.covered.get(call.source);
+  const hasEverRun = (/** @type {number} */ offset) => Boolean(covered?.has(source.first_line + offset));
 
-    const hasRun = (/** @type {number} */ offset) => ran.has(source.first_line + offset);
-    const rows = source.lines.flatMap((text, offset) => {
-      if (!text.trim()) return [];
-      const number = source.first_line + offset;
-      const values = [
-        ...(offset ? [] : given),
-        ...(ran.get(number) ?? []),
-        ...(number === lastRun ? result : []),
-      ];
-      const isNeverRun = !hasEverRun(offset) && !opensRunningBlock(source.lines, offset, hasEverRun);
-      const isSkipped = offset && !opensRunningBlock(source.lines, offset, hasRun);
-      const prose = source.executable.includes(number) ? "" : "prose";
-      const idle = isSkipped ? `skipped ${prose} ${isNeverRun ? "never" : ""}` : "";
-      const kind = number === failing ? "ran raised" : ran.has(number) ? "ran" : idle;
-      const state = number === failing ? "raised" : ran.has(number) ? "ran" : "";
-      const waits = call.waiting && number === lastRun ? html("span", { class: "values" }, "waits") : "";
-      return html(
-        "div",
-        { class: `code-line ${kind}` },
-        html(
-          "span",
-          { class: "line-number" },
-          String(number),
-          html("span", { class: "unseen" }, ` ${state} `),
-        ),
-        ...statementOf(text),
-        valuesOf(values),
-        waits,
-        offset ? "" : where,
-      );
-    });
-    return html("div", { class: "listing" }, ...rows);
-  };
+  const hasRun = (/** @type {number} */ offset) => ran.has(source.first_line + offset);
+  const rows = source.lines.flatMap((text, offset) => {
+    if (!text.trim()) return [];
+    const number = source.first_line + offset;
+    const values = [
+      ...(offset ? [] : given),
+      ...(ran.get(number) ?? []),
+      ...(number === lastRun ? result : []),
+    ];
+    const isNeverRun = !hasEverRun(offset) && !opensRunningBlock(source.lines, offset, hasEverRun);
+    const isSkipped = offset && !opensRunningBlock(source.lines, offset, hasRun);
+    const prose = source.executable.includes(number) ? "" : "prose";
+    const idle = isSkipped ? `skipped ${prose} ${isNeverRun ? "never" : ""}` : "";
+    const kind = number === failing ? "ran raised" : ran.has(number) ? "ran" : idle;
+    const state = number === failing ? "raised" : ran.has(number) ? "ran" : "";
+    const waits = call.waiting && number === lastRun ? html("span", { class: "values" }, "waits") : "";
+    return html(
+      "div",
+      { class: `code-line ${kind}` },
+      html("span", { class: "line-number" }, String(number), html("span", { class: "unseen" }, ` ${state} `)),
+      ...statementOf(text),
+      valuesOf(values),
+      waits,
+      offset ? "" : where,
+    );
+  });
+  return html("div", { class: "listing" }, ...rows);
+}
+
+/**
+ * The code that ran in some steps, for the card of a failed check.
+ * @type {(run: ProtocolRun, steps: number[], when: string) => HTMLElement}
+ */
+export function codeOfSteps(run, steps, when) {
+  const executions = executionsOver(run, steps);
+  const listings = executions.map((each) => listing(run, each, executions[0]));
+  for (const each of listings) foldLines(each, ".skipped", Infinity, { least: 2, tabindex: 0 });
+  const printed = steps
+    .flatMap((step) => run.view.steps[step].effects)
+    .flatMap(([kind, , text]) => (kind === "print" ? text : []));
+  const heading = listings.length
+    ? [html("b", {}, "Your code"), ` ${when}`]
+    : [`None of your code ran ${when}.`];
+  return html(
+    "div",
+    { class: "own-code", role: "group", "aria-label": "Your code", tabindex: -1 },
+    html("p", {}, ...heading),
+    ...listings,
+    printed.length ? html("p", {}, "Printed: ", html("code", {}, printed.join("\n"))) : "",
+  );
 }
 
 /** @param {Element[]} rows */
@@ -215,10 +233,12 @@ const countOfLines = ({ length }) => (length === 1 ? "1 line" : `${length} lines
 
 /**
  * Save `excess` pixels, as far as that is possible: fold stretches of lines that did not run, the longest first, into
- * a button at the end of the line before them.
- * @type {(listing: HTMLElement, lines: ".never" | ".skipped", excess: number) => void}
+ * a button at the end of the line before them. A stretch has at `least` so many lines.
+ * @param {HTMLElement} listing
+ * @param {".never" | ".skipped"} lines
+ * @param {number} excess
  */
-function foldLines(listing, lines, excess) {
+function foldLines(listing, lines, excess, { least = 1, tabindex = -1 } = {}) {
   /** @type {Element[][]} */
   const stretches = [];
   for (const row of listing.querySelectorAll(lines)) {
@@ -227,7 +247,7 @@ function foldLines(listing, lines, excess) {
   }
   let remaining = excess;
   for (const stretch of stretches.toSorted((a, b) => b.length - a.length)) {
-    if (remaining <= 0) return;
+    if (remaining <= 0 || stretch.length < least) return;
     const before = stretch[0].previousElementSibling;
     const unfold = () => {
       listing.parentElement?.focus({ preventScroll: true });
@@ -237,8 +257,8 @@ function foldLines(listing, lines, excess) {
     const title = `Show ${countOfLines(stretch)} that did not run`;
     const dead = lines === ".never" ? stretch.filter((row) => !row.matches(".prose")) : [];
     const label = dead.length && !before?.matches(".raised") ? `⋯ ${countOfLines(dead)} never ran` : "⋯";
-    // A shortcut for the mouse. The function's tab is the keyboard's way, and a larger target.
-    const fold = button(label, unfold, { class: "code-fold", tabindex: -1, title, "aria-label": title });
+    // In the debugger, this is a shortcut for the mouse: the function's tab is the keyboard's way.
+    const fold = button(label, unfold, { class: "code-fold", tabindex, title, "aria-label": title });
     before?.querySelector(".statement")?.after(fold);
     for (const row of stretch) row.remove();
     remaining -= stretch.length * LINE_HEIGHT;

@@ -3,6 +3,7 @@ import { button, handleKey, html, setText } from "../shared/elements.js";
 import { FullScreen } from "../shared/full_screen.js";
 import { Stepper } from "../shared/stepper.js";
 import { Actions } from "./actions.js";
+import { Card } from "./card.js";
 import { evidenceCards, flightList, stepCards } from "./cards.js";
 import { clipPictures } from "./clip.js";
 import { CodeView } from "./code.js";
@@ -15,12 +16,12 @@ import {
   captionItems,
   describeChanges,
   formatted,
+  showBanner,
   transcriptItems,
   verdictLines,
-  verdictNotes,
 } from "./words.js";
 
-/** @typedef {import("./run.js").ProtocolView} ProtocolView */
+/** @import { ActionReply, ActionRequest, ProtocolView } from "../generated/debugger.js" */
 
 /** Milliseconds for which Play holds a step, and how many more for each character of its caption. */
 const PLAY_HOLD = 900;
@@ -42,7 +43,7 @@ const foldsAround = (folds, index) => folds.filter(([from, to]) => index < from 
 export class Debugger {
   /**
    * @param {ProtocolView} view
-   * @param {(message: object) => void} send
+   * @param {(message: ActionRequest) => void} send
    */
   constructor(view, send) {
     this.run = new ProtocolRun(view);
@@ -60,10 +61,14 @@ export class Debugger {
     this.listsAll = false;
     this.showsVariables = false;
     this.showsText = false;
+    /** Whether the debugger is open below the card of a failed check. An older saved check has no other evidence. */
+    this.isOpen = !view.verdict?.card;
     /** @type {Actions} */
     this.actions = new Actions(this, send);
     this.scene = new Scene((step) => this.stepper.go(step), this.actions);
-    this.code = new CodeView(this.link);
+    this.code = new CodeView();
+    /** @type {Card} */
+    this.card = new Card(this);
     /** @type {PythonView} */
     this.python = new PythonView(() => this.actions.act("copy"));
 
@@ -147,9 +152,12 @@ export class Debugger {
         tabindex: -1,
         "data-lm-suppress-shortcuts": "true",
       },
+      this.card.element,
       this.sheet,
     );
-    this.root.addEventListener("keydown", (event) => event.target !== this.chosen && this.onKey(event));
+    this.root.addEventListener("keydown", (event) => {
+      if (event.target !== this.chosen && !this.sheet.hidden) this.onKey(event);
+    });
     this.root.addEventListener("fullscreenchange", () => this.layOut());
     // An element that was hidden, as during a change of theme, has also lost its scroll position.
     this.observer = new ResizeObserver(() => {
@@ -165,6 +173,20 @@ export class Debugger {
     return this.run.view.title !== null && !this.playing && this.run.stops.length > 0;
   }
 
+  /** Whether it shows the card of a failed check. */
+  get judged() {
+    return Boolean(this.run.view.verdict) && !this.playing;
+  }
+
+  /** Open or close the debugger below the card. @param {number} [step] The step at which it opens. */
+  toggle(step = this.index) {
+    this.isOpen = !this.isOpen;
+    this.index = step;
+    this.folds = foldsAround(this.folds, step);
+    this.layOut();
+    if (this.isOpen) this.sheet.scrollIntoView({ block: "nearest", behavior: "instant" });
+  }
+
   /** @param {ProtocolView} view */
   update(view) {
     this.python.close();
@@ -177,7 +199,7 @@ export class Debugger {
     this.layOut();
   }
 
-  /** @param {{error: string, python?: string}} reply */
+  /** @param {ActionReply} reply */
   acted({ error, python }) {
     // Every view of the widget gets the reply, but only one has asked.
     if (python && this.actions.waiting) this.python.copy(python);
@@ -190,6 +212,8 @@ export class Debugger {
   say = (text, error = false) => {
     setText(this.remark, text);
     this.remark.classList.toggle("violated", error);
+    // While the debugger is closed, the card must say why its button does nothing.
+    setText(this.card.status, this.isOpen ? "" : text);
   };
 
   /** Select a step, and unfold the stretch that it is in. @param {number} index */
@@ -255,6 +279,12 @@ export class Debugger {
     this.layOut();
   }
 
+  returnToCard() {
+    this.stepper.pause();
+    this.playing = false;
+    this.layOut();
+  }
+
   /** @param {KeyboardEvent} event */
   onKey(event) {
     const oldest = this.run.inFlight(this.index).find(({ id }) => this.run.isDeliverable(this.index, id));
@@ -292,40 +322,49 @@ export class Debugger {
     this.width = this.root.clientWidth;
     if (!this.width) return;
     this.keepingFocus(() => {
-      const { run, guided, playing, showsText } = this;
+      const { run, guided, playing, judged, showsText } = this;
       const { summary, verdict, actions, real, sources, clip } = run.view;
       this.fullScreen.fit(this.sheet, SHEET);
 
       const modes = {
         guided,
         playing,
-        judged: Boolean(verdict) && !playing,
+        judged,
         puzzle: Boolean(actions?.puzzle),
         clip: Boolean(clip),
       };
       for (const [name, applies] of Object.entries(modes)) this.root.classList.toggle(name, applies);
+      this.card.element.hidden = !judged;
+      if (judged) this.card.draw();
+      this.sheet.hidden = judged && !this.isOpen;
+      if (this.sheet.hidden) return;
+
       this.scene.element.hidden = showsText || summary;
       this.toolbar.hidden = showsText || !(playing || summary);
       this.work.hidden = showsText || guided;
-      this.stepper.playButton.hidden = modes.judged;
+      this.stepper.playButton.hidden = judged;
       this.python.button.hidden = !actions || guided;
-      this.sentence.hidden = modes.judged;
       this.code.element.hidden = !Object.keys(sources).length;
-      this.flight.hidden = modes.judged || modes.clip;
+      this.flight.hidden = judged || modes.clip;
       this.work.replaceChildren(this.flight, this.cards, this.code.element);
       if (guided) this.scene.aside.append(this.cards);
       setText(this.origin, `${real ? "real" : "simulated"}${actions || guided ? "" : ", read-only"}`);
-      this.verdict.replaceChildren(...verdictLines(run, this.link));
-      this.notes.replaceChildren(...(verdict ? verdictNotes(verdict) : []));
+      this.verdict.replaceChildren(...verdictLines(run, this.link, judged));
+      setText(this.notes, verdict?.notes.join(" ") ?? "");
       this.drawBanner();
 
       this.textButton.setAttribute("aria-expanded", String(showsText));
       this.transcript.hidden = !showsText;
       this.transcript.replaceChildren(...(showsText ? transcriptItems(run, guided) : []));
       if (!this.scene.element.hidden)
-        this.scene.layOut(run, this.folds, { guided, playing, width: this.sheet.clientWidth });
+        this.scene.layOut(run, this.folds, {
+          guided,
+          playing,
+          legible: judged,
+          width: this.sheet.clientWidth,
+        });
       this.drawStep();
-      this.fit();
+      if (!judged) this.fit();
     });
   }
 
@@ -341,15 +380,11 @@ export class Debugger {
   }
 
   drawBanner() {
-    const lines = this.run.view.actions?.banner ?? [];
-    const banner = lines.map(([kind, text]) => html("p", { class: `is-${kind}` }, ...formatted(text)));
-    // A screen reader would repeat unchanged lines.
-    if (banner.map((line) => line.textContent).join("") !== this.banner.textContent)
-      this.banner.replaceChildren(...banner);
+    showBanner(this.banner, this.judged ? [] : (this.run.view.actions?.banner ?? []));
   }
 
   draw() {
-    if (this.width) this.keepingFocus(() => this.drawStep());
+    if (this.width && !this.sheet.hidden) this.keepingFocus(() => this.drawStep());
   }
 
   /** If `change` replaces the focused button, focus its successor. @param {() => void} change */
@@ -359,7 +394,8 @@ export class Debugger {
     const usesKeyboard = focused?.matches(":focus-visible");
     change();
     if (!focused || (this.root.contains(document.activeElement) && focused.checkVisibility())) return;
-    const name = (/** @type {Element} */ element) => element.ariaLabel ?? element.textContent;
+    const name = (/** @type {Element} */ element) =>
+      element.getAttribute("data-key") ?? element.ariaLabel ?? element.textContent;
     const buttons = [...this.root.querySelectorAll("button")].filter((each) => each.checkVisibility());
     const twin = buttons.find((each) => name(each) === name(focused));
     const successor = twin ?? buttons.find((each) => around?.contains(each)) ?? this.root;
@@ -376,7 +412,9 @@ export class Debugger {
     this.drawControls();
     const caption = step?.caption ? html("span", { class: "spoken" }, ...formatted(step.caption)) : "";
     this.sentence.replaceChildren(
-      guided ? "" : html("span", {}, step?.text ?? "Nothing happened.", " "),
+      guided
+        ? ""
+        : html("span", {}, (run.view.clip ? step?.headline : step?.text) ?? "Nothing happened.", " "),
       caption,
     );
     setText(this.changes, describeChanges(run, index, guided ? this.neighbour(-1) : index - 1));
@@ -410,7 +448,7 @@ export class Debugger {
     if (guided) return own;
     const [operations, traceback] = index === run.failed ? evidenceCards(run, link) : ["", ""];
     const findings = run.showsFailure(index) && !run.view.actions?.puzzle ? findingCards(run, link) : [];
-    const state = run.view.clip || (run.view.verdict && !this.playing) ? stateCard(run, index) : "";
+    const state = run.view.clip || this.judged ? stateCard(run, index) : "";
     const isStall = index === run.view.violation?.stalled;
     return [...(isStall ? [...findings, ...own] : [...own, operations, ...findings]), state, traceback];
   }
@@ -425,11 +463,13 @@ export class Debugger {
       ? `${run.stops.indexOf(index) + 1} of ${run.stops.length}`
       : `${index} of ${run.last}`;
     this.stepper.draw(`Step ${count}${time}`);
-    setText(this.headline, title ?? (verdict && !playing ? step.headline : ""));
-    this.headline.title = title ?? step?.text ?? "";
+    setText(this.headline, title ?? "");
+    this.headline.title = title ?? "";
 
     const { offer } = this.actions;
-    const tools = Object.entries(actions?.tools ?? {}).filter(([action]) => playing || action === "hint");
+    const tools = Object.entries(actions?.tools ?? {}).filter(
+      ([action]) => playing || (action === "hint" && !verdict),
+    );
     const takeOver = button("Take over", () => this.takeOver(), {
       title: "Decide yourself what happens next",
     });
@@ -438,6 +478,7 @@ export class Debugger {
       ...tools.map(([action, label]) => offer(label, "", action)),
       actions && !playing ? takeOver : "",
       playing && title !== null ? button("Back to the walkthrough", () => this.resume()) : "",
+      playing && verdict ? button("Back to the verdict", () => this.returnToCard()) : "",
     );
   }
 

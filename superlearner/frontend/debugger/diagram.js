@@ -2,15 +2,15 @@
 import { crossAt, headAt, html, svg, textWidth } from "../shared/elements.js";
 import { describeOperation } from "./run.js";
 
+/** @import { MessageView, RowView, StepView } from "../generated/debugger.js" */
+
 /**
  * @typedef {import("./run.js").ProtocolRun} ProtocolRun
- * @typedef {import("./run.js").ProtocolStep} ProtocolStep
- * @typedef {import("./run.js").Message} Message
  * @typedef {{text: string, lane: string, side: number, kind: string}} Label Above (-1) or below (1) a lane.
  * @typedef {object} Column A step or a fold.
  * @property {number} first
  * @property {number} last
- * @property {ProtocolStep} step
+ * @property {StepView} step
  * @property {Label[]} labels
  * @property {number} x
  * @property {boolean} minor Whether a walkthrough passes over it.
@@ -20,6 +20,7 @@ import { describeOperation } from "./run.js";
  * @property {boolean} guided Whether the steps are numbered by their captions.
  * @property {boolean} hasInboxes Whether the messages in flight are labelled at the right edge.
  * @property {boolean} pictured Whether a picture shows the state, so that the notes need not.
+ * @property {boolean} [legible] Whether no text is smaller than 12 pixels.
  */
 
 /** In characters. */
@@ -65,7 +66,7 @@ export class Diagram {
     this.columns = [];
     /** @type {Column[]} The column of each step. */
     this.columnOf = [];
-    /** @type {Message[]} The messages in flight that lead to a label at the right edge. */
+    /** @type {MessageView[]} The messages in flight that lead to a label at the right edge. */
     this.flying = [];
     /** @type {DiagramOptions} */
     this.options = { spacing: 0, margin: 0, guided: false, hasInboxes: false, pictured: false };
@@ -77,14 +78,14 @@ export class Diagram {
   }
 
   /** The width of a label. @param {string} text */
-  measure = (text) => textWidth(text, 11);
+  measure = (text) => textWidth(text, this.options.legible ? 12 : 11);
   /** @type {(lane: string) => number} */
   y = (lane) => AXIS + this.options.margin + this.run.lanes.indexOf(lane) * this.spacing;
   /** @type {(step: number) => number} */
   x = (step) => this.columnOf[step]?.x ?? (step < this.run.view.first ? 0 : this.width);
   /** @param {string} lane */
   isClient = (lane) => this.run.lanes.indexOf(lane) >= this.run.view.members;
-  /** @type {(step: number, lane: string) => import("./run.js").GridRow | undefined} */
+  /** @type {(step: number, lane: string) => RowView | undefined} */
   rowAt = (step, lane) => this.run.view.steps[step]?.picture?.rows.find(({ label }) => label === lane);
 
   /**
@@ -201,7 +202,7 @@ export class Diagram {
     return Math.ceil(Math.max(x + 26, ...rows.values())) + 2;
   }
 
-  /** @type {(current: number, flying: Message[]) => void} */
+  /** @type {(current: number, flying: MessageView[]) => void} */
   select(current, flying) {
     this.current = current;
     this.flying = flying;
@@ -236,7 +237,7 @@ export class Diagram {
         marks.append(...(first === last ? this.marks(column) : this.fold(column)));
         marks.addEventListener("click", () => this.onSelect(first));
         front.append(marks);
-        const isStub = (/** @type {Message & {until: number}} */ message) =>
+        const isStub = (/** @type {MessageView & {until: number}} */ message) =>
           message.until === Infinity &&
           !this.flying.includes(message) &&
           (!this.crowded || first === current);
@@ -249,7 +250,7 @@ export class Diagram {
     this.canvas.replaceChildren(back, arrows, ...this.bars(left, right), front);
   }
 
-  /** The way of a message in flight to its label. @param {Message} message */
+  /** The way of a message in flight to its label. @param {MessageView} message */
   flight = ({ source, target, sent }) => {
     const edge = this.drawnAt + this.element.clientWidth;
     const d = `M${this.x(sent)} ${this.y(source)}L${edge} ${this.y(target)}`;
@@ -281,7 +282,7 @@ export class Diagram {
 
   /**
    * An arrow that ends at `x`. A message that is lost as it is sent, or stays in flight, is a stub.
-   * @type {(message: Message, x: number, style: string) => SVGElement}
+   * @type {(message: MessageView, x: number, style: string) => SVGElement}
    */
   arrow = ({ source, target, sent, kind, text }, x, style) => {
     const direction = Math.sign(this.y(target) - this.y(source));
@@ -364,7 +365,7 @@ export class Diagram {
     if (this.options.guided) return stops.includes(index) ? String(stops.indexOf(index) + 1) : "";
     const word = NETWORK[view.steps[index].kind];
     if (word && this.pitch >= MIN_PITCH) return word;
-    const fits = textWidth(String(index), 10) + 4 <= this.pitch;
+    const fits = textWidth(String(index), this.options.legible ? 12 : 10) + 4 <= this.pitch;
     const isRound = index % 5 === 0 && Math.abs(index - this.current) > 1;
     return fits || isRound || index === this.current ? String(index) : "";
   }
@@ -373,7 +374,7 @@ export class Diagram {
   fold({ first, last, x }) {
     const box = { x: x - FOLD_WIDTH / 2, y: 0.5, width: FOLD_WIDTH, height: this.height - 1, rx: 4 };
     return [
-      svg("title", {}, `Steps ${first} to ${last} repeat earlier ones. Click to unfold.`),
+      svg("title", {}, `Steps ${first} to ${last}. Click to unfold.`),
       svg("rect", { class: "fold", ...box }),
       svg("text", { class: "middle", x, y: this.height / 2 }, `+${last - first + 1}`),
       svg("text", { class: "small middle soft", x, y: this.height / 2 + 14 }, "steps"),

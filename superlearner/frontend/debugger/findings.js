@@ -66,7 +66,7 @@ export function findingCards(run, link) {
 }
 
 /**
- * The variables of the member that takes a step, or else of the one whose code is shown; the changed ones first.
+ * The variables of the member that takes a step, or else of the one whose code has run; the changed ones first.
  * @param {ProtocolRun} run
  * @param {number} index
  */

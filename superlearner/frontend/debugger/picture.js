@@ -1,10 +1,9 @@
 // The picture of a protocol's state: rows of cells, as `superlearner.views.protocol.picture` has laid them out.
 import { html, textWidth } from "../shared/elements.js";
 
+/** @import { BoxView, GridView, RowView } from "../generated/debugger.js" */
+
 /**
- * @typedef {import("./run.js").Grid} Grid
- * @typedef {import("./run.js").GridRow} GridRow
- * @typedef {import("./run.js").Box} Box
  * @typedef {object} PictureShape What all pictures of a run need, so that nothing moves from step to step.
  * @property {Map<string, number>} widths Of each column, by its label.
  * @property {number} width Of the widest picture, without the rows' labels.
@@ -34,25 +33,27 @@ const MAX_WAS = 10;
 /** Milliseconds in which a cell moves from a message to its receiver. */
 const ARRIVAL = 450;
 
-/** @type {(box: Box) => number} */
-function boxWidth({ cell, was, trace = "", pins = [] }) {
+/** @type {(box: BoxView, small: number) => number} */
+function boxWidth({ cell, was, trace = "", pins = [] }, small) {
   const [text, own] = cell ?? ["", ""];
   const tag = own || (was && `was ${was}`.length <= MAX_WAS ? `was ${was}` : "");
   const pinned = pins.map(({ glyph, name }) => `${glyph} ${name}`).join(" ");
   return Math.max(
     textWidth(text, 12, 600),
-    textWidth(tag, 10),
-    textWidth(trace, 10),
-    textWidth(pinned, 10) - COLUMN_PADDING / 2,
+    textWidth(tag, small),
+    textWidth(trace, small),
+    textWidth(pinned, small) - COLUMN_PADDING / 2,
   );
 }
 
 /**
- * @param {Grid[]} grids
+ * @param {GridView[]} grids
  * @param {string[]} lanes
+ * @param {number} least The size of the smallest text, in pixels.
  * @returns {PictureShape}
  */
-export function pictureShape(grids, lanes) {
+export function pictureShape(grids, lanes, least = 10) {
+  const soft = Math.max(least, 10.5);
   const widths = new Map();
   const labels = new Set();
   const meanings = new Set(grids.flatMap(({ legend }) => legend.map(([, meaning]) => meaning)));
@@ -67,19 +68,22 @@ export function pictureShape(grids, lanes) {
   };
   for (const { columns, rows, heading } of grids) {
     for (const [position, { label }] of columns.entries()) {
-      const needed = Math.max(textWidth(label, 11, 600), ...rows.map((row) => boxWidth(row.boxes[position])));
+      const needed = Math.max(
+        textWidth(label, Math.max(least, 11), 600),
+        ...rows.map((row) => boxWidth(row.boxes[position], least)),
+      );
       const width = Math.max(NARROWEST_COLUMN, widths.get(label) ?? 0, Math.ceil(needed) + COLUMN_PADDING);
       widths.set(label, Math.min(WIDEST_COLUMN, width));
     }
     for (const { label, note, boxes } of rows) {
       labels.add(label);
-      shape.labelWidth = Math.max(shape.labelWidth, textWidth(label, 13, 600), textWidth(note, 10.5));
+      shape.labelWidth = Math.max(shape.labelWidth, textWidth(label, 13, 600), textWidth(note, soft));
       shape.pinned ||= boxes.some((box) => box.pins);
       shape.lanesPinned ||= lanes.includes(label) && boxes.some((box) => box.pins);
     }
     shape.columns = Math.max(shape.columns, columns.length);
     shape.rows = Math.max(shape.rows, rows.length);
-    shape.headingWidth = Math.max(shape.headingWidth, heading ? Math.ceil(textWidth(heading, 10.5)) + 8 : 0);
+    shape.headingWidth = Math.max(shape.headingWidth, heading ? Math.ceil(textWidth(heading, soft)) + 8 : 0);
   }
   for (const { columns } of grids) {
     const width = columns.reduce((sum, { label }) => sum + widths.get(label), 0);
@@ -103,11 +107,11 @@ export function rowLabel({ label, note = "", tone = 0 }) {
 const withoutTag = (was) => was.replace(/ \(.*\)$/, "");
 
 /**
- * @param {Box} box
+ * @param {BoxView} box
  * @param {boolean} numbered Whether a missing cell is a gap in a sequence.
  * @param {boolean} large Whether there is room above the cell for what it was.
  */
-function tile({ cell, changed, was: latest, trace, marked }, numbered, large) {
+export function tile({ cell, changed, was: latest, trace, marked }, numbered, large) {
   const was = trace ?? latest;
   if (!cell) {
     const kind = numbered || was || marked ? "gap" : "void";
@@ -131,7 +135,7 @@ function tile({ cell, changed, was: latest, trace, marked }, numbered, large) {
 }
 
 /**
- * @param {Grid} grid
+ * @param {GridView} grid
  * @param {PictureLayout} layout
  * @returns {HTMLElement[]} The heading, and the rows.
  */
@@ -146,7 +150,7 @@ export function pictureRows(grid, { shape, lanes, large }) {
     grid.rows.flatMap((row, number) => (row.boxes[position].marked ? number : [])),
   );
 
-  /** @type {(row: GridRow) => HTMLElement} */
+  /** @type {(row: RowView) => HTMLElement} */
   const drawRow = (row) => {
     const number = grid.rows.indexOf(row);
     const places = row.boxes.map((box, position) => {
@@ -192,7 +196,7 @@ export function pictureRows(grid, { shape, lanes, large }) {
   return [heading, ...onLanes, ...grid.rows.filter(({ label }) => !lanes.includes(label)).map(drawRow)];
 }
 
-/** What the picture's marks mean. @param {Grid | null | undefined} grid */
+/** What the picture's marks mean. @param {GridView | null | undefined} grid */
 export function pictureLegend(grid) {
   const entries = (grid?.legend ?? []).map(([symbol, meaning]) =>
     symbol === "dashed"

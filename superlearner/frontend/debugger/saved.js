@@ -1,5 +1,7 @@
 // A read-only debugger, without a kernel.
 import { Debugger } from "./debugger.js";
 
-/** @param {import("./run.js").ProtocolView} view */
+/** @import { ProtocolView } from "../generated/debugger.js" */
+
+/** @param {ProtocolView} view */
 export const create = (view) => new Debugger(view, () => {});

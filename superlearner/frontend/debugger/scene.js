@@ -1,6 +1,7 @@
 // Arranges the diagram, the messages in flight and the picture, and keeps the picture's rows on their lanes.
 import { button, html, textWidth } from "../shared/elements.js";
 import { AXIS, Diagram } from "./diagram.js";
+import { drawLanes, LANE_HEIGHT } from "./lanes.js";
 import {
   animateArrivals,
   pictureLegend,
@@ -10,16 +11,17 @@ import {
   rowLabel,
 } from "./picture.js";
 
+/** @import { MessageView } from "../generated/debugger.js" */
+
 /**
  * @typedef {import("./run.js").ProtocolRun} ProtocolRun
- * @typedef {import("./run.js").Message} Message
  * @typedef {import("./actions.js").Actions} Actions
  */
 
 /** In pixels. In less width than `SIDE_BY_SIDE`, the picture is above the diagram. */
 const SIDE_BY_SIDE = 660;
 const INBOX_WIDTH = 128;
-const ROWS = { lane: 24, small: 32, large: 55, pins: 6 };
+const ROWS = { lane: 24, small: 32, legible: 38, large: 55, pins: 6 };
 const CHIP_HEIGHT = 16;
 /** The least height of a walkthrough's cards with the legend, and their distance from the picture. */
 const MIN_ASIDE = 150;
@@ -69,7 +71,9 @@ export class Scene {
       this.diagram.element,
       this.inboxes,
     );
-    this.element = html("div", {}, this.picture, this.aside, this.timeline, this.legend);
+    /** In a walkthrough of transactions, their lanes replace the timeline. */
+    this.transactions = html("div", { class: "walked-lanes" });
+    this.element = html("div", {}, this.picture, this.aside, this.timeline, this.transactions, this.legend);
     this.run = /** @type {ProtocolRun} */ ({});
     this.layout = { shape: pictureShape([], []), lanes: /** @type {string[] | null} */ (null), large: false };
     /** @type {string[]} */
@@ -80,14 +84,15 @@ export class Scene {
   /**
    * @param {ProtocolRun} run
    * @param {[number, number][]} folds
-   * @param {{guided: boolean, playing: boolean, width: number}} options
+   * @param {{guided: boolean, playing: boolean, width: number, legible?: boolean}} options
+   *   With `legible`, no text is smaller than 12 pixels.
    */
-  layOut(run, folds, { guided, playing, width }) {
+  layOut(run, folds, { guided, playing, width, legible = false }) {
     this.run = run;
     const { lanes } = run;
     const steps = guided ? run.stops.map((stop) => run.view.steps[stop]) : run.view.steps;
     const grids = steps.flatMap(({ picture }) => picture ?? []);
-    const shape = pictureShape(grids, lanes);
+    const shape = pictureShape(grids, lanes, legible ? 12 : 10);
     const isWide = width >= SIDE_BY_SIDE;
     const hasInboxes = playing && isWide;
 
@@ -97,7 +102,8 @@ export class Scene {
     const lead = coversMembers ? shape.headingWidth + 6 : shape.labelWidth + 12;
     const wanted = Math.min(room * 0.4, (run.last - run.view.first + 2) * STEP_WIDTH);
     const most = room - (hasInboxes ? NARROWEST_PLAYED : Math.max(NARROWEST_DIAGRAM, wanted));
-    const smallRow = shape.pinned ? ROWS.small + ROWS.pins : ROWS.small;
+    const plainRow = legible ? ROWS.legible : ROWS.small;
+    const smallRow = shape.pinned ? plainRow + ROWS.pins * (legible ? 2 : 1) : plainRow;
     const isLow = shape.rows * smallRow + lanes.length * ROWS.lane <= MAX_STACKED;
     const needed = isLow ? shape.width * SQUEEZE : shape.columns * TIGHTEST_COLUMN;
     const fits = lead + needed <= most;
@@ -111,7 +117,7 @@ export class Scene {
     const spare =
       (GUIDED.height - Math.max(MIN_ASIDE, shape.rows * (large ? largeRow : smallRow))) / lanes.length;
     const roomy = guided ? Math.min(GUIDED.spacing, Math.floor(spare)) : 0;
-    const laneRow = shape.lanesPinned ? smallRow : ROWS.small;
+    const laneRow = shape.lanesPinned ? smallRow : plainRow;
     const least = isAligned ? laneRow : Math.max(ROWS.lane, roomy);
     const unpictured = run.view.clip ? 0 : playing ? 168 : 96;
     const spread = !grids.length ? unpictured : isBeside ? 72 : 0;
@@ -152,12 +158,25 @@ export class Scene {
       large && "large",
       guided && "guided",
       shape.pinned && "pinned",
+      legible && "legible",
     ];
     this.element.className = ["protocol-scene", ...classes].filter(Boolean).join(" ");
     this.picture.hidden = !grids.length;
     this.aside.hidden = !guided;
+    const transactions = guided ? run.view.transactions : null;
+    this.timeline.hidden = Boolean(transactions);
+    this.transactions.hidden = !transactions;
+    const clients = new Set(transactions?.steps.map(({ lane }) => lane));
+    this.transactions.style.minHeight = `${clients.size * LANE_HEIGHT}px`;
     this.inboxes.hidden = !hasInboxes;
-    this.diagram.layOut(run, folds, { spacing, margin, guided, hasInboxes, pictured: grids.length > 0 });
+    this.diagram.layOut(run, folds, {
+      spacing,
+      margin,
+      guided,
+      hasInboxes,
+      legible,
+      pictured: grids.length > 0,
+    });
 
     const kinds = new Set(
       run.view.steps
@@ -166,6 +185,7 @@ export class Scene {
     );
     if (run.view.steps.slice(run.view.first).some(({ lost }) => lost.length)) kinds.add("lost");
     this.keys = Object.entries(DIAGRAM_KEYS).flatMap(([kind, key]) => (kinds.has(kind) ? key : []));
+    if (transactions) this.keys = [];
     const entries = [...shape.meanings, "changed", ...this.keys];
     const legendWidth = entries.reduce((sum, text) => sum + textWidth(text, 10.5) + LEGEND_GAP, 0);
     const isShort = legendWidth < width - sizes.picture - shape.labelWidth;
@@ -190,7 +210,7 @@ export class Scene {
 
     const flying = this.inboxes.hidden ? [] : run.inFlight(index);
     const fitting = Math.max(1, Math.floor(this.diagram.spacing / CHIP_HEIGHT));
-    /** @type {Message[]} */
+    /** @type {MessageView[]} */
     const labelled = [];
     const inboxes = run.lanes.map((lane) => {
       const waiting = flying.filter(({ target }) => target === lane);
@@ -204,13 +224,19 @@ export class Scene {
     });
     this.inboxes.replaceChildren(html("div", { class: "inbox-heading" }, "in flight"), ...inboxes);
     this.diagram.select(index, labelled);
+    const { transactions } = run.view;
+    if (transactions && !this.transactions.hidden) {
+      const steps = transactions.steps.filter(({ step }) => (step ?? 0) <= index);
+      const options = { width: this.transactions.clientWidth, selected: steps.length - 1 };
+      this.transactions.replaceChildren(drawLanes({ ...transactions, steps, strips: [] }, options));
+    }
 
     if (!layout.lanes) revealNamedCells(this.picture);
     this.picture.tabIndex = !layout.lanes && this.picture.scrollWidth > this.picture.clientWidth + 1 ? 0 : -1;
     if (isForward) animateArrivals(this.picture);
   }
 
-  /** A message in flight, with buttons for the mouse; the list has the same for the keyboard. @param {Message} message */
+  /** A message in flight, with buttons for the mouse; the list has the same for the keyboard. @param {MessageView} message */
   chip({ id, source, target, text, label }) {
     const { actions } = this;
     const compact = text

@@ -2,6 +2,8 @@
 import { keepInView } from "../shared/keep_in_view.js";
 import { Debugger } from "./debugger.js";
 
+/** @import { ActionReply, ProtocolView } from "../generated/debugger.js" */
+
 /** Create the widget of one model. Its selection survives when the notebook renders the output again. */
 export default function debuggerWidget() {
   /** @type {Debugger} */
@@ -9,7 +11,9 @@ export default function debuggerWidget() {
   return {
     /** @param {{model: any, el: HTMLElement}} context */
     render({ model, el }) {
+      /** @returns {ProtocolView} */
       const read = () => {
+        /** @type {ProtocolView[]} */
         const [view, tail] = ["view", "tail"].map((name) => JSON.parse(model.get(name)));
         return {
           ...tail,
@@ -20,6 +24,7 @@ export default function debuggerWidget() {
       const shown = new Debugger(read(), (message) => model.send(message));
       if (newest) {
         shown.playing = newest.playing;
+        shown.isOpen = newest.isOpen;
         shown.leftAt = newest.leftAt;
         shown.index = Math.min(newest.index, shown.run.last);
       } else
@@ -29,7 +34,7 @@ export default function debuggerWidget() {
         );
       newest = shown;
       const update = () => shown.update(read());
-      const acted = (/** @type {{error: string, python?: string}} */ reply) => shown.acted(reply);
+      const acted = (/** @type {ActionReply} */ reply) => shown.acted(reply);
       el.append(shown.root);
       model.on("change:tail", update);
       model.on("msg:custom", acted);

@@ -16,104 +16,63 @@ export function formatted(text) {
   );
 }
 
-/**
- * A cycle with one line for each dependency. A check has no room for the drawing.
- * @param {import("./run.js").Dependency[]} cycle
- */
-function dependencyList(cycle) {
-  /** @type {(one: import("./run.js").Dependency) => HTMLElement} */
-  const box = ({ client, label }) => html("b", { class: "client", title: label }, client);
-  const items = cycle.map((one, position) =>
-    html(
-      "span",
-      { role: "listitem" },
-      box(one),
-      html("span", { class: "arrow" }, ` ${one.kind} → `),
-      box(cycle[(position + 1) % cycle.length]),
-      html("span", { class: "why" }, ` ${one.why}`),
-    ),
-  );
-  return html("span", { class: "dependencies", role: "list" }, ...items);
+/** Show goals and hints. @type {(banner: HTMLElement, lines: [kind: string, text: string][]) => void} */
+export function showBanner(banner, lines) {
+  const shown = lines.map(([kind, text]) => html("p", { class: `is-${kind}` }, ...formatted(text)));
+  // A screen reader would repeat unchanged lines.
+  if (shown.map((line) => line.textContent).join("") !== banner.textContent) banner.replaceChildren(...shown);
 }
 
 /**
- * What has failed: a check's verdict if there is one, and otherwise the violation.
+ * What has failed. Below a check's card, this is only what the card has left out.
  * @param {ProtocolRun} run
  * @param {(step: number) => Node} link
+ * @param {boolean} isBelowCard
  */
-export function verdictLines(run, link) {
-  const { violation, verdict, steps, actions } = run.view;
-  if (!violation || actions?.puzzle) return [];
-  /** @type {(name: string, ...content: (Node | string)[]) => HTMLElement} */
-  const line = (name, ...content) =>
-    html(
-      "div",
-      { class: `verdict-line ${name === "Observed" ? "" : "detail"}` },
-      html("span", { class: "soft" }, `${name} `),
-      html("span", {}, ...content),
-    );
+export function verdictLines(run, link, isBelowCard) {
+  const { violation, verdict, actions } = run.view;
+  if (actions?.puzzle) return [];
+  if (isBelowCard) return verdict?.rows.map(([name, text]) => labelled(name, text)) ?? [];
+  if (!violation) return [];
 
   const earlier = violation.earlier === null ? [] : [" This contradicts ", link(violation.earlier), "."];
   const drawn = (violation.cycle ?? []).map(({ why }) => ` ${why}`).join("");
-  const withoutCycle = (/** @type {string} */ text) => text.replace(drawn, "");
-  const lines = [];
-  if (verdict) {
-    const title = html(
-      "span",
-      {},
-      html("b", {}, verdict.title),
-      verdict.message && ": ",
-      ...formatted(verdict.message),
-    );
-    lines.push(
-      html(
-        "div",
-        { class: "verdict-line detail" },
-        html("b", { class: `outcome is-${verdict.outcome}` }, `${verdict.outcome} `),
-        title,
-      ),
-    );
-    for (const [name, text] of verdict.rows) {
-      lines.push(
-        name === "Observed"
-          ? line(name, html("b", { class: "violated" }, withoutCycle(text)), ...earlier)
-          : line(name, text),
-      );
-    }
-  } else {
-    const where = html(
-      "span",
-      { class: "soft" },
-      html("code", {}, violation.property),
-      ...(violation.step === 0 ? [" before the first recorded step"] : [" at ", link(run.failed)]),
-      ".",
-      ...earlier,
-    );
-    lines.push(
-      html("div", {}, html("b", { class: "violated" }, `✕ ${withoutCycle(violation.message)}`), " ", where),
-    );
-  }
-  if (verdict && violation.cycle?.length) {
-    lines.push(line("Cycle", dependencyList(violation.cycle)));
-  } else if (violation.drawing) {
+  const where = html(
+    "span",
+    { class: "soft" },
+    html("code", {}, violation.property),
+    ...(violation.step === 0 ? [" before the first recorded step"] : [" at ", link(run.failed)]),
+    ".",
+    ...earlier,
+  );
+  const message = violation.message.replace(drawn, "");
+  const lines = [html("div", {}, html("b", { class: "violated" }, `✕ ${message}`), " ", where)];
+  if (violation.drawing) {
     const { src, alt, width, height } = violation.drawing;
-    lines.push(html("img", { class: "cycle detail", src, alt, width, height }));
+    lines.push(html("img", { class: "cycle", src, alt, width, height }));
   }
-  if (violation.stall) lines.push(line("Stalled", violation.stall));
-
-  const isMisaddressed = (/** @type {unknown[]} */ [kind]) => kind === "misaddressed";
-  const typo = steps.findIndex(({ effects }) => effects.some(isMisaddressed));
-  if (typo >= 0)
-    lines.push(line("Not sent", "In ", link(typo), `: ${steps[typo].effects.find(isMisaddressed)?.[2]}`));
-  return lines;
+  if (violation.stall) lines.push(labelled("Stalled", violation.stall));
+  return [...lines, ...notSent(run, link)];
 }
 
-/** A check's notes, and behind a click what is long. @param {import("./run.js").Verdict} verdict */
-export function verdictNotes({ notes, extras }) {
-  const folded = extras.map(([title, text]) =>
-    html("details", {}, html("summary", {}, title), html("code", { tabindex: 0 }, text)),
+/** @type {(name: string, ...content: (Node | string)[]) => HTMLDivElement} */
+export const labelled = (name, ...content) =>
+  html(
+    "div",
+    { class: "verdict-line" },
+    html("span", { class: "soft" }, `${name} `),
+    html("span", {}, ...content),
   );
-  return [html("span", { title: notes.join(" ") }, notes.join(" ")), ...folded];
+
+/**
+ * A line about the first message to an unknown name, if there is one.
+ * @type {(run: ProtocolRun, link: (step: number) => Node) => HTMLDivElement[]}
+ */
+export function notSent({ view: { steps } }, link) {
+  const isMisaddressed = (/** @type {unknown[]} */ [kind]) => kind === "misaddressed";
+  const typo = steps.findIndex(({ effects }) => effects.some(isMisaddressed));
+  if (typo < 0) return [];
+  return [labelled("Not sent", "In ", link(typo), `: ${steps[typo].effects.find(isMisaddressed)?.[2]}`)];
 }
 
 /**

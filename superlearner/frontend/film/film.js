@@ -3,12 +3,14 @@ import { pictureLegend, pictureRows, pictureShape } from "../debugger/picture.js
 import { handleKey, html, setText } from "../shared/elements.js";
 import { Stepper } from "../shared/stepper.js";
 
+/** @import { GridView } from "../generated/debugger.js" */
+
 /**
  * @typedef {object} Scene
  * @property {number} at
  * @property {number} action
  * @property {string} caption
- * @property {import("../debugger/run.js").Grid} grid Its first rows are those of the members.
+ * @property {GridView} grid Its first rows are those of the members.
  * @property {Record<string, [string, boolean]>} statuses A few words on each member, and whether its row is old.
  * @property {string[]} requests
  * @property {string} remark

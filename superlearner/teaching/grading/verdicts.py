@@ -69,7 +69,7 @@ _SLIPS = (
 AS_PREDICTED = "As you predicted."
 #: Replaces the explanation of a result that the lesson's original code does not produce.
 _CHANGED = "The lesson's original code gives a different result. Did you change a cell?"
-_NOT_YET = "It runs, but does not yet do what was asked."
+NOT_YET = "It runs, but does not yet do what was asked."
 _REPAIRED = "Repaired: with this code the outage does not happen."
 
 
@@ -81,7 +81,7 @@ def judge(exercise: Exercise, seen: Observation) -> Verdict:
         return verdict
     mismatch = read(lambda seen: next(iter(exercise.mismatches(seen)), None), seen)
     if mismatch is not None and verdict.outcome == "wrong" and verdict.mistake is None:
-        verdict = replace(verdict, message=_NOT_YET, evidence=tuple(mismatch.evidence))
+        verdict = replace(verdict, message=NOT_YET, evidence=tuple(mismatch.evidence))
     return replace(verdict, mismatch=mismatch)
 
 
@@ -136,7 +136,7 @@ def _first_verdict(exercise: Exercise, seen: Observation) -> Verdict:
     if raised or seen.line or errors:
         return _crashed(exercise, seen, "".join(map(str, raised[0])) if raised else "")
     got = ", ".join(f"{label} = {short(answer)}" for label, answer in seen.answers.items())
-    return Verdict(exercise.id, "wrong", f"{_NOT_YET} Seen: {got or 'no answers'}.")
+    return Verdict(exercise.id, "wrong", f"{NOT_YET} Seen: {got or 'no answers'}.")
 
 
 def not_judged(about: str, faults: tuple[str, ...]) -> Verdict:

@@ -29,8 +29,6 @@ from superlearner.teaching.ui import feedback
 from superlearner.teaching.ui.feedback import Shown, show_note
 from superlearner.views.text import numbers as fmt
 
-_RERUN = "q.rerun() repeats only this case, with your current code."
-
 
 @sandbox_output.hidden("all")
 def check(
@@ -151,7 +149,7 @@ def _present(
         _about_schedule(exercise, verdict, seen),
         _about_costs(context, exercise, verdict, seen),
         _about_search(exercise, verdict),
-        _RERUN if repeatable else None,
+        results.RERUN if repeatable else None,
         _next_step(exercise, verdict, given),
         results.keep_run(context, seen, verdict),
         saved,

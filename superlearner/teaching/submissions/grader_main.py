@@ -38,6 +38,7 @@ from superlearner.teaching.submissions.copies import equals_worked_solution
 from superlearner.teaching.submissions.grader import Grade
 from superlearner.teaching.submissions.judged_code import imported_code, selected_code, within_limit
 from superlearner.teaching.submissions.starter import exercises
+from superlearner.teaching.ui.failure_card import is_failed_run, show_card, verdict_view
 from superlearner.teaching.ui.feedback import Shown, show_verdict
 from superlearner.teaching.ui.replay import ChartReplay
 from superlearner.testing.guard import SimulatorFailed
@@ -76,6 +77,10 @@ def _show(
         remarks.append(f"Hint: {verdict.hint}")
     if verdict.outcome == "not tried" and verdict.message.startswith("There is still a ..."):
         verdict = replace(verdict, message="There is still a ... in your code. Replace it.")
+    if isinstance(question, Exercise) and is_failed_run(verdict):
+        return show_card(
+            verdict, verdict_view(verdict, context.lesson, question, remarks=[*remarks, *judged])
+        )
     replay = context.memory.replays.get(question.id)
     image = "" if replay is None else _embedded(replay)
     return show_verdict(verdict, question, notes=[*remarks, *judged], real=real, image=image, on_cut="")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import difflib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Protocol
 
@@ -20,6 +20,7 @@ from superlearner.teaching.ui.replay import replace_widget
 from superlearner.testing.network.run import NetworkRun
 from superlearner.testing.network.simulation.spec import Network
 from superlearner.views.protocol.controls import RunControls
+from superlearner.views.protocol.payloads import OffersView
 from superlearner.views.protocol.widget import DebuggerWidget
 
 
@@ -60,7 +61,7 @@ class PuzzleControls(RunControls):
         #: The code and, once the puzzle is solved, the fix. An HTML widget would not highlight them.
         self.text = output_widget(self._text())
 
-    def offers(self) -> dict[str, Any]:
+    def offers(self) -> OffersView:
         """Return the puzzle's buttons and the lines above them."""
         broken = self.run.network is self._network
         hints_left = len(self._puzzle.hints) - self._hints
@@ -78,7 +79,7 @@ class PuzzleControls(RunControls):
             "puzzle": True,
         }
 
-    def act(self, action: str, arguments: list[Any], step: int) -> str:
+    def act(self, action: str, arguments: Sequence[Any], step: int) -> str:
         """Apply a button; return a remark for the reader."""
         puzzle = self._puzzle
         progress = self._context.progress

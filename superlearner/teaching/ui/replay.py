@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from math import inf, nextafter
@@ -20,6 +20,7 @@ from superlearner.teaching.ui.feedback import still_image
 from superlearner.views.display import current_cell
 from superlearner.views.protocol import text as protocol_text
 from superlearner.views.protocol.controls import CheckControls
+from superlearner.views.protocol.payloads import VerdictView
 from superlearner.views.protocol.saved import saved
 from superlearner.views.replay import saved as saved_replay
 from superlearner.views.replay.live import replay_widget
@@ -81,17 +82,14 @@ class ProtocolReplay:
             return saved(self.run.trace), None
         return saved(self.run.trace), DebuggerWidget(self.run.branch())
 
-    def judged(
-        self, verdict: Mapping[str, Any], fallback: str, hint: Callable[[], list[tuple[str, str]]] | None
-    ) -> tuple[str, Any | None]:
-        """Return the same with a check's verdict inside. Where scripts do not run, the HTML shows `fallback`."""
-        html = saved(self.run.trace, verdict=verdict, fallback=fallback)
+    def judged(self, verdict: VerdictView, hint: Callable[[], list[tuple[str, str]]] | None) -> Any | None:
+        """Return the card of a failed check with a debugger on a copy of the run; None without widgets."""
         try:
             from superlearner.views.protocol.widget import DebuggerWidget
         except ImportError:
-            return html, None
+            return None
         run = self.run.branch()
-        return html, DebuggerWidget(run, CheckControls(run, hint) if hint else None, verdict=verdict)
+        return DebuggerWidget(run, CheckControls(run, hint) if hint else None, verdict=verdict)
 
     def text(self) -> str:
         """Return all steps as text."""

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
 from superlearner.core.checking.step_kinds import STEP_KINDS, single_actions
 from superlearner.errors import InvalidSpec
+from superlearner.views.protocol.payloads import OffersView
 
 #: The methods of a run that take steps.
 ACTIONS = {kind.action for kind in STEP_KINDS.values() if kind.action}
@@ -24,12 +25,12 @@ class RunControls:
         #: For each action, a function that undoes it.
         self.history: deque[Callable[[], None]] = deque(maxlen=UNDO_LIMIT)
 
-    def offers(self) -> dict[str, Any]:
-        """Return the buttons to show, as ``frontend/debugger/run.js`` describes them."""
+    def offers(self) -> OffersView:
+        """Return the buttons to show."""
         network = self.run.network
         if network.requests is None:
             steps = set(ACTIONS)
-            requests = {name: [None] for name in self.run.requesters}
+            requests: dict[str, Sequence[str | None]] = {name: [None] for name in self.run.requesters}
         else:
             steps = set(single_actions(network.allowed))
             requests = dict(network.requests)
@@ -51,7 +52,7 @@ class RunControls:
         self.run = run
         return ""
 
-    def act(self, action: str, arguments: list[Any], step: int) -> str:
+    def act(self, action: str, arguments: Sequence[Any], step: int) -> str:
         """Apply an action after `step`, discarding any later steps; return a remark for the reader.
 
         If this raises, the run is unchanged.
@@ -96,12 +97,12 @@ class CheckControls(RunControls):
         self._hint = hint
         self._banner: list[tuple[str, str]] = []
 
-    def offers(self) -> dict[str, Any]:
+    def offers(self) -> OffersView:
         """Return the buttons to show, and the hints."""
         offers = super().offers()
-        return offers | {"tools": {"hint": "Hint"} | offers["tools"], "banner": self._banner}
+        return offers | {"tools": {"hint": "Hint", **offers["tools"]}, "banner": self._banner}
 
-    def act(self, action: str, arguments: list[Any], step: int) -> str:
+    def act(self, action: str, arguments: Sequence[Any], step: int) -> str:
         """Apply an action, or reveal the next hint."""
         if action != "hint":
             return super().act(action, arguments, step)
@@ -116,11 +117,11 @@ class WalkthroughControls(RunControls):
         super().__init__(run.branch())
         self._original = run
 
-    def offers(self) -> dict[str, Any]:
+    def offers(self) -> OffersView:
         """Return the buttons to show; the code is not the reader's, so it cannot be run again."""
         return super().offers() | {"tools": {}}
 
-    def act(self, action: str, arguments: list[Any], step: int) -> str:
+    def act(self, action: str, arguments: Sequence[Any], step: int) -> str:
         """Apply an action; ``resume`` discards all that the reader has done."""
         if action != "resume":
             return super().act(action, arguments, step)

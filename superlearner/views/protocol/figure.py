@@ -16,7 +16,8 @@ from superlearner.views.protocol.figure_canvas import (
     text_width,
 )
 from superlearner.views.protocol.figure_diagram import draw_diagram
-from superlearner.views.protocol.history import cycle_lines, draw_cycle, without_cycle
+from superlearner.views.protocol.figure_lanes import draw_lanes
+from superlearner.views.protocol.history import cycle_lines, without_cycle
 from superlearner.views.protocol.picture import Box, Grid, grid_at, grid_lines, palette_index
 from superlearner.views.protocol.steps import Steps
 
@@ -47,8 +48,8 @@ def figure(trace: ProtocolTrace, step: int, since: int | None = None) -> str:
     if violation is not None:
         _draw_violation(canvas, f"Violation: {without_cycle(violation)}")
         description += [f"Violation: {without_cycle(violation)}", *cycle_lines(violation.cycle)]
-        if violation.cycle:
-            draw_cycle(canvas, violation.cycle)
+        if violation.lanes is not None:
+            draw_lanes(canvas, violation.lanes)
     caption = trace.frames[step].caption.replace("**", "") or Steps(trace).steps[step].sentence
     return canvas.svg(caption, "\n".join(description))
 

@@ -12,6 +12,7 @@ from superlearner.core.checking.picture_changes import Traces
 from superlearner.core.checking.pictures import Position, Row
 from superlearner.views.protocol.clip import ROOM, Clip
 from superlearner.views.protocol.model import grid_view
+from superlearner.views.protocol.payloads import GridView
 from superlearner.views.protocol.picture import lay_out
 from superlearner.views.text.status_marks import origin
 from superlearner.views.web.saved import embedded, preformatted
@@ -45,7 +46,7 @@ class Scene:
     #: The number of the latest action, and its text.
     action: int
     caption: str
-    grid: dict[str, Any]
+    grid: GridView
     #: For each member: its faults and the age of its report, and whether that is out of date.
     statuses: Mapping[str, tuple[str, bool]]
     #: Each client's latest request.

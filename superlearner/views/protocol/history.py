@@ -1,4 +1,4 @@
-"""Draws a judged history: a timeline of its operations, and the cycle of dependencies that no order can satisfy."""
+"""Draws a judged history: a timeline of its operations, or the lanes of its transactions."""
 
 from __future__ import annotations
 
@@ -6,15 +6,23 @@ import textwrap
 from base64 import b64encode
 from collections.abc import Sequence
 from html import escape
-from typing import TypedDict
 
 from superlearner.core.checking.protocol_trace import TracedDependency, TracedViolation
 from superlearner.core.checking.timelines import Bar, columns
-from superlearner.testing.histories import HistoryReport, bars_of, cycle_of, omission_of, timeline_of
+from superlearner.core.checking.transaction_lanes import Lanes
+from superlearner.testing.histories import (
+    HistoryReport,
+    bars_of,
+    cycle_of,
+    lanes_of,
+    omission_of,
+    timeline_of,
+)
 from superlearner.views.protocol.figure_canvas import BLUE, DASHES, INK, RED, SOFT, Canvas, text_width
+from superlearner.views.protocol.figure_lanes import draw_lanes
+from superlearner.views.protocol.payloads import DrawingView
 
 _GAP = 10
-_PADDING = 4
 _LINE_HEIGHT = 17
 #: From the top of a line of text to its baseline.
 _BASELINE = 13
@@ -23,39 +31,23 @@ _MAX_LINES = 6
 _TIMELINE_WIDTH = 360
 _LABEL_LENGTH = 52
 _BAR_HEIGHT = 10
-#: The characters in a line of a cycle, and where its boxes, its arrows and their labels begin.
-_CYCLE_LENGTH = 76
-_BOX_LEFT = 22
-_ARROW_LEFT = _BOX_LEFT + 14
-_KIND_LEFT = _ARROW_LEFT + 12
-_ARROWHEAD = 7
-
-
-class Image(TypedDict):
-    """The attributes of an ``img`` element."""
-
-    src: str
-    alt: str
-    width: int
-    height: int
 
 
 def report_html(report: HistoryReport) -> str:
-    """Return a verdict with its pictures. The sentences of a cycle are in its picture, and in the text version."""
+    """Return a verdict with its picture. The sentences of a cycle are in its picture, and in the text version."""
     return f"<p><b>{escape(report.headline)}</b> {escape(report.why)}</p>{evidence_html(report)}"
 
 
 def evidence_html(report: HistoryReport) -> str:
-    """Return the pictures of a verdict, and their text version. They are images, which need no trusted notebook."""
+    """Return the picture of a verdict, and its text version. It is an image, which needs no trusted notebook."""
     bars = bars_of(report)
     if not bars:
         return ""
-    cycle = cycle_of(report)
-    images = [cycle_image(cycle)] if cycle else []
-    images.append(_timeline_image(bars, omission_of(report)))
-    text = "\n".join([*cycle_lines(cycle), *timeline_of(report)])
+    lanes = lanes_of(report)
+    image = _timeline_image(bars, omission_of(report)) if lanes is None else lanes_image(lanes)
+    text = "\n".join([*cycle_lines(cycle_of(report)), *timeline_of(report)])
     return (
-        f"{''.join(map(_image_html, images))}"
+        f"{_image_html(image)}"
         "<details><summary style='cursor:pointer;display:list-item'>Text version</summary>"
         f"<pre tabindex='0' style='overflow-x:auto;white-space:pre'>{escape(text)}</pre></details>"
     )
@@ -75,44 +67,15 @@ def cycle_lines(cycle: Sequence[TracedDependency]) -> list[str]:
     ]
 
 
-def cycle_image(cycle: Sequence[TracedDependency]) -> Image:
-    """Return the image of a cycle."""
+def lanes_image(lanes: Lanes) -> DrawingView:
+    """Return the image of some transactions."""
     canvas = Canvas()
-    draw_cycle(canvas, cycle)
-    return _image(canvas, "A cycle of dependencies", cycle_lines(cycle))
+    draw_lanes(canvas, lanes)
+    steps = (f"{lanes.names[place.transaction]} {step}." for place, step in lanes.steps.items())
+    return _image(canvas, "Transactions on lanes", [*steps, *(edge.why for edge in lanes.edges)])
 
 
-def draw_cycle(canvas: Canvas, cycle: Sequence[TracedDependency]) -> None:
-    """Draw a box for each operation, below what the canvas has. Arrows lead down, and then back to the first."""
-    label_left = _BOX_LEFT + text_width(*(one.client for one in cycle)) + 2 * _GAP
-    sentence_left = _KIND_LEFT + text_width(*(one.kind for one in cycle)) + _GAP
-    y = first = canvas.height and canvas.height + _GAP
-    for position, one in enumerate(cycle, 1):
-        top = y
-        canvas.text(_BOX_LEFT + _GAP, y + _PADDING + _BASELINE, one.client, anchor="start", bold=True)
-        y = bottom = _paragraph(canvas, label_left, y + _PADDING, one.label, _CYCLE_LENGTH) + _PADDING
-        right = label_left + min(text_width(one.label), text_width("x" * _CYCLE_LENGTH))
-        box = {"x": _BOX_LEFT, "y": top, "width": right - _BOX_LEFT, "height": y - top}
-        canvas.shape("rect", "", **box, rx=5, fill=BLUE, fill_opacity=0.09, stroke=BLUE)
-        canvas.reach(right, y)
-
-        canvas.text(_KIND_LEFT, y + _PADDING + _BASELINE, one.kind, RED, anchor="start")
-        y = _paragraph(canvas, sentence_left, y + _PADDING, one.why, _CYCLE_LENGTH) + _PADDING
-        if position < len(cycle):
-            _arrow(canvas, f"M{_ARROW_LEFT} {bottom}V{y - 1}", _ARROW_LEFT, y, 90)
-        else:
-            entry = first + _PADDING + _LINE_HEIGHT // 2
-            _arrow(canvas, f"M{_ARROW_LEFT} {bottom}V{y}H1V{entry}H{_BOX_LEFT - 1}", _BOX_LEFT, entry, 0)
-    canvas.reach(_BOX_LEFT, y)
-
-
-def _arrow(canvas: Canvas, path: str, x: float, y: float, degrees: int) -> None:
-    canvas.shape("path", d=path, fill="none", stroke=RED, stroke_width=1.5, stroke_linejoin="round")
-    head = f"M0 0l-{_ARROWHEAD} -4v8z"
-    canvas.shape("path", d=head, fill=RED, transform=f"translate({x} {y}) rotate({degrees})")
-
-
-def _timeline_image(bars: Sequence[Bar], omission: str) -> Image:
+def _timeline_image(bars: Sequence[Bar], omission: str) -> DrawingView:
     canvas = Canvas()
     left = text_width(*(bar.client for bar in bars)) + _GAP
     last = max(columns(bars), 1)
@@ -143,24 +106,22 @@ def _sentence(bar: Bar) -> str:
     return f"{bar.client}: {bar.label}, {bar.times}{', is impossible' if bar.is_culprit else ''}."
 
 
-def _paragraph(
-    canvas: Canvas, x: float, y: float, text: str, length: int, colour: str = INK, *, bold: bool = False
-) -> float:
+def _paragraph(canvas: Canvas, x: float, y: float, text: str, length: int, colour: str) -> float:
     """Write wrapped text below `y`, and return where it ends."""
     for line in textwrap.wrap(text, length, max_lines=_MAX_LINES, placeholder=" …"):
-        canvas.text(x, y + _BASELINE, line, colour, anchor="start", bold=bold)
+        canvas.text(x, y + _BASELINE, line, colour, anchor="start")
         y += _LINE_HEIGHT
         canvas.reach(x + text_width(line), y)
     return y
 
 
-def _image(canvas: Canvas, title: str, lines: Sequence[str]) -> Image:
+def _image(canvas: Canvas, title: str, lines: Sequence[str]) -> DrawingView:
     svg = canvas.svg(title, "\n".join(lines), follows_theme=True)
     address = f"data:image/svg+xml;base64,{b64encode(svg.encode()).decode()}"
     width, height = canvas.size
-    return Image(src=address, alt=" ".join([f"{title}.", *lines]), width=width, height=height)
+    return DrawingView(src=address, alt=" ".join([f"{title}.", *lines]), width=width, height=height)
 
 
-def _image_html(image: Image) -> str:
+def _image_html(image: DrawingView) -> str:
     style = "display:block;max-width:100%;margin:.4em 0"
     return f'<img alt="{escape(image["alt"])}" src="{image["src"]}" style="{style}"/>'

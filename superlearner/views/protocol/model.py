@@ -5,19 +5,35 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Collection, Mapping
-from dataclasses import asdict, replace
+from dataclasses import replace
 from operator import itemgetter
-from typing import Any
 
 from superlearner.core.checking.pictures import Cell
 from superlearner.core.checking.protocol_trace import (
     TracedCall,
     TracedMessage,
     TracedOperation,
+    TracedSource,
     TracedViolation,
 )
 from superlearner.core.checking.step_kinds import STEP_KINDS
-from superlearner.views.protocol.history import cycle_image
+from superlearner.views.protocol.history import lanes_image
+from superlearner.views.protocol.lanes import lanes_of_walkthrough
+from superlearner.views.protocol.payloads import (
+    BoxView,
+    CallView,
+    ColumnView,
+    DependencyView,
+    GridView,
+    MessageView,
+    OperationView,
+    PinView,
+    ProtocolView,
+    RowView,
+    SourceView,
+    StepView,
+    ViolationView,
+)
 from superlearner.views.protocol.picture import (
     Box,
     Grid,
@@ -58,7 +74,7 @@ _TAG = re.compile(r"\(?'(?P<string>[^']+)'|(?P<cls>\w+)\(")
 _WORD = re.compile(r"""^(?P<cls>\w+)\(|(?:'(?P<single>[^']*)'|"(?P<double>[^"]*)")(?P<colon>:?)""")
 
 
-def view(run: Steps, since: int = 0, *, walkthrough: str | None = None) -> dict[str, Any]:
+def view(run: Steps, since: int = 0, *, walkthrough: str | None = None) -> ProtocolView:
     """Return what the debugger needs to step through a run without a kernel, omitting the steps before `since`.
 
     With the title of a `walkthrough`, it holds no code.
@@ -67,20 +83,15 @@ def view(run: Steps, since: int = 0, *, walkthrough: str | None = None) -> dict[
     is_walkthrough = walkthrough is not None
     first = min(captioned(trace), default=0) if is_walkthrough else 0
     steps = run.steps[since:]
-    frequency = run.frequency.copy()
-    if len(frequency) > _FEW_VARIABLES:
-        [(busiest, _)] = frequency.most_common(1)
-        del frequency[busiest]
-    start = run.steps[0].changes if run.steps else {}
+    frequency = telling_variables(run)
 
     described = []
     for index, step in enumerate(steps, since):
-        notes = _notes(step, frequency, start.get(step.frame.member) or {})
         grid = grid_at(trace, index, walkthrough=is_walkthrough) if index >= first else None
+        picture = None if grid is None else grid_view(grid, run.lanes)
         calls = [] if is_walkthrough else [_call(run, call) for call in step.frame.calls]
         described.append(
-            _step(run, step)
-            | {"notes": notes, "picture": grid and grid_view(grid, run.lanes), "calls": calls}
+            _step(run, step, _notes(step, telling_changes(run, step, frequency)), picture, calls)
         )
 
     sources = {} if is_walkthrough else trace.sources
@@ -88,26 +99,25 @@ def view(run: Steps, since: int = 0, *, walkthrough: str | None = None) -> dict[
     if violation is not None and is_walkthrough:
         violation = replace(violation, details="")
 
-    return {
-        "title": walkthrough,
-        "first": first,
-        "lanes": run.lanes,
-        "idle": run.idle_clients(first),
-        "members": len(trace.members),
-        "real": trace.real,
-        "note": trace.note,
-        "summary": len(run.lanes) > MAX_LANES,
-        "messages": [_message(run, message) for message in _messages_of(run, steps)],
-        "steps": described,
-        "sources": {key: asdict(source) for key, source in sources.items()},
-        "addresses": run.addresses(),
-        "queued": [
-            (name, queued[0].since, queue_text(queued)) for name, queued in run.queued.items() if queued
-        ],
-        "folds": run.folds(),
-        "operations": [_operation(one) for one in trace.operations],
-        "violation": None if violation is None else _violation(violation),
-    }
+    return ProtocolView(
+        title=walkthrough,
+        first=first,
+        lanes=run.lanes,
+        idle=run.idle_clients(first),
+        members=len(trace.members),
+        real=trace.real,
+        note=trace.note,
+        summary=len(run.lanes) > MAX_LANES,
+        messages=[_message(run, message) for message in _messages_of(run, steps)],
+        steps=described,
+        sources={key: _source(source) for key, source in sources.items()},
+        addresses=run.addresses(),
+        queued=[(name, queued[0].since, queue_text(queued)) for name, queued in run.queued.items() if queued],
+        folds=run.folds(),
+        operations=[operation_view(one) for one in trace.operations],
+        violation=None if violation is None else _violation(violation),
+        transactions=lanes_of_walkthrough(run) if is_walkthrough else None,
+    )
 
 
 def _messages_of(run: Steps, steps: list[DebuggerStep]) -> list[TracedMessage]:
@@ -116,7 +126,7 @@ def _messages_of(run: Steps, steps: list[DebuggerStep]) -> list[TracedMessage]:
     return [run.messages[id] for id in dict.fromkeys(ids) if id in run.messages]
 
 
-def _message(run: Steps, message: TracedMessage) -> dict[str, Any]:
+def _message(run: Steps, message: TracedMessage) -> MessageView:
     return {
         "id": message.id,
         "source": message.source,
@@ -124,75 +134,129 @@ def _message(run: Steps, message: TracedMessage) -> dict[str, Any]:
         "kind": message.kind,
         "text": run.plain(message.text),
         "label": label(message.text, run.lanes),
-        "tag": _tag(message.text, run.lanes),
+        "tag": tag(message.text, run.lanes),
         "fields": [(name, run.plain(text)) for name, text in message.fields],
         "sent": run.sent[message.id],
     }
 
 
-def _tag(text: str, names: Collection[str]) -> str:
+def tag(text: str, names: Collection[str]) -> str:
     """Return the string or the class with which a message begins, unless that is one of `names`."""
     match = _TAG.match(text)
     word = (match["string"] or match["cls"]) if match else ""
     return "" if word in names else shorten(word, _MAX_TAG)
 
 
-def _call(run: Steps, call: TracedCall) -> dict[str, Any]:
+def _call(run: Steps, call: TracedCall) -> CallView:
     def named(values: Mapping[str, str]) -> list[tuple[str, str]]:
         return [(name, run.plain(text)) for name, text in values.items()]
 
-    return vars(call) | {
-        "arguments": named(call.arguments),
-        "lines": [(number, named(values)) for number, values in call.lines.items()],
-        "result": run.plain(call.result),
-    }
+    return CallView(
+        member=call.member,
+        name=call.name,
+        source=call.source,
+        depth=call.depth,
+        arguments=named(call.arguments),
+        lines=[(number, named(values)) for number, values in call.lines.items()],
+        result=run.plain(call.result),
+        resumed=call.resumed,
+        waiting=call.waiting,
+        asked=call.asked,
+        raised=call.raised,
+    )
 
 
-def grid_view(grid: Grid, lanes: Collection[str]) -> dict[str, Any]:
-    """Return a picture as ``Grid`` in ``frontend/debugger/run.js``."""
+def _source(source: TracedSource) -> SourceView:
+    return SourceView(
+        name=source.name,
+        file=source.file,
+        first_line=source.first_line,
+        lines=source.lines,
+        executable=source.executable,
+    )
+
+
+def grid_view(grid: Grid, lanes: Collection[str]) -> GridView:
+    """Return a picture as the page receives it."""
     on_lanes = [number for number, row in enumerate(grid.rows) if row.label in lanes]
     last_lane = max(on_lanes, default=len(grid.rows))
     rows = [
-        {
-            "label": row.label,
-            "note": row.note,
-            "tone": palette_index(row.tone),
-            "extra": number > last_lane,
-            "boxes": [_box(box) for box in row.boxes],
-        }
+        RowView(
+            label=row.label,
+            note=row.note,
+            tone=palette_index(row.tone),
+            extra=number > last_lane,
+            boxes=[_box(box) for box in row.boxes],
+        )
         for number, row in enumerate(grid.rows)
     ]
-    columns = [vars(column) for column in grid.columns]
-    return vars(grid) | {"columns": columns, "rows": rows, "text": grid_lines(grid)}
+    return GridView(
+        heading=grid.heading,
+        columns=[
+            ColumnView(label=one.label, numbered=one.numbered, folded=one.folded) for one in grid.columns
+        ],
+        rows=rows,
+        legend=grid.legend,
+        alarm=grid.alarm,
+        text=grid_lines(grid),
+    )
 
 
-def _box(box: Box) -> dict[str, Any]:
-    """Return a box without its empty parts, since a long run has many boxes."""
-    parts = {
-        "cell": box.cell and _cell(box.cell),
-        "changed": box.changed,
-        "was": box.was and cell_text(box.was),
-        "trace": box.trace and cell_text(box.trace),
-        "marked": box.marked,
-        "pins": [vars(pin) for pin in box.pins],
-    }
-    return {name: part for name, part in parts.items() if part}
+def _box(box: Box) -> BoxView:
+    shown = BoxView()
+    if box.cell:
+        shown["cell"] = _cell(box.cell)
+    if box.changed:
+        shown["changed"] = True
+    if was := box.was and cell_text(box.was):
+        shown["was"] = was
+    if trace := box.trace and cell_text(box.trace):
+        shown["trace"] = trace
+    if box.marked:
+        shown["marked"] = True
+    if box.pins:
+        shown["pins"] = [PinView(name=pin.name, glyph=pin.glyph, moved=pin.moved) for pin in box.pins]
+    return shown
 
 
 def _cell(cell: Cell) -> tuple[str, str, int, bool]:
     return cell.text, cell.tag, palette_index(cell.tone), cell.dashed
 
 
-def _operation(operation: TracedOperation) -> dict[str, Any]:
-    return asdict(operation) | {"result": _ERROR.sub(r"\1", operation.result)}
+def operation_view(operation: TracedOperation) -> OperationView:
+    """Return an operation whose result, if it is an exception, is only its name."""
+    return OperationView(
+        client=operation.client,
+        call=operation.call,
+        began=operation.began,
+        ended=operation.ended,
+        result=_ERROR.sub(r"\1", operation.result),
+    )
 
 
-def _violation(violation: TracedViolation) -> dict[str, Any]:
+def _violation(violation: TracedViolation) -> ViolationView:
     """Return a violation whose traceback has neither folders nor indentation."""
-    details = _FRAME.sub(r"\1\2\3", violation.details).replace("\n    ", "\n")
-    locations = [(function, int(line)) for line, function in _LOCATION.findall(violation.details)]
-    drawing = cycle_image(violation.cycle) if violation.cycle else None
-    return asdict(violation) | {"details": details, "locations": locations, "drawing": drawing}
+    return ViolationView(
+        property=violation.property,
+        message=violation.message,
+        details=_FRAME.sub(r"\1\2\3", violation.details).replace("\n    ", "\n"),
+        locations=[(function, int(line)) for line, function in _LOCATION.findall(violation.details)],
+        members=violation.members,
+        step=violation.step,
+        earlier=violation.earlier,
+        operations=violation.operations,
+        look=violation.look,
+        stalled=violation.stalled,
+        stall=violation.stall,
+        is_error=violation.is_error,
+        culprit=violation.culprit,
+        anomaly=violation.anomaly,
+        cycle=[
+            DependencyView(client=one.client, label=one.label, kind=one.kind, why=one.why)
+            for one in violation.cycle
+        ],
+        drawing=None if violation.lanes is None else lanes_image(violation.lanes),
+    )
 
 
 def label(text: str, names: Collection[str], limit: int = _MAX_LABEL) -> str:
@@ -221,7 +285,9 @@ def _headline(run: Steps, step: DebuggerStep) -> str:
     return step.sentence.replace(run.plain(message.text), label(message.text, run.lanes, _MAX_TAG))
 
 
-def _step(run: Steps, step: DebuggerStep) -> dict[str, Any]:
+def _step(
+    run: Steps, step: DebuggerStep, notes: list[str], picture: GridView | None, calls: list[CallView]
+) -> StepView:
     frame = step.frame
     marks = dict.fromkeys((effect.member, effect.kind) for effect in frame.effects if effect.kind != "send")
     return {
@@ -231,6 +297,9 @@ def _step(run: Steps, step: DebuggerStep) -> dict[str, Any]:
         "text": step.sentence,
         "headline": _headline(run, step),
         "caption": frame.caption,
+        "picture": picture,
+        "calls": calls,
+        "notes": notes,
         "alert": next(iter(_alerts(step)), ""),
         "message": frame.message,
         "queued": is_queued(frame),
@@ -262,17 +331,31 @@ def _alerts(step: DebuggerStep) -> list[str]:
     return [*failures[:1], *prints[:1], *awaits[:1]]
 
 
-def _notes(step: DebuggerStep, frequency: Counter[str], start: Mapping[str, str]) -> list[str]:
-    """Return what to write beside a step, most informative first: a failure, a print, and then changes.
+def telling_variables(run: Steps) -> Counter[str]:
+    """Return how often each variable has changed, without the busiest of many, such as a timer's counter."""
+    frequency = run.frequency.copy()
+    if len(frequency) > _FEW_VARIABLES:
+        [(busiest, _)] = frequency.most_common(1)
+        del frequency[busiest]
+    return frequency
 
-    A change says more if it is rare, and not a reset to the value at the `start`. A disk write has its own mark.
+
+def telling_changes(run: Steps, step: DebuggerStep, frequency: Counter[str]) -> dict[str, str]:
+    """Return how a step has changed the `telling_variables` of its member, most informative first.
+
+    A change says more if it is rare, and not a reset to the value at the start. A disk write has its own mark.
     """
+    start = run.steps[0].changes.get(step.frame.member) or {}
     changes = step.changes.get(step.frame.member) or {}
     keys = [key for key in changes if key in frequency and not changes[key].startswith("Disk(")]
     keys.sort(key=lambda key: (changes[key] == start.get(key), frequency[key], key))
-    assignments = [f"{key}={changes[key]}" for key in keys if len(changes[key]) <= _MAX_NOTE_VALUE]
+    return {key: changes[key] for key in keys}
 
+
+def _notes(step: DebuggerStep, changes: Mapping[str, str]) -> list[str]:
+    """Return what to write beside a step, most informative first: a failure, a print, and then changes."""
+    assignments = [f"{key}={value}" for key, value in changes.items() if len(value) <= _MAX_NOTE_VALUE]
     notes = [*_alerts(step), *assignments]
-    if not notes and keys:  # all new values are too long
-        return [f"{keys[0]}=…"]
+    if not notes and changes:  # all new values are too long
+        return [f"{next(iter(changes))}=…"]
     return notes[:_MAX_NOTES]

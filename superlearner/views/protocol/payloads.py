@@ -1,11 +1,11 @@
-"""What the protocol debugger's page receives. Saved notebooks hold these keys, so they keep their meaning."""
+"""What the protocol debugger's page receives and sends. Saved notebooks hold these keys, so they keep their meaning."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import NotRequired
+from typing import Literal, NotRequired
 
-from typing_extensions import TypedDict
+from superlearner._util.typed_dict import TypedDict
 
 #: Names with their values, as text.
 Named = Sequence[tuple[str, str]]
@@ -195,8 +195,105 @@ class ViolationView(TypedDict):
     culprit: NotRequired[int | None]
     anomaly: NotRequired[str]
     cycle: NotRequired[Sequence[DependencyView]]
-    #: The image of the cycle.
+    #: The image of the transactions or of the cycle.
     drawing: NotRequired[DrawingView | None]
+
+
+class LaneStepView(TypedDict):
+    """One step of a transaction."""
+
+    lane: str
+    #: The index of its transaction among the run's operations.
+    operation: int
+    #: The step of the run in which it was handled; None if that is unknown.
+    step: int | None
+    #: Such as ``read``.
+    kind: str
+    #: What it did, as the two lines of its box, and as one phrase.
+    lines: tuple[str, str]
+    text: str
+
+
+class StripView(TypedDict):
+    """What is committed to one list over time."""
+
+    key: str
+    #: The column from which each version holds, and its items; empty for an empty list.
+    versions: Sequence[tuple[int, str]]
+
+
+class LanesView(TypedDict):
+    """Transactions on lanes. A column is an index into the steps."""
+
+    #: From left to right.
+    steps: Sequence[LaneStepView]
+    #: The columns at which each edge of a cycle starts and ends, and its reason.
+    edges: Sequence[tuple[int, int, str]]
+    #: The columns that may be folded where room is short, in that order.
+    foldable: Sequence[int]
+    strips: Sequence[StripView]
+    note: str
+
+
+class BarView(TypedDict):
+    """A client's operation that a violation names."""
+
+    #: Its index among the run's operations.
+    operation: int
+    client: str
+    call: str
+    #: Empty if it has none, or one that says nothing.
+    result: str
+    #: Such as ``steps 14 to 18``.
+    span: str
+    #: The ranks of its start and its end among those of all bars.
+    columns: tuple[int, int]
+    #: Whether the violation is about its result.
+    marked: bool
+
+
+#: A sentence in parts. Each is plain, the name of a message or a variable, or a value.
+Phrase = Sequence[tuple[Literal["plain", "name", "value"], str]]
+
+
+class StoryStepView(TypedDict):
+    """One step of a story."""
+
+    step: int
+    sentence: Phrase
+    #: The fields of its message. An unknown name is empty.
+    fields: Named
+    #: The index of its member's row in the evidence's picture.
+    row: int | None
+
+
+class EvidenceView(TypedDict):
+    """What a card shows of a failed run. The parts that do not suit the violation are empty."""
+
+    lanes: LanesView | None
+    bars: Sequence[BarView]
+    story: Sequence[StoryStepView]
+    #: The rows of the story's steps, and then rows from the end of the run.
+    picture: GridView | None
+    #: The step around which the diagram is shown, for a run that makes no progress.
+    diagram: int | None
+    #: The step whose code is open from the start, because it has a traceback.
+    raised: int | None
+
+
+class CardView(TypedDict):
+    """What a failed check shows before its debugger is opened."""
+
+    #: Which run this is.
+    situation: str
+    #: What was observed: the one red sentence.
+    failure: str
+    #: Further findings and the lines of code that they are about, each with its label.
+    findings: Named
+    #: Such as the offer of an earlier version that passed.
+    remarks: Sequence[str]
+    #: The debugger adds it, from its run.
+    evidence: NotRequired[EvidenceView]
 
 
 class VerdictView(TypedDict):
@@ -204,10 +301,13 @@ class VerdictView(TypedDict):
 
     outcome: str
     title: str
+    #: The sentence about the mistake, or else the requirement.
     message: str
+    #: Older saved runs lack it.
+    card: NotRequired[CardView]
     #: The keys of the sources that the learner has written for this exercise.
     written: Sequence[str]
-    #: Such as what was required, and what was observed.
+    #: For the debugger, like the notes: such as what was required.
     rows: Named
     notes: Sequence[str]
     #: Long texts by title, such as what was printed.
@@ -265,6 +365,8 @@ class ProtocolView(TypedDict):
     folds: Sequence[tuple[int, int]]
     operations: Sequence[OperationView]
     violation: ViolationView | None
+    #: The transactions of a walkthrough, which replace its diagram.
+    transactions: NotRequired[LanesView | None]
     verdict: NotRequired[VerdictView | None]
     clip: NotRequired[ClipView | None]
     #: Absent if the run is read-only.
@@ -273,3 +375,22 @@ class ProtocolView(TypedDict):
     remark: NotRequired[str]
     #: Counts the widget's updates.
     version: NotRequired[int]
+
+
+class ActionRequest(TypedDict):
+    """What the page sends when a button is pressed."""
+
+    #: One of the offered steps or tools, or ``undo``, ``resume`` or ``copy``.
+    action: str
+    arguments: Sequence[object]
+    #: The selected step, after which the action is taken.
+    step: int
+
+
+class ActionReply(TypedDict):
+    """The kernel's reply to each action."""
+
+    #: Empty if the action has succeeded.
+    error: str
+    #: The run as Python, in reply to ``copy``.
+    python: NotRequired[str]

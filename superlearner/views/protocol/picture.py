@@ -156,7 +156,9 @@ def lay_out(
     earlier = {key: row for key, row in _by_occurrence(before).items() if row.label in changing}
 
     traces = traces or {}
-    looked_at = [column for label, column in (*look, *traces) if label in labels]
+    # A gap in a sequence can be marked. But a named column that no row has is unknown, and not empty.
+    gaps = [(label, column) for label, column in look if isinstance(column, int)]
+    looked_at = [column for label, column in (*gaps, *traces) if label in labels]
     columns = _columns([*shared, *rows, *earlier.values()], looked_at)
     if len(columns) > MAX_COLUMNS:
         columns = _columns([*rows, *earlier.values()], looked_at)

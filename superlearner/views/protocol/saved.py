@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from math import inf
-from typing import Any
 
 from superlearner.core.checking.protocol_trace import ProtocolTrace
+from superlearner.views.protocol.evidence import with_evidence
 from superlearner.views.protocol.model import view
+from superlearner.views.protocol.payloads import VerdictView
 from superlearner.views.protocol.steps import Steps
 from superlearner.views.protocol.text import transcript, walkthrough_text
 from superlearner.views.web.page import document
@@ -18,16 +18,21 @@ def saved(
     trace: ProtocolTrace,
     *,
     walkthrough: str | None = None,
-    verdict: Mapping[str, Any] | None = None,
+    verdict: VerdictView | None = None,
     fallback: str = "",
 ) -> str:
     """Return a read-only debugger as a self-contained fragment of HTML; see `DebuggerWidget` for the options.
 
-    Where scripts do not run, it shows the HTML in `fallback`, and the text version.
+    Where scripts do not run, it shows the text version, folded below the HTML in `fallback` if there is any.
     """
-    shown = view(Steps(trace), walkthrough=walkthrough) | {"verdict": verdict}
-    text = transcript(trace) if walkthrough is None else walkthrough_text(trace, walkthrough)
-    return embedded("run", shown, fallback + preformatted(text))
+    run = Steps(trace)
+    shown = view(run, walkthrough=walkthrough)
+    shown["verdict"] = with_evidence(verdict, run)
+    text = preformatted(transcript(trace) if walkthrough is None else walkthrough_text(trace, walkthrough))
+    if fallback:
+        summary = "<summary style='cursor:pointer;display:list-item'>All steps</summary>"
+        text = f"{fallback}<details>{summary}{text}</details>"
+    return embedded("run", shown, text)
 
 
 def page(trace: ProtocolTrace) -> str:

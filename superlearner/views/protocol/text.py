@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 from superlearner.core.checking.protocol_trace import ProtocolTrace
 from superlearner.views.protocol.history import cycle_lines, without_cycle
+from superlearner.views.protocol.lanes import lanes_lines, lanes_of_walkthrough
 from superlearner.views.protocol.picture import captioned, grid_at, grid_lines
 from superlearner.views.protocol.steps import MAX_LANES, DebuggerStep, Steps, queue_text
 
@@ -36,8 +37,13 @@ def transcript(trace: ProtocolTrace, limit: int | None = 40) -> str:
 def walkthrough_text(trace: ProtocolTrace, title: str) -> str:
     """Return the captions of a run, each with its picture."""
     lines = [f"{title} (simulated)"]
+    lanes = lanes_of_walkthrough(Steps(trace))
+    previous = -1
     for number, step in enumerate(captioned(trace), 1):
         lines.append(f"{number:4}  {_caption(trace.frames[step].caption)}")
+        if lanes is not None:
+            lines += [f"        {line}" for line in lanes_lines(lanes, range(previous + 1, step + 1))]
+        previous = step
         if grid := grid_at(trace, step, walkthrough=True):
             lines += [f"        {line}" for line in grid_lines(grid)]
     return "\n".join(lines)

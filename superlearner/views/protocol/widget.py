@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import threading
 import traceback
-from collections.abc import Mapping
 from typing import Any
 
 import anywidget
@@ -19,7 +18,9 @@ from superlearner.views.charts.chart import Chart
 from superlearner.views.display import exportable
 from superlearner.views.live.base import close_widget
 from superlearner.views.protocol.controls import RunControls, WalkthroughControls
+from superlearner.views.protocol.evidence import with_evidence
 from superlearner.views.protocol.model import view
+from superlearner.views.protocol.payloads import ActionReply, ActionRequest, ClipView, VerdictView
 from superlearner.views.protocol.plots import plots
 from superlearner.views.protocol.saved import saved
 from superlearner.views.protocol.steps import MAX_LANES, Steps
@@ -42,7 +43,7 @@ class DebuggerWidget(ipywidgets.VBox):  # type: ignore[misc]
     """Steps through a ``Run``, and takes new steps in it; a ``ProtocolTrace`` is read-only.
 
     With the title of a `walkthrough`, it steps from caption to caption, and shows no code. A `verdict` is the
-    feedback of a failed check, as ``frontend/debugger/run.js`` describes it; it is shown in place of the violation.
+    feedback of a failed check; its card comes first, and the debugger opens below it.
     A `clip` says where an excerpt of a deployment opens, and has its pictures.
     """
 
@@ -52,8 +53,8 @@ class DebuggerWidget(ipywidgets.VBox):  # type: ignore[misc]
         controls: RunControls | None = None,
         *,
         walkthrough: str | None = None,
-        verdict: Mapping[str, Any] | None = None,
-        clip: Mapping[str, Any] | None = None,
+        verdict: VerdictView | None = None,
+        clip: ClipView | None = None,
     ) -> None:
         default = RunControls if walkthrough is None else WalkthroughControls
         self._controls = None if isinstance(subject, ProtocolTrace) else controls or default(subject)
@@ -86,7 +87,7 @@ class DebuggerWidget(ipywidgets.VBox):  # type: ignore[misc]
                 close_widget(part)
         super().close()
 
-    def _current_verdict(self) -> Mapping[str, Any] | None:
+    def _current_verdict(self) -> VerdictView | None:
         """Return the verdict while the run still fails in the way that was judged."""
         return self._verdict if self._trace.violation == self._judged else None
 
@@ -105,30 +106,29 @@ class DebuggerWidget(ipywidgets.VBox):  # type: ignore[misc]
                 self._screen.view = json.dumps(view(self._steps, walkthrough=self._walkthrough))
             self._steps.extend()
             self._version += 1
-            extras = {
-                "actions": controls and controls.offers(),
-                "verdict": self._current_verdict(),
-                "clip": self._clip,
-                "remark": remark,
-                "version": self._version,
-            }
             tail = view(self._steps, self._sent, walkthrough=self._walkthrough)
-            self._screen.tail = json.dumps(tail | extras)
+            tail["actions"] = None if controls is None else controls.offers()
+            tail["verdict"] = with_evidence(self._current_verdict(), self._steps)
+            tail["clip"] = self._clip
+            tail["remark"] = remark
+            tail["version"] = self._version
+            self._screen.tail = json.dumps(tail)
         if self._chart is not None:
             self._chart.show(plots(self._trace))
 
-    def _receive(self, _widget: Any, message: dict[str, Any], _buffers: Any) -> None:
+    def _receive(self, _widget: Any, message: ActionRequest, _buffers: Any) -> None:
         """Apply a button, and reply even if that fails: the page waits for it."""
         if self._controls is None:
             return
-        error = ""
-        reply = {}
+        reply = ActionReply(error="")
         with self._lock:
             try:
                 if list(self._controls.run.steps) != self._shown:
                     self._controls.history.clear()
                     self._publish()
-                    error = "The run was changed elsewhere, so nothing was done. This is its current state."
+                    reply["error"] = (
+                        "The run was changed elsewhere, so nothing was done. This is its current state."
+                    )
                 elif message["action"] == "copy":
                     reply["python"] = self._controls.run.as_python()
                 else:
@@ -136,10 +136,10 @@ class DebuggerWidget(ipywidgets.VBox):  # type: ignore[misc]
                         self._controls.act(message["action"], message["arguments"], message["step"])
                     )
             except SuperlearnerError as failure:
-                error = str(failure)
+                reply["error"] = str(failure)
             except (Exception, KeyboardInterrupt) as failure:
-                error = f"Nothing was done: {traceback.format_exception_only(failure)[-1].strip()}"
-            self._screen.send(reply | {"error": error})
+                reply["error"] = f"Nothing was done: {traceback.format_exception_only(failure)[-1].strip()}"
+            self._screen.send(reply)
 
     def _repr_mimebundle_(self, **kwargs: Any) -> dict[str, Any]:
         bundle = exportable(super()._repr_mimebundle_(**kwargs))

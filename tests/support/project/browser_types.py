@@ -30,6 +30,7 @@ COMMAND = "python -m tests.support.project.browser_types"
 #: By the name of a schema, the module that declares it.
 MODULES = {
     "dashboard": "superlearner.views.web.payloads",
+    "debugger": "superlearner.views.protocol.payloads",
     "debugger_colours": "superlearner.views.protocol.colours",
     "details": "superlearner.views.controls.payloads",
     "playback": "superlearner.views.stage.playback_payloads",

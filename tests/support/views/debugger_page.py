@@ -46,7 +46,7 @@ def mount(page: Any, widget: Any) -> Any:
     page.set_content(document("Debugger", ""))
     page.evaluate(_MOUNT, [screen._esm, screen._css, traits()])
     debugger = page.locator(".sl-debugger")
-    debugger.locator(".position", has_text="Step").wait_for()
+    debugger.locator(".position:has-text('Step'), .outcome").first.wait_for()
     return debugger
 
 

@@ -33,6 +33,26 @@ EXERCISES = [
         ]
     ),
 ]
+#: A typical wrong solution of each protocol lesson, and then one for each other kind of evidence.
+WRONG_SOLUTIONS = [
+    ("15", "votes", "wrong_counts_old_votes.toml"),
+    *(
+        pytest.param(lesson, id, f"wrong_{name}.toml", marks=pytest.mark.full)
+        for lesson, id, name in [
+            ("16", "versions", "local_counter"),
+            ("19", "board", "depends_on_the_last_post"),
+            ("20", "counter", "last_write_wins"),
+            ("21", "append", "always_truncates"),
+            ("22", "store", "leader_reads_locally"),
+            ("23", "handover", "equal_version_accepted"),
+            ("24", "commit", "counts_votes"),
+            ("25", "serializable", "ignores_empty_lists"),
+            ("25", "serializable", "finds_only_cycles_of_two"),
+            ("20", "gossip", "assumes_delivery"),
+            ("21", "append", "heartbeats_without_a_pause"),
+        ]
+    ),
+]
 
 
 class Copier(GenServer):
@@ -74,6 +94,14 @@ def first_mistake_checked(name, id):
     lesson = find_lesson(name, lab.ROOT / "lessons")
     case = next(case for case in cases(lesson) if case.exercise.id == id and case.mistake)
     return _checked(lesson, case.exercise, case.source)
+
+
+def edit_checked(name, id, right, wrong):
+    """Check the worked solution with one replacement."""
+    lesson = find_lesson(name, lab.ROOT / "lessons")
+    source = standalone(lesson, id)
+    assert right in source
+    return _checked(lesson, exercises(lesson)[id], source.replace(right, wrong))
 
 
 def solution_checked(name, id, file):

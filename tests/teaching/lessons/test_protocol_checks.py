@@ -29,14 +29,14 @@ def check(name, id, replaced):
         return sl.lesson(lesson.name, cluster).check(id, given)
 
 
-def test_a_failure_opens_the_debugger_with_messages_variables_and_prints():
+def test_a_failure_shows_its_operations_and_prints():
     shown = check("16", "majority", {"if len(replies) > len(replicas) / 2:": 'if print("<got>") is None:'})
     assert shown.text.startswith("[wrong] Ask a majority")
     for part in (
-        "Shrunk from a simulated run in which nothing fails:",
+        "Shrunk from a simulated run in which nothing fails.",
         "'request 1'",
         "<got>",
-        "✕ returns_a_majority",
+        f"✕ {shown.verdict.mismatch.observed}",
     ):
         assert part in shown.text
     assert "<got><got>" not in shown.text
@@ -49,7 +49,7 @@ def test_a_failed_election_shows_the_votes():
     shown = check("15", "votes", {"        node.votes.add(node.me)\n": ""})
     assert shown.verdict.mistake == "no-leader"
     assert "vote for me" in shown.text
-    assert "voted_for=" in shown.text
+    assert "voted for: " in shown.text
 
 
 def test_the_failed_run_can_be_tried_on_the_corrected_function():

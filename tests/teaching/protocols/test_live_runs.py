@@ -248,7 +248,7 @@ def test_the_verdict_of_a_finale_draws_the_cycle_of_an_anomaly(cluster):
     assert shown.outcome == "wrong"
     assert "violates serializability: write skew" in shown.text
     assert "read 'x' → [], append 0 to 'y', 0 s to 0.01 s" in shown.text
-    assert '<img alt="A cycle of dependencies. ann → bob' in shown.html
+    assert '<img alt="Transactions on lanes. ann begins. ann reads x: empty.' in shown.html
 
 
 def test_a_history_that_cannot_be_judged_is_unknown(start):

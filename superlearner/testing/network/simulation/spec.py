@@ -18,6 +18,7 @@ from superlearner.core.checking.judgements import HistoryModel
 from superlearner.core.checking.linearizability import Model
 from superlearner.core.checking.network_steps import select_faults
 from superlearner.core.checking.pictures import Row
+from superlearner.core.checking.transaction_lanes import TransactionStep
 from superlearner.core.spec import validate_id
 from superlearner.errors import InvalidSpec
 from superlearner.otp import GenServer
@@ -191,6 +192,10 @@ class Network:
             if not _accepts(cls.init, self.start(name, None)):
                 wanted = "me, peers, disk" if self.disk else "me, peers"
                 raise _refused(f"with disk={self.disk}, {cls.__name__} must define init(self, {wanted})")
+
+    def _transaction_step(self, _run: Any, /) -> TransactionStep | None:
+        """Return the step of a transaction that a member has just handled. Needs a `picture`."""
+        return None
 
     def start(self, name: str, disk: Any) -> tuple[Any, ...]:
         """Return the `GenServer` class of a member or client, followed by the arguments of its ``init``."""

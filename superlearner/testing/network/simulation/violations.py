@@ -21,9 +21,10 @@ from superlearner.core.checking.pictures import plain_positions
 from superlearner.core.checking.protocol_trace import TracedViolation
 from superlearner.core.checking.stalls import stall_sentence
 from superlearner.core.checking.step_kinds import STEP_KINDS
+from superlearner.core.checking.transaction_lanes import conclusion
 from superlearner.testing.failure import Failure
 from superlearner.testing.histories import Unordered as Unordered  # noqa: PLC0414  # for lessons
-from superlearner.testing.histories import check_history, cycle_of, is_sequential, report_of
+from superlearner.testing.histories import check_history, cycle_of, is_sequential, lanes_of, report_of
 from superlearner.testing.network.simulation import member
 from superlearner.testing.network.simulation.member_kernel import reply_in
 from superlearner.testing.virtual.runaway_handlers import NeverEnds, TookTooLong
@@ -224,5 +225,7 @@ def violation_of(
         culprit=None if report is None or report.culprit is None else report.culprit.number,
         anomaly="" if report is None else report.anomaly,
         cycle=() if report is None else cycle_of(report),
+        lanes=None if report is None else lanes_of(report),
+        conclusion=conclusion(report) if report is not None and str(error).startswith(report.message) else "",
     )
     return violation, failure

@@ -321,6 +321,7 @@ class Annotator:
         if self._picture_stopped:
             return
 
+        frame.transaction_step = self._network._transaction_step(self._pictured)  # noqa: SLF001
         try:
             rows = self._call_picture()
         except NeverEnds:

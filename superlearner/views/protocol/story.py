@@ -1,0 +1,228 @@
+"""The story of a violation: the few steps that it cites, their direct causes and the faults, in words.
+
+A story explains what the violation says. It does not claim to contain the mistake, which no rule finds reliably.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Collection, Iterator, Sequence
+from itertools import takewhile
+from typing import Literal
+
+from superlearner.core.checking.pictures import Cell, Position
+from superlearner.core.checking.protocol_trace import Frame, TracedMessage, TracedViolation
+from superlearner.views.protocol.model import tag, telling_changes, telling_variables
+from superlearner.views.protocol.payloads import Named, Phrase
+from superlearner.views.protocol.steps import DebuggerStep, Steps, is_queued
+from superlearner.views.text.numbers import shorten
+
+#: A run of up to this many steps is told in full.
+_SHORT_RUN = 5
+#: The faults that a story includes, and how many of the latest. A timer's timing is part of its sentence.
+_FAULTS = {"kill", "restart", "power failure", "lost message", "repeated delivery", "partition", "heal"}
+_MAX_FAULTS = 5
+#: In characters: the longest value that a sentence quotes, and the longest request.
+_MAX_VALUE = 30
+_MAX_REQUEST = 60
+#: The most kinds of message that a sentence says were sent.
+_MAX_SENDS = 3
+_STRING = re.compile(rf"'([^']{{1,{_MAX_VALUE}}})'")
+
+_Part = tuple[Literal["plain", "name", "value"], str]
+
+
+def story_steps(run: Steps, violation: TracedViolation) -> list[int]:
+    """Return the steps of a violation's story, in order."""
+    trace = run.trace
+    last = len(trace.frames) - 1
+    if last <= _SHORT_RUN:
+        return list(range(1, last + 1)) or [0]
+
+    # A client only receives the reply that a member has chosen.
+    end = last if trace.frames[last].member in trace.members else _sender(run, last) or last
+    member = trace.frames[end].member
+    ends = (trace.operations[number].ended for number in violation.operations)
+    cited = {
+        end,
+        violation.earlier or 0,
+        *(_sender(run, ended) for ended in ends if ended is not None),
+        *(_last_change(trace.frames, position) for position in violation.look if position[0] in run.lanes),
+    }
+    causes = {_latest(end, lambda index: bool(run.steps[index].changes.get(member)))}
+    if trace.frames[_sender(run, end)].member in trace.members:
+        causes.add(_sender(run, end))
+    faults = [index for index, step in enumerate(run.steps) if step.fault in _FAULTS]
+    return sorted((cited | causes | set(faults[-_MAX_FAULTS:])) - {0})
+
+
+def _sender(run: Steps, index: int) -> int:
+    """Return the step that sent the message which a step delivers; 0 if it delivers none."""
+    frame = run.trace.frames[index]
+    return run.sent.get(frame.message, 0) if frame.kind == "deliver" else 0
+
+
+def _latest(before: int, applies: Callable[[int], bool]) -> int:
+    return next(filter(applies, range(before - 1, 0, -1)), 0)
+
+
+def _last_change(frames: Sequence[Frame], position: Position) -> int:
+    def cell(index: int) -> Cell | None:
+        label, column = position
+        return next(
+            (row.cells.get(column) for row in frames[index].picture or () if row.label == label), None
+        )
+
+    return _latest(len(frames), lambda index: cell(index) != cell(index - 1))
+
+
+class Narrator:
+    """Puts the steps of a run into words."""
+
+    def __init__(self, run: Steps) -> None:
+        self._run = run
+        self._frequency = telling_variables(run)
+        #: The values that some handler has taken as data, and which therefore name no message.
+        self._data = {
+            text
+            for message in run.messages.values()
+            if not message.text.startswith("{")
+            for name, text in message.fields
+            if not name.isdigit()
+        }
+
+    def sentence(self, index: int) -> Phrase:
+        """Return what a step's member receives, and what it does then."""
+        step = self._run.steps[index]
+        results = list(self._results(index))
+        event = self._event(step)
+        if event is None:  # the reply names the request
+            return [("plain", f"{step.frame.member} "), *_joined(results), ("plain", ".")]
+        if not results:
+            return [*event, ("plain", ".")]
+        subject = "" if event[0][1].startswith(step.frame.member) else "it "
+        return [*event, ("plain", f", and {subject}"), *_joined(results), ("plain", ".")]
+
+    def fields(self, index: int) -> Named:
+        """Return the fields of a step's message that its sentence does not give."""
+        run = self._run
+        step = run.steps[index]
+        message = run.messages.get(step.frame.message)
+        if message is None or message.kind == "reply" or self._event(step) is None:
+            return []
+        name = self._name(message)
+        if not name and all(field.isdigit() for field, _ in message.fields):
+            return [] if len(message.text) <= _MAX_VALUE else [("", run.plain(message.text))]
+        said = {repr(name), repr(message.source)}
+        fields = ((field, text) for field, text in message.fields if text not in said)
+        return [("" if field.isdigit() else field, run.plain(text)) for field, text in fields]
+
+    def _name(self, message: TracedMessage) -> str:
+        """Return a message's tag, or else its first field that is a string but no data; empty if it has neither."""
+        if found := tag(message.text, self._run.lanes):
+            return found
+        is_dict = message.text.startswith("{")
+        texts = [text for _, text in message.fields[: 1 if is_dict else None] if text not in self._data]
+        strings = (match[1] for match in map(_STRING.fullmatch, texts) if match)
+        return next((one for one in strings if one not in self._run.lanes), "")
+
+    def _called(self, message: TracedMessage) -> _Part:
+        """Return what a sentence calls a message. A reply is quoted, since its value is what matters."""
+        text = self._run.plain(message.text)
+        if message.kind == "reply":
+            return "value", shorten(text, _MAX_REQUEST)
+        if name := self._name(message):
+            return "name", name
+        has_names = not all(field.isdigit() for field, _ in message.fields)
+        return (
+            ("value", text) if len(message.text) <= _MAX_VALUE and not has_names else ("plain", "a message")
+        )
+
+    def _event(self, step: DebuggerStep) -> list[_Part] | None:
+        """Return how a step begins; None if it only answers a client's request that has no name."""
+        run = self._run
+        frame = step.frame
+        message = run.messages.get(frame.message)
+        if frame.kind == "request":
+            request = next((effect.text for effect in frame.effects if effect.kind == "request"), "")
+            verb = "gets the request" if frame.member in run.trace.members else "begins"
+            return [
+                ("plain", f"{frame.member} {verb} "),
+                ("value", shorten(run.plain(request), _MAX_REQUEST)),
+            ]
+        if message is None:
+            return [("plain", step.sentence.removesuffix("."))]
+
+        called = self._called(message)
+        is_late = any(effect.kind == "late_reply" for effect in frame.effects)
+        if frame.kind != "deliver" or message.id in frame.lost:
+            verb = "duplicates" if frame.kind == "duplicate" else "loses"
+            route = f" from {message.source} to {message.target}"
+            return [("plain", f"The network {verb} "), called, ("plain", route)]
+        is_answered = any(one.kind == "reply" and one.related == message.id for one in frame.sent)
+        if is_answered and message.source in run.trace.clients and called[0] != "name" and not step.again:
+            return None
+        verb = "ignores the late reply" if is_late else "queues" if is_queued(frame) else "receives"
+        when = " again" if step.again else ""
+        if step.again or self._is_overtaken(message, step):
+            when += f", sent in step {run.sent[message.id]}"
+        return [("plain", f"{message.target} {verb} "), called, ("plain", f" from {message.source}{when}")]
+
+    def _is_overtaken(self, message: TracedMessage, arrival: DebuggerStep) -> bool:
+        """Return whether a later message on the same link has arrived before this one."""
+        run = self._run
+        for step in takewhile(lambda step: step is not arrival, run.steps):
+            other = run.messages.get(step.frame.message)
+            if other is None or step.frame.kind != "deliver" or other.id in step.frame.lost:
+                continue
+            is_later = run.sent[other.id] > run.sent[message.id]
+            if is_later and (other.source, other.target) == (message.source, message.target):
+                return True
+        return False
+
+    def _results(self, index: int) -> Iterator[list[_Part]]:
+        """Yield what a step does: its messages and failures, or else how it changes a variable."""
+        step = self._run.steps[index]
+        sends: dict[_Part, list[TracedMessage]] = {}
+        for message in step.frame.sent if step.frame.kind != "duplicate" else ():
+            sends.setdefault(self._called(message), []).append(message)
+        for called, messages in list(sends.items())[:_MAX_SENDS]:
+            verb = "replies" if messages[0].kind == "reply" else "sends"
+            yield [("plain", f"{verb} "), called, *self._receivers(messages, step.frame.lost)]
+
+        kinds = {effect.kind: effect.text for effect in step.effects}
+        violation = self._run.trace.violation
+        has_crashed = violation is not None and violation.property == "crash" and step is self._run.steps[-1]
+        if "power_failure" in kinds:
+            yield [("plain", "loses power while saving")]
+        elif "error" in kinds or has_crashed:
+            yield [("plain", "raises an exception")]
+        elif "return" in kinds:
+            yield [("plain", "returns "), ("value", shorten(kinds["return"], _MAX_REQUEST))]
+        elif not sends and step.frame.kind != "restart":
+            changes = telling_changes(self._run, step, self._frequency).items()
+            for key, value in [one for one in changes if 0 < len(one[1]) <= _MAX_VALUE][:1]:
+                yield [("plain", "sets "), ("name", key), ("plain", " to "), ("value", value)]
+
+    def _receivers(self, messages: Sequence[TracedMessage], lost: Collection[str]) -> list[_Part]:
+        trace = self._run.trace
+        first = messages[0]
+        asked = self._run.sent.get(first.related)
+        if first.kind == "reply" and asked is not None and first.id not in lost:
+            calls = [
+                one.call for one in trace.operations if one.client == first.target and one.began <= asked
+            ]
+            if calls:
+                return [("plain", f" to {first.target}'s "), ("value", shorten(calls[-1], _MAX_REQUEST))]
+        targets = list(dict.fromkeys(one.target + (" (lost)" if one.id in lost else "") for one in messages))
+        if len(targets) > 1 and set(targets) == set(trace.members) - {first.source}:
+            return [("plain", " to the others" if first.source in trace.members else " to all")]
+        *others, last = targets
+        return [("plain", f" to {', '.join(others)} and {last}" if others else f" to {last}")]
+
+
+def _joined(clauses: Sequence[Sequence[_Part]]) -> Iterator[_Part]:
+    for number, clause in enumerate(clauses):
+        if number:
+            yield "plain", " and "
+        yield from clause

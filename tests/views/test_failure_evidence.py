@@ -1,0 +1,127 @@
+"""The evidence on the card of a failed check, through its text version."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from superlearner.core.checking.transaction_lanes import TransactionStep
+from superlearner.otp import GenServer, cast
+from superlearner.testing import Cell, Contradiction, Network, Row
+from superlearner.views.protocol.evidence import evidence_lines, evidence_of
+from superlearner.views.protocol.lanes import UNTIMED
+from superlearner.views.protocol.picture import grid_lines, lay_out
+from superlearner.views.protocol.steps import Steps
+from tests.support.testing import unguarded_store
+from tests.support.views.debugger_runs import Copier, solution_checked, words
+
+
+def lines(run):
+    return list(evidence_lines(Steps(run.trace)))
+
+
+def in_order(run):
+    if run.states["beta"]["words"] == ["b", "a"]:
+        raise Contradiction("beta has a after b.", look=[("beta", 2), ("gamma", 1)])
+
+
+def test_a_story_has_the_cited_steps_their_causes_and_the_faults():
+    run = Network(Copier, always=[in_order], picture=words).run()
+    run.restart("gamma")
+    for word in "abcd":
+        run.request("alpha", word)
+    first, second, *_ = run.in_flight
+    run.deliver(second)
+    run.deliver(first)
+    assert lines(run) == [
+        "Step 1: gamma restarts.",
+        "  Afterwards, gamma: place 1: none [marked]",
+        "Step 2: alpha gets the request 'a', and sends copy to beta.",
+        "Step 6: beta receives copy from alpha, and sets words to ['b'].",
+        "  word='b'",
+        "  Afterwards, beta: place 1: b",
+        "Step 7: beta receives copy from alpha, sent in step 2, and sets words to ['b', 'a'].",
+        "  word='a'",
+        "  Afterwards, beta: place 1: b; place 2: a [marked]",
+    ]
+    assert evidence_of(Steps(run.trace))["raised"] is None
+
+
+def test_a_message_is_not_named_after_its_data_and_a_traceback_opens_its_step():
+    class Voter(GenServer):
+        def init(self):
+            return 0
+
+        def handle_cast(self, message, state):
+            if message == "go":
+                cast("beta", (1, "A1"))
+                return state
+            number, seat = message
+            return number + seat
+
+    run = Network(Voter).run()
+    run.request("alpha", "go")
+    run.deliver(run.in_flight[0])
+    assert lines(run)[1:3] == [
+        "Step 2: beta receives a message from alpha, and raises an exception.",
+        "  number=1, seat='A1'",
+    ]
+    assert evidence_of(Steps(run.trace))["raised"] == 2
+
+
+def test_a_stall_has_the_diagram_and_no_story():
+    run = Network(Copier, eventually=[lambda run: bool(run.states["gamma"]["words"])], picture=words).run()
+    run.request("alpha", "a")
+    run.stabilize()
+    evidence = evidence_of(Steps(run.trace))
+    assert (evidence["diagram"], evidence["story"]) == (run.trace.violation.stalled, [])
+    assert lines(run)[-1] == run.trace.violation.stall
+
+
+def test_a_column_that_the_picture_lacks_is_not_marked():
+    rows = [Row("alpha", {"term": Cell("2")})]
+    assert grid_lines(lay_out(rows, look=[("alpha", "term"), ("alpha", "votes")])) == [
+        "alpha: term: 2 [marked]"
+    ]
+
+
+def test_transactions_have_lanes_although_their_messages_are_unknown():
+    assert lines(unguarded_store.write_skew())[:5] == [
+        "ann begins; reads jazz: empty; adds Ada to rock",
+        "bob begins; reads rock: empty; adds Ben to jazz",
+        "ann commits",
+        "bob commits",
+        UNTIMED,
+    ]
+
+
+def test_nothing_is_called_committed_while_a_commit_has_no_reply():
+    trace = unguarded_store.write_skew().trace
+    trace.violation = None
+    handled = [frame for frame in trace.frames if frame.member == "alpha"]
+    for frame in handled[:2]:
+        frame.transaction_step = TransactionStep("append", "jazz", "Ada")
+
+    def strips(**commit):
+        handled[2].transaction_step = TransactionStep("commit", **commit)
+        violation = replace(unguarded_store.write_skew().violation, lanes=None)
+        return evidence_of(Steps(replace(trace, violation=violation)))["lanes"]["strips"]
+
+    assert strips() == [{"key": "jazz", "versions": [(0, ""), (2, "Ada")]}]
+    assert strips(is_answered=False) == []
+
+
+@pytest.mark.slow
+def test_a_check_says_everything_once_and_in_the_order_of_the_stores_steps():
+    shown = solution_checked("25", "snapshots", "wrong_misses_the_latest_commit.toml")
+    shown.widget.close()
+    assert shown.text.splitlines()[2:8] == [
+        "  Shrunk from a simulated run in which the clerks take turns.",
+        "    ann begins; reads jazz: empty; adds Ada to jazz; commits",
+        "    bob begins; reads jazz: empty; reads rock: empty; commits",
+        "    (1) ann committed and got the reply before bob began, so ann comes first.",
+        "    (2) bob read 'jazz' as it was before ann added 'Ada' to it, so bob comes first.",
+        "  ✕ They cannot both come first. This is a stale read.",
+    ]
+    assert "The history violates" not in shown.text
