@@ -1,4 +1,4 @@
-"""What a caller with ``read`` access sees: everything but the attributes of the application's objects.
+"""What a caller with ``read`` access sees: everything but the attributes of objects, and the keys of entities.
 
 Only a sandbox has the values, so it writes each summary twice: in full, and as its ``public_`` counterpart. Whatever
 leaves for a reader passes through `for_reader`, which puts the second in place of the first. Records of earlier
@@ -13,12 +13,16 @@ from functools import cache
 from typing import Any, TypeVar, cast
 
 from superlearner._util.fast_dataclass import changed
+from superlearner.core.durability.shards import without_keys
+from superlearner.core.health.alerts import Alert
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.table import Table
 from superlearner.core.snapshot.trees import Tree
 
 T = TypeVar("T")
+#: The rule of the alerts that name failed calls, and so the keys of their entities.
+_NAMES_ENTITIES = "lost_state"
 
 
 def for_reader(data: T) -> T:
@@ -44,6 +48,10 @@ def _redacted(data: Any) -> Any:
     if isinstance(data, Event):
         shown["detail"] = _public_detail(data)
         shown["reason"] = data.detail.get("public_reason", data.reason)
+        if data.kind == "state_lost" or data.detail.get("rule") == _NAMES_ENTITIES:
+            shown["reason"] = data.reason and without_keys(str(shown["reason"]))
+    elif isinstance(data, Alert) and data.rule == _NAMES_ENTITIES:
+        shown["summary"] = without_keys(data.summary)
     return changed(data, **shown)
 
 
@@ -74,7 +82,9 @@ class ReaderSnapshots:
         """Return a snapshot as a reader may see it."""
         self._trees = {id: self._pair(id, tree) for id, tree in snapshot.tree_rows.items()}
         trees = Table({id: redacted for id, (_, redacted) in self._trees.items()})
-        return changed(snapshot, tree_rows=trees, saved=for_reader(snapshot.saved))
+        return changed(
+            snapshot, tree_rows=trees, saved=for_reader(snapshot.saved), alerts=for_reader(snapshot.alerts)
+        )
 
     def _pair(self, id: str, tree: Tree) -> tuple[Tree, Tree]:
         known = self._trees.get(id)

@@ -14,6 +14,7 @@ from superlearner.views.stage.playback import live_playback
 from tests.support.arsenal.arsenal_kit import by_rest
 from tests.support.arsenal.planted_secret import SECRET, Database, Keeper
 from tests.support.arsenal.served_page import page, runs
+from tests.support.cluster.entities import Cart
 from tests.support.cluster.signal_kit import until
 
 
@@ -155,6 +156,36 @@ def test_objects_in_exit_reasons_require_operate(server, world):
     assert '["refused", "Database"]' in shown["stream"]
     assert "gave up" in shown["stream"]
     assert SECRET in read_events(server, "operate", since, last)["stream"]
+
+
+def test_only_operators_see_the_keys_of_entities(server, world):
+    cluster = world.cluster
+    since = cluster.events()[-1].seq
+    name = world.fresh()
+    carts = cluster.actors(Cart, name=name, shards=1)
+    world.afterwards(carts.destroy)
+    shard = f"{name}-0-of-1"
+    carts[SECRET].add_later(600, "gift").result()
+    carts[SECRET].run(lambda self: sl.call_later(0, sl.collection()[f"{self.key}2"].spoil)).result()
+    until(lambda: any(SECRET in alert.summary for alert in cluster.alerts("firing")))
+    last = cluster.events()[-1].seq
+
+    async def read_dashboard(level):
+        async with page(server.url, server.tokens[level], shard) as opened:
+            await opened.until(lambda _: "spoil()" in "".join(opened.received))
+            for tab in ("State", "Checkpoints", "Story", "Failed calls"):
+                await opened.ask("details", key=shard, tab=tab, expand=[])
+            return "".join(opened.received)
+
+    def where(level, word):
+        shown = read_routes(server, level, [{"id": shard, "process": "actor"}])
+        shown |= read_events(server, level, since, last) | {"page": asyncio.run(read_dashboard(level))}
+        return {place for place, text in shown.items() if word in text}
+
+    places = {"page", "list_alerts", "list_events", "list_failed_calls", "stream"}
+    assert where("read", SECRET) == {"get_sandbox_logs"}  # as the plain data in arguments is
+    assert where("read", "spoil") >= places
+    assert where("operate", SECRET) >= places
 
 
 def is_running(sandbox, process):

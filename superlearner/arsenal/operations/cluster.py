@@ -53,7 +53,7 @@ class Status(Result):
 @operation("GET", "/distributed/cluster/status", access="read", timeout=30.0)
 async def cluster_status(cluster: AwaitedCluster, params: NoParams) -> Status:
     """Return the status of the cluster."""
-    return Status(cluster=await cluster.status())
+    return Status(cluster=visible_to(caller_access.get(), await cluster.status()))
 
 
 class Quorum(Result):

@@ -7,6 +7,7 @@ from dataclasses import asdict
 from typing import Any, Literal
 
 from superlearner._util.immutable import immutable
+from superlearner.arsenal.access import caller_access, visible_to
 from superlearner.arsenal.operation import AwaitedCluster, Field, Params, Result, operation
 from superlearner.arsenal.operations.cluster import NoParams
 from superlearner.arsenal.operations.nodes import known_node
@@ -268,7 +269,7 @@ async def list_alerts(cluster: AwaitedCluster, params: AlertQuery) -> AlertList:
     cause has lasted for the rule's delay, then it fires; it is resolved once the cause is gone. The rules are evaluated
     on cluster events, and every 30 s. For live alerts, use ``events/stream?kind=alert_firing``.
     """
-    known: list[Alert] = await cluster.alerts()
+    known: list[Alert] = visible_to(caller_access.get(), await cluster.alerts())
     only = params.model_dump(include={"state", "rule", "severity", "node", "sandbox"}, exclude_none=True)
     wanted = [alert for alert in known if all(getattr(alert, name) == value for name, value in only.items())]
     shown, after, total = page(wanted, params, key=lambda alert: f"{alert.since:017.6f} {alert.id}")

@@ -128,8 +128,9 @@ class Collection:
         #: Empty in the result of `collection`: a shard does not know it.
         self._address = address
         self._cluster_id = cluster_id
-        self._calls = calls
         self._proxies: dict[int, Actor] = {}
+        if calls is not None:  # now, as a proxy that is made in a forked child would take the connection for its own
+            self._proxies = {number: self._new_proxy(number, calls) for number in range(shards)}
 
     def __getitem__(self, key: Key) -> Entity:
         return Entity(self, as_key(key))
@@ -211,10 +212,12 @@ class Collection:
     def _shard(self, number: int) -> Actor:
         """Return the proxy of a shard. It is kept, since it numbers its calls and acknowledges their replies."""
         if number not in self._proxies:
-            id = str(ShardId(self._name, number, self._shards))
-            proxy = Actor(id, self._described, self._address, self._calls, self._cluster_id)
-            self._proxies.setdefault(number, proxy)  # another thread may be first
+            self._proxies.setdefault(number, self._new_proxy(number, None))  # another thread may be first
         return self._proxies[number]
+
+    def _new_proxy(self, number: int, calls: ActorCalls | None) -> Actor:
+        id = str(ShardId(self._name, number, self._shards))
+        return Actor(id, self._described, self._address, calls, self._cluster_id)
 
     def _shard_for(self, key: Key) -> Actor:
         return self._shard(shard_of(key, self._shards))

@@ -8,6 +8,7 @@ from superlearner.core.durability import stored_calls
 from superlearner.sandbox.host.outbox import Outbox
 from superlearner.sandbox.host.timers import TimerCall
 from tests.support.bank import run
+from tests.support.bank.entities import CarelessBank, EntityBank
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -31,6 +32,33 @@ def test_the_books_agree_after_real_faults_and_a_new_cluster(store, seed, tmp_pa
         result = run.on_s3(seed, tmp_path, request.getfixturevalue("s3_endpoint"))
     assert not result.broken
     assert result.payments > 10
+
+
+@pytest.mark.slow
+@pytest.mark.full_after(2)
+@pytest.mark.parametrize("seed", range(1, 31))
+def test_the_books_of_entities_agree_after_simulated_faults(seed):
+    result = run.simulated(seed, kind=EntityBank)
+    assert result.payments > 10
+    assert not result.broken
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("store", "seed"), [("local", 2), ("s3", 3)])
+def test_the_books_of_entities_agree_after_real_faults_and_a_new_cluster(store, seed, tmp_path, request):
+    if store == "local":
+        result = run.local(seed, tmp_path, kind=EntityBank)
+    else:
+        result = run.on_s3(seed, tmp_path, request.getfixturevalue("s3_endpoint"), kind=EntityBank)
+    assert not result.broken
+    assert result.payments > 10
+
+
+@pytest.mark.slow
+def test_it_notices_if_entities_pay_with_ordinary_calls():
+    assert not run.simulated(1, ["checkpoint"], kind=CarelessBank).broken
+    results = (run.simulated(seed, ["kill_sandbox"], kind=CarelessBank) for seed in range(1, 31))
+    assert any("total" in result.broken for result in results)
 
 
 def finds(rule):

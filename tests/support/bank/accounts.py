@@ -41,7 +41,10 @@ class Account:
         self.sent[to].append(token)
         self.amounts[token] = amount
         method = trouble or ("deposit" if amount % 2 else "deposit_slowly")
-        sl.call_later(0, getattr(self.peers[to], method), self.name, token, amount, returns)
+        self._send(getattr(self.peers[to], method), self.name, token, amount, returns)
+
+    def _send(self, method, *args):
+        sl.call_later(0, method, *args)
 
     def deposit(self, source, token, amount, returns):
         self.received[source].append(token)

@@ -5,7 +5,6 @@ import contextlib
 from collections import Counter
 
 import superlearner as sl
-from tests.support.bank.accounts import NAMES
 
 
 class Operator:
@@ -30,7 +29,7 @@ class Operator:
 
     async def work(self, trading):
         """Look after the accounts until `trading` is over and nothing is pending; some failed calls are left."""
-        rescues = [asyncio.ensure_future(self._rescue(name)) for name in NAMES]
+        rescues = [asyncio.ensure_future(self._rescue(name)) for name in self.bank.sandboxes]
         try:
             while True:
                 is_quiet = trading.done() and await self._is_idle()
@@ -80,8 +79,8 @@ class Operator:
             return
         if verb == "retry":
             self.retries[token] += 1
-            if call.method == "deposit_or_hang" and self.chance.random() < 0.8:
-                await self.bank.accounts[call.receiver].repair(token)
+            if call.method in ("deposit_or_hang", "deposit_or_spoil") and self.chance.random() < 0.8:
+                await self.bank.account(call.receiver).repair(token)
 
         work = [self._insist(call, verb, token)]
         if self.chance.random() < 0.4:

@@ -22,7 +22,8 @@ MESSAGE_FAULTS = ("lose_messages", "duplicate_messages")
 _ON_NODES = ("drain", "remove_node", "kill_node", "pause_node", "cut")
 #: How the reports of the troubled deposits begin, and the count that follows a burst of them.
 _EXPECTED = re.compile(
-    r"(a stored call of|its timer for) deposit_or_(raise|hang)\(\)|\d+ (stored call|timer)s? raised within "
+    r"(a stored call of|its timer for) (\S+\.)?deposit_or_(raise|hang|spoil)\(\)"
+    r"|\d+ (stored call|timer)s? raised within "
 )
 #: Seconds that a fault lasts, which is longer than a lease.
 _FAULT_TIME = 7
@@ -39,6 +40,12 @@ class Result(NamedTuple):
 
 class Bank:
     """One run. `pace` stretches its times, and it may take away `spare_nodes` and still have a quorum."""
+
+    #: What the faults strike, and the deposits that fail at first.
+    sandboxes = NAMES
+    raising = ("deposit_or_raise", "raise_in_timer")
+    #: What strikes in every run.
+    always = ()
 
     def __init__(self, seed, *, pace, spare_nodes):
         self.random = random.Random(seed)
@@ -67,11 +74,19 @@ class Bank:
         for account in self.accounts.values():
             await account.meet(self.accounts)
 
+    def account(self, receiver):
+        """Return the proxy of a failed call's receiver."""
+        return self.accounts[receiver]
+
+    async def reload(self, name):
+        await self.cluster.sandbox(name).reload(new_version(next(self.releases)))
+
     async def trade(self, verbs, also=()):
         """Let two clients order transfers, while some of `verbs` and all of `also` strike."""
         chosen = [*self.random.choices(verbs, k=self.random.randint(2, 5)), *also]
         work = [
-            self.operate(verb, self.random.choice(NAMES), self.random.uniform(0.02, 0.25)) for verb in chosen
+            self.operate(verb, self.random.choice(self.sandboxes), self.random.uniform(0.02, 0.25))
+            for verb in chosen
         ]
         work += [self._order(random.Random(self.random.random())) for _ in range(2)]
         trading = asyncio.gather(*work)
@@ -84,7 +99,7 @@ class Bank:
     async def _order(self, chance):
         calls = []
         for _ in range(12):
-            raising = chance.choice(("deposit_or_raise", "raise_in_timer")) if chance.random() < 0.3 else None
+            raising = chance.choice(self.raising) if chance.random() < 0.3 else None
             trouble = self.hanging.get(len(self.orders), raising)
             payment = *chance.sample(NAMES, 2), chance.randint(1, 20), chance.choice((0, 0, 3))
             calls.append(self.transfer(*payment, trouble))
@@ -119,7 +134,7 @@ class Bank:
             await getattr(self.cluster, verb)(node)
         elif verb == "reload":
             async with self.reloading:
-                await self.cluster.sandbox(name).reload(new_version(next(self.releases)))
+                await self.reload(name)
         elif verb == "kill_scheduler":
             await chaos.kill_scheduler()
         elif verb.startswith("kill"):
@@ -181,27 +196,27 @@ async def _finish(bank, work):
         return Result({"unfinished": repr(error)}, bank.history)
 
 
-def simulated(seed, verbs=PLANNED + 2 * CRASHES + MESSAGE_FAULTS):
+def simulated(seed, verbs=PLANNED + 2 * CRASHES + MESSAGE_FAULTS, kind=Bank):
     nodes = 3 if seed % 4 else 5
-    bank = Bank(seed, pace=1, spare_nodes=nodes // 2)
+    bank = kind(seed, pace=1, spare_nodes=nodes // 2)
 
     async def play(cluster):
         await bank.open_accounts(cluster)
-        await bank.trade(verbs)
+        await bank.trade(verbs, also=bank.always)
         return await bank.audit()
 
     with VirtualCluster(nodes=nodes, seed=seed) as cluster:
         return cluster.run(_finish(bank, play(cluster.awaited())))
 
 
-def local(seed, folder, verbs=PLANNED + 2 * CRASHES):
+def local(seed, folder, verbs=PLANNED + 2 * CRASHES, kind=Bank):
     """Run on a real cluster, whose scheduler is killed too if the seed is odd; then close and reopen it."""
-    bank = Bank(seed, pace=8, spare_nodes=1)
+    bank = kind(seed, pace=8, spare_nodes=1)
 
     async def play():
         async with sl.Cluster(nodes=3, state_dir=folder, asynchronous=True) as cluster:
             await bank.open_accounts(cluster)
-            await bank.trade(verbs, also=["kill_scheduler"] * (seed % 2))
+            await bank.trade(verbs, also=[*bank.always, *["kill_scheduler"] * (seed % 2)])
             await bank.leave_busy()
         async with sl.Cluster(nodes=3, state_dir=folder, asynchronous=True) as cluster:
             await bank.reopen(cluster)
@@ -210,9 +225,9 @@ def local(seed, folder, verbs=PLANNED + 2 * CRASHES):
     return asyncio.run(_finish(bank, play()))
 
 
-def on_s3(seed, folder, endpoint):
+def on_s3(seed, folder, endpoint, kind=Bank):
     """Run on Dask's own cluster with the state in a bucket; then kill all of it, and continue on a new one."""
-    bank = Bank(seed, pace=8, spare_nodes=0)
+    bank = kind(seed, pace=8, spare_nodes=0)
     store = {"state_dir": f"s3://{s3_kit.BUCKET}/bank-{seed}", "storage_options": s3_kit.options(endpoint)}
 
     @contextlib.asynccontextmanager
@@ -227,7 +242,7 @@ def on_s3(seed, folder, endpoint):
     async def play():
         async with killed_afterwards("first") as cluster:
             await bank.open_accounts(cluster)
-            await bank.trade([verb for verb in PLANNED + CRASHES if verb not in _ON_NODES])
+            await bank.trade([verb for verb in PLANNED + CRASHES if verb not in _ON_NODES], also=bank.always)
             await bank.leave_busy()
         async with killed_afterwards("second") as cluster:
             await bank.reopen(cluster)
