@@ -1,5 +1,6 @@
 """Errors of sandboxes and their groups: lookup, failure, migration and reload."""
 
+from collections.abc import Iterable
 from typing import Any
 
 from superlearner.errors.base import (
@@ -24,6 +25,13 @@ class NoSandbox(NoProcess):
     template = "There is no sandbox {target!q}."
     advice = "Use sandboxes() to list them."
     plain_advice = "Check the list of sandboxes."
+
+    def __init__(self, target: Any = "it", known: Iterable[str] = ()) -> None:
+        ids = list(known)
+        super().__init__(target, ids)
+        # The closest match would be a shard, which someone might then destroy.
+        if any(str(id).startswith(f"{target}-0-of-") for id in ids):
+            self.hint = f"If you mean the collection, cluster.actors({target!r}) returns it."
 
 
 @with_fields

@@ -236,6 +236,8 @@ LIMITS = {
     "from 50 of those": "otp._state.inline_items:_MANY_NESTED",
     "up to 64 in flight": "core.durability.stored_calls:WINDOW",
     "100,000 pending calls": "core.durability.stored_calls:MAX_CALLS",
+    "256 characters or digits": "core.durability.shards:MAX_KEY",
+    "at most 256 shards": "core.durability.shards:MAX_SHARDS",
     "64 MiB of arguments": "core.durability.stored_calls:MAX_BYTES",
     "After 60 s without an answer": "core.durability.stored_calls:PATIENCE",
     "last 16 replaced": "otp._classes.reloads:_MAX_SUPERSEDED",

@@ -129,7 +129,9 @@ class Collection:
         self._address = address
         self._cluster_id = cluster_id
         self._proxies: dict[int, Actor] = {}
-        if calls is not None:  # now, as a proxy that is made in a forked child would take the connection for its own
+        if (
+            calls is not None
+        ):  # now, as a proxy that is made in a forked child would take the connection for its own
             self._proxies = {number: self._new_proxy(number, calls) for number in range(shards)}
 
     def __getitem__(self, key: Key) -> Entity:
@@ -272,10 +274,10 @@ async def destroy_shards(session: Session, shards: list[ShardId]) -> None:
     """Destroy those of these shards that exist."""
 
     async def destroy(id: str) -> None:
-        session.state_warnings.watch(id)
         with suppress(NoSandbox):
             await session.transport.ask("destroy", sandbox=id)
 
+    session.state_warnings.expect_destruction(shards[0].collection, shards)
     await asyncio.gather(*(destroy(str(shard)) for shard in shards))
 
 

@@ -37,6 +37,8 @@ class StateWarnings:
         self._deadlocks: dict[str, tuple[str, str]] = {}
         #: For each shard: the name of its collection, and the first shard of that.
         self._collections: dict[str, tuple[str, str]] = {}
+        #: For each shard that is being destroyed with its collection: the name of that, until it has had its warning.
+        self._ending: dict[str, str | None] = {}
 
     def watch(self, sandbox: str) -> None:
         """Warn about this sandbox from now on."""
@@ -46,6 +48,12 @@ class StateWarnings:
     def name_shards(self, collection: str, shards: Sequence[object]) -> None:
         """Let the warnings about declaring these shards name their collection."""
         self._collections |= {str(shard): (collection, str(shards[0])) for shard in shards}
+
+    def expect_destruction(self, collection: str, shards: Sequence[object]) -> None:
+        """Watch the shards of a collection that is about to be destroyed, and warn once for all of them."""
+        for shard in map(str, shards):
+            self.watch(shard)
+            self._ending[shard] = collection
 
     def warn_once(self, sandbox: str, message: str) -> None:
         """Log a warning about the caller's own request, unless this sandbox has already caused it."""
@@ -144,7 +152,7 @@ class StateWarnings:
         """Log the event if it reports a loss or a new risk."""
         if event.kind == "stored_calls_diverged":
             if event.sandbox in self._watched or event.sandbox in self._destroyed:
-                self._log(f"Actor {event.sandbox}: {event.reason}.")
+                self._warn_of_divergence(str(event.sandbox), str(event.reason))
             return
         if event.kind == "alert_resolved" and event.detail["rule"] == "deadlock":
             self._deadlocks = {id: one for id, one in self._deadlocks.items() if one[0] != event.sandbox}
@@ -155,6 +163,13 @@ class StateWarnings:
         elif event.sandbox in self._watched or event.detail["receiver"] in self._watched:
             self._log(warning)
 
+    def _warn_of_divergence(self, sandbox: str, reason: str) -> None:
+        if sandbox not in self._ending:
+            self._log(f"Actor {sandbox}: {reason}.")
+        elif (name := self._ending.pop(sandbox)) is not None:
+            self._log(f"Collection {name}: {reason}.")
+            self._ending |= {shard: None for shard, other in self._ending.items() if other == name}
+
     def _handle_state_event(self, event: Event) -> None:
         if event.sandbox is None or (logged := self._watched.get(event.sandbox)) is None:
             if (loss := loss_of(event)) is not None and event.sandbox in self._destroyed:
@@ -163,6 +178,8 @@ class StateWarnings:
         if event.kind == "sandbox_destroyed":
             del self._watched[event.sandbox]
             self._destroyed.append(event.sandbox)
+        elif event.kind == "sandbox_created":
+            self._ending.pop(event.sandbox, None)
         elif (loss := loss_of(event)) is not None:
             logged.add(_LOST_STATE_RULE)
             self._log(loss)

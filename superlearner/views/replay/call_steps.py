@@ -122,6 +122,8 @@ def _request(
         is_duplicate = attempt.reply is not None and attempt.reply.report.result == "duplicate"
         note = "duplicate" if is_duplicate else "stored call"
         summary = f"{source} sends {target} the stored call {label}"
+        if call.is_to_entity:
+            summary = f"{source} sends the stored call {label}"
         text = f"{summary}{' again' * resent}{', which is skipped as a duplicate' * is_duplicate}"
     elif request.verb != "call":
         summary = f"{source} sends to {target}"
@@ -129,6 +131,9 @@ def _request(
     elif resent:
         summary = f"a call to {target} is retried"
         text = f"The call {label} to {target} is retried automatically{id}"
+    elif call.is_to_entity:
+        summary = f"{source} calls {label}"
+        text = f"{summary}{' again' * again} in {target}"
     else:
         summary = f"{source} calls {target} with {label}"
         text = f"{source} calls {target} {'again ' if again else ''}with {label}{id}"

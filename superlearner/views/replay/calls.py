@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
+from superlearner.core.durability.shards import ShardId
 from superlearner.core.message_reports import MessageReport
 from superlearner.views.replay.steps import CLIENT, OUTSIDE, Position
 from superlearner.views.stage.payloads import Callers
@@ -76,6 +77,14 @@ class Call:
     timed_out: Position | None = None
     #: Whether its reply is a prompt None, which arrived when no method of its caller was left to await it.
     is_unawaited: bool = False
+
+    @property
+    def is_to_entity(self) -> bool:
+        """Whether its text begins with what it calls, such as ``carts['ann']``, so that its target is only a shard."""
+        shard = ShardId.parse(sandbox_of(self.target))
+        return shard is not None and self.request.text.startswith(
+            (f"{shard.collection}[", f"{shard.collection}.")
+        )
 
     @property
     def has_failed(self) -> bool:

@@ -41,5 +41,6 @@ def with_pending_calls(
 
 def _describe(call: Call, waited: float) -> Outbox:
     """Give no count: a sender holds back further calls to a receiver that does not respond."""
-    what = f"{sandbox_of(call.target)}.{fmt.shorten(call.request.text, 40)}"
+    receiver = "" if call.is_to_entity else f"{sandbox_of(call.target)}."
+    what = receiver + fmt.shorten(call.request.text, 40)
     return {"brief": "call pending", "text": f"the stored call {what} has waited {fmt.seconds(waited)}"}

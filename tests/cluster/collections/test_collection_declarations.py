@@ -1,6 +1,7 @@
 """Declaring, finding, reloading and destroying a collection."""
 
 import asyncio
+import itertools
 
 import pytest
 
@@ -126,16 +127,14 @@ def interrupted_after(cluster, seconds, cls, **options):
 
 
 def test_an_interrupted_creation_is_finished_by_a_rerun_with_edited_code(cluster):
-    began = cluster.time()
-    cluster.actors(Cart, name="carts", shards=SHARDS)
-    took = cluster.time() - began
     left = set()
-    for tenths in range(1, 10):
-        cluster.actors("carts").destroy()
-        assert interrupted_after(cluster, took * tenths / 10, Cart)
+    for step in itertools.count():
+        if not interrupted_after(cluster, 0.03 * step, Cart):
+            break
         left.add(len(ids(cluster)))
         carts = cluster.actors(Discounted, name="carts", shards=SHARDS, if_exists="reload")
         assert [carts[key].total().result() for key in (ANN, DISTANT)] == [0, 0]
+        carts.destroy()
     assert left == {0, 1, 2}
 
 
