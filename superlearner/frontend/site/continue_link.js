@@ -17,8 +17,7 @@ async function addresses(base, lessons) {
     const path = copiesOf(lesson, copies)[0]?.path ?? `${lesson}.ipynb`;
     // The lesson's own workspace would also open the published notebook.
     const workspace = path === `${lesson}.ipynb` ? lesson : `${lesson}-copy`;
-    const quoted = path.replaceAll("%", "%25"); // JupyterLite decodes it twice
-    return `lab/index.html?workspace=${encodeURIComponent(workspace)}&path=${encodeURIComponent(quoted)}`;
+    return `lab/index.html?workspace=${encodeURIComponent(workspace)}&path=${encodeURIComponent(path)}`;
   };
 }
 

@@ -1,6 +1,5 @@
 // The published version of a lesson, which a learner's copy in the browser's storage may be older than.
 import { version } from "./versions.js";
-import { quoted } from "./work/browser_store.js";
 
 /** @typedef {import("./versions.js").Notebook} Notebook */
 
@@ -37,14 +36,14 @@ export function isOutdated(copy, published) {
  */
 export async function updatedCopy(contents, path, lesson, published) {
   const folder = path.slice(0, path.lastIndexOf("/") + 1);
-  const { content: files } = await contents.get(quoted(folder.slice(0, -1)), { content: true });
+  const { content: files } = await contents.get(folder.slice(0, -1), { content: true });
   const taken = new Set(files.map((/** @type {any} */ file) => file.path));
   for (let number = 1; ; number++) {
     const copy = `${folder}${lesson}_updated${number === 1 ? "" : `_${number}`}.ipynb`;
     if (!taken.has(copy)) {
-      await contents.save(quoted(copy), { type: "notebook", format: "json", content: published });
+      await contents.save(copy, { type: "notebook", format: "json", content: published });
       return copy;
     }
-    if (version((await contents.get(quoted(copy))).content) === version(published)) return copy;
+    if (version((await contents.get(copy)).content) === version(published)) return copy;
   }
 }

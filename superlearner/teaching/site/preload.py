@@ -6,7 +6,7 @@ from pathlib import Path
 
 from superlearner._util.assets import asset
 
-_TESTED = "0.8"
+_TESTED = "0.9"
 _STATIC = "extensions/@jupyterlite/pyodide-kernel-extension/static"
 
 

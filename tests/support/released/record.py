@@ -17,6 +17,7 @@ from typing import Any
 
 from superlearner.teaching.definition.exercise_script import standalone
 from superlearner.views.text.sentences import SENTENCES
+from tests.support.released.browser_storage import record_storage
 from tests.support.released.saved_notebook import save_notebook
 from tests.support.released.searches import find_failures
 from tests.support.released.stored import URL, dask_cluster, kill_everything, running, s3_bucket
@@ -58,6 +59,7 @@ def record(folder: Path) -> None:
     record_lesson_packages(folder)
     record_marks(folder)
     record_work(folder)
+    record_storage(folder / "browser_storage.json")
     save_notebook(folder / "saved.ipynb")
     (folder / "tokens.json").write_text(json.dumps(find_failures(), indent=1) + "\n")
     shutil.copytree(

@@ -21,6 +21,7 @@ from superlearner.teaching.site.build import build_site, published_notebook
 from superlearner.teaching.site.links import notebook_url
 from superlearner.teaching.ui.course_map import CourseMap
 from tests.support.pace import scaled
+from tests.support.released import browser_storage
 from tests.support.teaching.course_lab import run_cell
 from tests.support.teaching.sites import shared_site
 from tests.support.teaching.work_archives import MANIFEST, download_work, import_work, read_dialog, zipped
@@ -40,6 +41,7 @@ SIXTH = Lesson(LESSONS / "06_memory_that_survives")
 PUZZLES = Lesson(LESSONS / "break_it")
 NOTEBOOK = f"{SIXTH.name}.ipynb"
 RELEASED_WORK = sorted(Path(__file__).parents[2].glob("released/*/work.zip"))
+RELEASED_STORAGE = sorted(Path(__file__).parents[2].glob("released/*/browser_storage.json"))
 MY_FILES = "lab/index.html?workspace=my-work"
 #: Milliseconds for any step, such as starting Python.
 PATIENCE = 120_000
@@ -56,11 +58,17 @@ def site(tmp_path_factory):
 
 
 @contextmanager
-def visiting(site, *, python=False):
-    """Yield a function that opens a tab of one browser. Without `python`, kernels never finish starting."""
+def visiting(site, *, python=False, stored=None):
+    """Yield a function that opens a tab of one browser, which begins with the recorded storage in `stored`.
+
+    Without `python`, kernels never finish starting.
+    """
     with served(site.parent) as server, browser_page() as first:
+        origin = f"http://127.0.0.1:{server.server_port}"
         context = first.context.browser.new_context(
-            viewport={"width": 1366, "height": 650}, service_workers="allow" if python else "block"
+            viewport={"width": 1366, "height": 650},
+            service_workers="allow" if python else "block",
+            storage_state=stored and browser_storage.storage_state(stored, origin),
         )
         context.set_default_timeout(scaled(PATIENCE))
         if not python:
@@ -71,7 +79,7 @@ def visiting(site, *, python=False):
         def open_tab(path, script=""):
             page = context.new_page()
             page.add_init_script(script)
-            page.goto(f"http://127.0.0.1:{server.server_port}/{site.name}/{path}")
+            page.goto(f"{origin}/{site.name}/{path}")
             return page
 
         yield open_tab
@@ -153,6 +161,30 @@ def test_work_from_an_earlier_release_is_imported_whole(site, work):
     with zipfile.ZipFile(work) as archive:
         for name in ("01_a_process_that_dies.ipynb", "progress.json"):
             assert json.loads(files[name]) == json.loads(archive.read(name))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("stored", RELEASED_STORAGE, ids=lambda path: path.parent.name)
+def test_work_that_an_earlier_release_stored_in_the_browser_opens(site, stored):
+    assert site.name == browser_storage.FOLDER
+    with visiting(site, python=True, stored=stored) as open_tab:
+        landing = open_tab("index.html")
+        landing.get_by_role("link", name="Continue lesson 6: ").wait_for()
+        landing.close()
+
+        page = open_tab(notebook_url(SIXTH))
+        cell = page.locator(".jp-CodeCell .cm-content", has_text=browser_storage.TYPED)
+        cell.click()
+        page.keyboard.press("Control+End")
+        page.keyboard.insert_text(
+            f"\nfrom superlearner.teaching import Progress\nProgress().entry({SIXTH.name!r}, 'next').outcome"
+        )
+        page.keyboard.press("Control+Enter")
+        assert page.locator(".jp-OutputArea-executeResult pre").inner_text() == "'passed'"
+        files = download_work(page)
+    assert browser_storage.TYPED.encode() in files[NOTEBOOK]
+    assert b"Progress().entry" in files[NOTEBOOK]
+    assert {name: files[name] for name in browser_storage.FILES} == browser_storage.FILES
 
 
 @pytest.mark.full
@@ -340,7 +372,7 @@ def test_the_landing_page_continues_in_a_renamed_copy(site, tmp_path):
         assert landing.locator("#continue").is_hidden()
         work = {
             "progress.json": progress.path.read_bytes(),
-            "mine/six & more.ipynb": notebook_with("My copy"),
+            "mine/six & more%41.ipynb": notebook_with("My copy"),
         }
         files = open_tab(MY_FILES)
         import_work(files, zipped(MANIFEST | work))
@@ -351,7 +383,7 @@ def test_the_landing_page_continues_in_a_renamed_copy(site, tmp_path):
         link.wait_for()
         assert "six%20%26%20more" in landing.get_by_label(f"Notebook: {SIXTH.title}").get_attribute("href")
         link.click()
-        landing.locator(".lm-TabBar-tab.jp-mod-current", has_text="six & more.ipynb").wait_for()
+        landing.locator(".lm-TabBar-tab.jp-mod-current", has_text="six & more%41.ipynb").wait_for()
         landing.get_by_role("button", name="Run what it needs").wait_for()
         assert "continue" not in landing.url
         assert landing.locator(".jp-NotebookPanel").count() == 1

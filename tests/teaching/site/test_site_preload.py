@@ -22,7 +22,7 @@ def write(site, files):
 
 def test_known_layout_is_patched(tmp_path):
     write(tmp_path, FILES)
-    assert start_early(tmp_path, "0.8.0") == ""
+    assert start_early(tmp_path, "0.9.0") == ""
     assert all((tmp_path / name).read_text("utf-8") != content for name, content in FILES.items())
 
 
@@ -30,5 +30,5 @@ def test_known_layout_is_patched(tmp_path):
 def test_unknown_layout_is_left_unchanged_with_a_warning(tmp_path, missing):
     files = {name: content for name, content in FILES.items() if name != missing}
     write(tmp_path, files)
-    assert "needs JupyterLite 0.8" in start_early(tmp_path, "0.8.0")
+    assert "needs JupyterLite 0.9" in start_early(tmp_path, "0.9.0")
     assert {name: (tmp_path / name).read_text("utf-8") for name in files} == files

@@ -2,16 +2,13 @@
 import { store } from "./files.js";
 import { PROGRESS } from "./progress.js";
 
-/** @param {string} path JupyterLite decodes every path that it is given. */
-export const quoted = (path) => path.replaceAll("%", "%25");
-
 /**
  * Yield every file, stored or published, without its content.
  * @param {any} contents
  * @returns {AsyncGenerator<{path: string, last_modified: string}>}
  */
 export async function* visibleFiles(contents, folder = "") {
-  for (const file of (await contents.get(quoted(folder), { content: true })).content) {
+  for (const file of (await contents.get(folder, { content: true })).content) {
     if (file.type === "directory") yield* visibleFiles(contents, file.path);
     else yield file;
   }
@@ -23,7 +20,7 @@ export async function* visibleFiles(contents, folder = "") {
  * @param {string} path
  */
 export async function storedBytes(contents, path) {
-  const url = await contents.getDownloadUrl(quoted(path));
+  const url = await contents.getDownloadUrl(path);
   if (!url.startsWith("blob:")) return undefined;
   const content = await (await fetch(url)).arrayBuffer();
   URL.revokeObjectURL(url);
@@ -52,7 +49,7 @@ export function browserStore(contents) {
         edits: open,
         untouched: [],
         warnings: [],
-        write: (path, content) => store(contents, path, content, { quoted }),
+        write: (path, content) => store(contents, path, content),
       };
     },
   };

@@ -28,21 +28,21 @@ export function asNotebook(path, bytes) {
  * @param {any} contents
  * @param {string} path
  * @param {Uint8Array} bytes
- * @param {{quoted?: (path: string) => string, overwrite?: boolean}} options
+ * @param {{overwrite?: boolean}} [options]
  */
-export async function store(contents, path, bytes, { quoted = String, overwrite = true }) {
+export async function store(contents, path, bytes, { overwrite = true } = {}) {
   const parts = path.split("/");
   for (let depth = 1; depth <= parts.length; depth++) {
     const place = parts.slice(0, depth).join("/");
     const isFolder = depth < parts.length;
-    const existing = await contents.get(quoted(place), { content: false }).catch(() => undefined);
+    const existing = await contents.get(place, { content: false }).catch(() => undefined);
     if (existing && (existing.type === "directory") !== isFolder) {
       throw new Error(`${place} would be both a file and a folder. Rename yours`);
     }
     if (existing && !isFolder && !overwrite) throw new Error(`${place} already exists. Rename yours`);
-    if (isFolder && !existing) await contents.save(quoted(place), { type: "directory", format: "json" });
+    if (isFolder && !existing) await contents.save(place, { type: "directory", format: "json" });
   }
-  await contents.save(quoted(path), modelOf(path, bytes));
+  await contents.save(path, modelOf(path, bytes));
 }
 
 /**
