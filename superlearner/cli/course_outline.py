@@ -16,7 +16,6 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
-from typing import Any
 
 import superlearner
 from superlearner._util.os_compat.process_trees import module_arguments
@@ -30,6 +29,7 @@ from superlearner.teaching.definition.syllabus_file import installed
 from superlearner.teaching.learner.notebook_copies import newer_version
 from superlearner.teaching.learner.saved_copies import saved_copies
 from superlearner.teaching.site.outline import glossary_file, outline
+from superlearner.teaching.site.payloads import CopyList, ListedCopy, Outline
 from superlearner.teaching.site.weekly_outline import by_week
 
 #: Seconds in which the lessons must be read.
@@ -43,7 +43,7 @@ class NoOutline(SuperlearnerError):
     advice = "Run `superlearner lessons list` to find the lesson that is broken."
 
 
-def cached_outline(folder: Path) -> dict[str, Any]:
+def cached_outline(folder: Path) -> Outline:
     """Return the outline of the lessons that have their notebooks in `folder`, by week if there is a syllabus.
 
     Raises
@@ -56,14 +56,16 @@ def cached_outline(folder: Path) -> dict[str, Any]:
     return course | {"notice": notice} if notice else course
 
 
-def _by_part(folder: Path) -> dict[str, Any]:
+def _by_part(folder: Path) -> Outline:
     lessons = _lessons_in(folder)
     if not lessons:
         return {"parts": []}
     cache = default_path().with_name(".course-outline.json")  # hidden, as it may be among the learner's files
     digest = _digest(folder, lessons)
     with suppress(OSError, ValueError, LookupError, TypeError):
-        return dict(json.loads(cache.read_bytes())[digest])
+        cached: Outline = json.loads(cache.read_bytes())[digest]
+        if isinstance(cached, dict):
+            return cached
     read = _read_in_subprocess(folder)
     with suppress(OSError):  # then it is read again next time
         cache.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
@@ -71,11 +73,14 @@ def _by_part(folder: Path) -> dict[str, Any]:
     return read
 
 
-def listed_copies(folder: Path) -> list[dict[str, Any]]:
-    """Return the copies of lessons in `folder`. Each has the path of its newer version as ``update``, or None."""
+def listed_copies(folder: Path) -> CopyList:
+    """Return the copies of lessons in `folder`."""
     copies = [copy for copy in saved_copies(folder) if copy.lesson]
     updates = (newer_version(folder, copy, copies) for copy in copies)
-    return [asdict(copy) | {"update": new and new.path} for copy, new in zip(copies, updates, strict=True)]
+    paths = (new.path if new else None for new in updates)
+    return CopyList(
+        [ListedCopy(**asdict(copy), update=path) for copy, path in zip(copies, paths, strict=True)]
+    )
 
 
 def _lessons_in(folder: Path) -> list[Lesson]:
@@ -117,7 +122,7 @@ def _installation() -> Iterator[tuple[str, int, int]]:
             yield path, status.st_size, status.st_mtime_ns
 
 
-def _read_in_subprocess(folder: Path) -> dict[str, Any]:
+def _read_in_subprocess(folder: Path) -> Outline:
     with tempfile.TemporaryDirectory(prefix="superlearner-outline-") as work:
         result = Path(work, "outline.json")  # not the standard output, to which a lesson may print
         command = [sys.executable, *module_arguments(__name__), str(folder), str(result)]
@@ -125,9 +130,10 @@ def _read_in_subprocess(folder: Path) -> dict[str, Any]:
             subprocess.run(
                 command, stdin=subprocess.DEVNULL, capture_output=True, timeout=PATIENCE, check=True
             )
-            return dict(json.loads(result.read_bytes()))
+            read: Outline = json.loads(result.read_bytes())
         except (subprocess.SubprocessError, OSError) as error:
             raise NoOutline("The lessons could not be read.") from error
+    return read
 
 
 def _write(folder: Path, result: Path) -> None:

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
@@ -73,7 +74,7 @@ class CourseHandler(WorkHandler):
                 outline = await asyncio.to_thread(cached_outline, self._folder)
         except SuperlearnerError as error:
             raise HTTPError(500, str(error)) from error
-        await self.finish(outline)
+        await self.finish(dict(outline))
 
 
 class CopiesHandler(WorkHandler):
@@ -89,7 +90,7 @@ class CopiesHandler(WorkHandler):
         """Send what the page needs to find each lesson's current copy."""
         from superlearner.cli.course_outline import listed_copies
 
-        await self.finish({"copies": await asyncio.to_thread(listed_copies, self._folder)})
+        await self.finish(asdict(await asyncio.to_thread(listed_copies, self._folder)))
 
 
 class ProgressHandler(WorkHandler):

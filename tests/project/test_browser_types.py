@@ -14,12 +14,18 @@ from tests.support.project.browser_types import COMMAND, GENERATED, MODULES, ROO
 #: For each payload, a key that checked JavaScript reads or writes: its schema, its type, and the key.
 #: They are renamed all at once, so the keys must differ.
 KEYS = [
+    ("course", "Entry", "best_steps"),
+    ("course", "ListedCopy", "judged_at"),
+    ("course", "Notebook", "skippable"),
     ("dashboard", "DashboardTraits", "part"),
     ("dashboard", "PageRequest", "page"),
     ("debugger", "StepView", "omittedCalls"),
     ("details", "Details", "has_failed"),
     ("details", "Create", "durable"),
     ("playback", "Change", "hold"),
+    ("replay", "Mark", "toward"),
+    ("replay", "PackedView", "packed"),
+    ("replay", "ReplayView", "violation"),
     ("stage", "SandboxRow", "crashing"),
     ("stream", "DeltaFrame", "delta"),
     ("stream", "Reconnected", "reconnected"),

@@ -1,8 +1,8 @@
 // Places the marks of a sequence diagram. Each is to the right of the one before, but their labels may share a column.
 
+/** @import {Mark, Step} from "../generated/replay.js" */
+
 /**
- * @typedef {import("./sequence.js").Mark} Mark
- * @typedef {import("./sequence.js").Step} Step
  * @typedef {{mark: Mark, lines: string[], width: number}} Label
  * @typedef {Label & {x: number, right: number}} Placed
  */

@@ -1,7 +1,8 @@
 // Which steps of a replay are listed: its folds open and close, and a search looks inside them.
 
+/** @import {Mark, Step} from "../generated/replay.js" */
+
 /**
- * @typedef {import("./sequence.js").Step} Step
  * @typedef {object} Entry A listed step.
  * @property {Step} step
  * @property {number} top The index in the view of the step, or of its fold.
@@ -70,12 +71,12 @@ export function gatheredLanes(lanes, steps, index, room) {
  */
 export function withLanes(used, lanes, steps) {
   const rows = new Map(used.map((lane, row) => [lane, row]));
-  /** @type {(mark: import("./sequence.js").Mark) => import("./sequence.js").Mark} */
+  /** @type {(mark: Mark) => Mark} */
   const moved = (mark) => ({
     ...mark,
     lane: rows.get(mark.lane) ?? 0,
     to: rows.get(mark.to) ?? 0,
-    toward: rows.get(mark.toward ?? -1),
+    toward: rows.get(mark.toward ?? -1) ?? null,
   });
   return {
     lanes: used.map((lane) => lanes[lane]),

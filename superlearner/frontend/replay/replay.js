@@ -9,22 +9,8 @@ import { isSearch, outline, withoutIdleLanes } from "./outline.js";
 import { seatMaps } from "./seats.js";
 import { Sequence } from "./sequence.js";
 
-/**
- * @typedef {import("../generated/stage.js").State} State
- * @typedef {import("./sequence.js").Step} Step
- * @typedef {object} View What `Storyboard.view` returns.
- * @property {string} title
- * @property {boolean} real
- * @property {string} note
- * @property {State} start
- * @property {string[]} lanes
- * @property {number} opened
- * @property {Step[]} steps
- * @property {boolean} [live] Whether the experiment is still running.
- * @property {boolean} [follow] Whether to play from the start without being asked.
- * @property {string} [violation] Why a check failed at the step `opened`.
- * @property {Record<string, Record<string, string>>} [predicted]
- */
+/** @import {ReplayView, Step} from "../generated/replay.js" */
+/** @import {State} from "../generated/stage.js" */
 
 /** Milliseconds for which following holds an ordinary step, and a failure. */
 const HOLD = 300;
@@ -44,7 +30,7 @@ const zoomOf = (element) => element.currentCSSZoom ?? 1;
 
 /**
  * The last step in which a sandbox or a caller takes part. Later ones only tidy up, as when a killed node rejoins.
- * @param {View} view
+ * @param {ReplayView} view
  */
 function outcomeOf({ steps, lanes }) {
   const last = steps.findLastIndex(({ marks }) => marks.some(({ lane }) => lanes[lane] !== "cluster"));
@@ -53,7 +39,7 @@ function outcomeOf({ steps, lanes }) {
 
 /**
  * The step that answers the replay's question. Experiments begin alike, so one that names none rests on its outcome.
- * @param {View} view
+ * @param {ReplayView} view
  */
 export function restingStep(view) {
   return view.opened || (view.follow ? outcomeOf(view) : 0);
@@ -72,7 +58,7 @@ function scrollWithin(pane, element) {
 
 export class Replay {
   /**
-   * @param {View} view
+   * @param {ReplayView} view
    * @param {number} index The step at which it opens.
    */
   constructor(view, index) {
@@ -203,7 +189,7 @@ export class Replay {
     return this.follows ? "follow" : "play";
   }
 
-  /** @param {View} view */
+  /** @param {ReplayView} view */
   update(view) {
     if (view.steps.at(-1)?.at !== this.view.steps.at(-1)?.at) this.grewAt = performance.now();
     this.view = view;
@@ -260,9 +246,11 @@ export class Replay {
     const isFiltered = isSearch(this.finder.query);
     // Only to bring a lesson's answer into view with its causes do other steps give up their labels.
     const hasFocus = view.opened > 0 && !isFiltered && !this.open.size;
+    /** @type {Step["weight"]} Otherwise each keeps them, as a cause does. */
+    const weight = "cause";
     const all = {
       lanes: view.lanes,
-      steps: entries.map(({ step }) => (hasFocus ? step : { ...step, weight: undefined })),
+      steps: entries.map(({ step }) => (hasFocus ? step : { ...step, weight })),
     };
     const { lanes, steps } = isFiltered ? withoutIdleLanes(all.lanes, all.steps) : all;
     const violation = view.violation ? entries.findIndex(({ top }) => top === view.opened) : -1;

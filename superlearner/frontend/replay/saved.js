@@ -1,5 +1,5 @@
 // A replay without a kernel.
 import { Replay, restingStep } from "./replay.js";
 
-/** @param {import("./replay.js").View} view */
+/** @param {import("../generated/replay.js").ReplayView} view */
 export const create = (view) => new Replay(view, restingStep(view));

@@ -2,15 +2,6 @@
 import { html } from "../shared/elements.js";
 
 /**
- * @typedef {object} Hall
- * @property {string} name
- * @property {number} first The number of the first seat that is drawn.
- * @property {number[]} tickets How many customers were given each seat.
- * @property {number[]} [unconfirmed] The seats that were sold, but for which nobody has a ticket.
- * @property {string} text The same in words.
- */
-
-/**
  * @param {number} number
  * @param {number} tickets
  * @param {number[]} unconfirmed
@@ -21,7 +12,7 @@ function seat(number, tickets, unconfirmed) {
   return html("span", { class: tickets ? "seat sold" : "seat" }, String(number));
 }
 
-/** @param {Hall[]} halls */
+/** @param {import("../generated/replay.js").HallSeats[]} halls */
 export function seatMaps(halls) {
   return halls.map(({ name, first, tickets, unconfirmed = [], text }) =>
     html(

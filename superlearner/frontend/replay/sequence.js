@@ -3,29 +3,7 @@ import { crossAt, headAt, html, svg, textWidth } from "../shared/elements.js";
 import { copiesOf, GAP, layOut, SLANT, SYMBOL_WIDTH } from "./layout.js";
 import { gatheredLanes, lanesOf, withLanes } from "./outline.js";
 
-/**
- * @typedef {object} Mark An arrow from `lane` to `to`, or an event on `lane`.
- * @property {"call" | "cast" | "reply" | "event"} kind
- * @property {number} lane
- * @property {number} to
- * @property {string} label
- * @property {string} symbol
- * @property {boolean} bad
- * @property {boolean} repeated
- * @property {string} call
- * @property {number} count
- * @property {string} [note]
- * @property {string} [content] The message, if the label is only its start.
- * @property {number | null} [toward] The receiver of a message that has left `lane`, but has not arrived.
- * @typedef {object} Step
- * @property {Step[]} [steps] Those that it folds.
- * @property {number} at
- * @property {string} text
- * @property {Mark[]} marks
- * @property {object} rows
- * @property {"routine" | "ordinary" | "cause"} [weight]
- * @property {import("./seats.js").Hall[]} [seats]
- */
+/** @import {Mark, Step} from "../generated/replay.js" */
 
 /** The distance between two lanes, in pixels. */
 const SPACING = 36;

@@ -3,10 +3,13 @@ import { keepInView, revealInPanel } from "../shared/keep_in_view.js";
 import { unpack } from "../shared/packed.js";
 import { Replay } from "./replay.js";
 
-/** A large view arrives compressed. @type {(model: any) => Promise<import("./replay.js").View>} */
+/** @import {PackedView, ReplayView} from "../generated/replay.js" */
+
+/** A large view arrives compressed. @type {(model: any) => Promise<ReplayView>} */
 async function viewOf(model) {
+  /** @type {ReplayView | PackedView} */
   const sent = model.get("view");
-  const view = sent.packed ? await unpack(sent.packed) : sent;
+  const view = "steps" in sent ? sent : await unpack(sent.packed);
   return sent === model.get("view") ? view : viewOf(model);
 }
 

@@ -1,15 +1,7 @@
 // Which lesson a notebook belongs to, and which of a lesson's copies is the current one. This is the rule of
 // `superlearner.teaching.learner.current_copy`, which documents it. It needs no browser.
 
-/**
- * @typedef {object} Copy
- * @property {string} path Relative to the learner's folder.
- * @property {string | null} lesson
- * @property {number} judged_at The Unix time of its latest saved verdict, or 0.
- * @property {number} passes
- * @property {boolean} has_work Whether it has been run or edited.
- * @property {number} modified The Unix time at which it was saved.
- */
+/** @typedef {Omit<import("../generated/course.js").ListedCopy, "update">} Copy */
 
 const OPENS = /^\w+ *= *(?:\w+\.)*lesson\(\s*["']([^"'\n]{1,80})["']/m;
 const PASSED = /^\[passed\] (.{1,200})/gm;

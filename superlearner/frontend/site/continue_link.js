@@ -24,7 +24,7 @@ async function addresses(base, lessons) {
 /**
  * Show *Continue* once a lesson has been started, and point the links to notebooks at the current copies.
  * @param {string} base The path of the site, with a trailing slash.
- * @param {any} progress The content of the progress file, if there is one.
+ * @param {import("./work/progress.js").Progress | undefined} progress The content of the progress file, if there is one.
  */
 export async function linkToWork(base, progress) {
   const outline = await (await fetch(`${base}static/superlearner/course.json`, { cache: "no-cache" })).json();

@@ -17,14 +17,15 @@ from superlearner.teaching.definition.quiz_questions import ROUNDS, quiz_questio
 from superlearner.teaching.learner.progress import done_outcomes, is_required
 from superlearner.teaching.loader.asking import asked, skippable
 from superlearner.teaching.loader.source import Statement, statements
+from superlearner.teaching.site.payloads import Notebook, Outline, Role, Step
 from superlearner.teaching.site.syllabus import by_part, duration, number
 
 #: What a step asks of the learner, by its first required question.
 _ACTIVITIES = {Exercise: "code", Prediction: "predict", Puzzle: "puzzle"}
 
 
-def outline(lessons: list[Lesson], *, simulated: bool, dashboard: bool = False) -> dict[str, Any]:
-    """Return the parts of the course, each with its notebooks; ``frontend/lab/course_panel/types.d.ts`` has the fields.
+def outline(lessons: list[Lesson], *, simulated: bool, dashboard: bool = False) -> Outline:
+    """Return the parts of the course, each with its notebooks.
 
     If the cluster is `simulated`, a lesson that needs a real one has no steps.
     """
@@ -56,7 +57,7 @@ def _glossary() -> str:
     return re.sub(r"\[([^]]+)\]\([^)]+\)", r"\1", text)
 
 
-def plain_entry(name: str, title: str, role: str) -> dict[str, Any]:
+def plain_entry(name: str, title: str, role: Role) -> Notebook:
     """Return the entry of a notebook without steps."""
     return {
         "name": name,
@@ -70,7 +71,7 @@ def plain_entry(name: str, title: str, role: str) -> dict[str, Any]:
     }
 
 
-def _lesson(lesson: Lesson, *, simulated: bool) -> dict[str, Any]:
+def _lesson(lesson: Lesson, *, simulated: bool) -> Notebook:
     entry = plain_entry(lesson.name, lesson.name, _role(lesson)) | {"number": number(lesson)}
     try:
         entry["title"] = lesson.title
@@ -85,14 +86,15 @@ def _lesson(lesson: Lesson, *, simulated: bool) -> dict[str, Any]:
         place: "".join(cell["source"]) for place, cell in enumerate(cells, 1) if cell["cell_type"] == "code"
     }
     program = statements(code)
+    ids: list[str] = [cell["id"] for cell in cells]
     return entry | {
         "note": duration(minutes) if minutes else "",
         "steps": list(_steps(cells, program, questions)),
-        "skippable": [cells[place - 1]["id"] for place in skippable(program, questions)],
+        "skippable": [ids[place - 1] for place in skippable(program, questions)],
     }
 
 
-def _role(lesson: Lesson) -> str:
+def _role(lesson: Lesson) -> Role:
     if lesson.name == TOUR:
         return "tour"
     is_packaged = (course_folder() / "lessons" / lesson.name).is_dir()
@@ -101,7 +103,7 @@ def _role(lesson: Lesson) -> str:
 
 def _steps(
     cells: list[dict[str, Any]], program: list[Statement], questions: Mapping[str, Question]
-) -> Iterator[dict[str, Any]]:
+) -> Iterator[Step]:
     """Yield a step for each section, with the questions that its cells are the first to ask."""
     unplaced = dict(questions)
     sections: list[tuple[str, list[Question]]] = [("", [])]
@@ -118,7 +120,7 @@ def _steps(
             yield _step(heading, members)
 
 
-def _step(heading: str, questions: Sequence[Question]) -> dict[str, Any]:
+def _step(heading: str, questions: Sequence[Question]) -> Step:
     required = [question for question in questions if is_required(question)]
     activities = (word for one in required for kind, word in _ACTIVITIES.items() if isinstance(one, kind))
     return {
@@ -130,7 +132,7 @@ def _step(heading: str, questions: Sequence[Question]) -> dict[str, Any]:
     }
 
 
-def _quiz(part: int, *, after: bool) -> dict[str, Any]:
+def _quiz(part: int, *, after: bool) -> Notebook:
     """Return a quiz. It has no notebook until the panel writes one, with the cell `source`."""
     when = "after" if after else "before"
     source = f"from superlearner.teaching.ui.quiz import Quiz\n\nQuiz(part={part}, after={after})"

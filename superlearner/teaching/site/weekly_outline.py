@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from superlearner.teaching.definition.course import number_of
 from superlearner.teaching.definition.syllabus import NOT_ADDED, OTHER_LESSONS, QUIZZES, Listed, Syllabus
 from superlearner.teaching.site.outline import plain_entry
+from superlearner.teaching.site.payloads import Notebook, Outline, Part, Role
 
 
-def by_week(outline: dict[str, Any], syllabus: Syllabus | None) -> dict[str, Any]:
+def by_week(outline: Outline, syllabus: Syllabus | None) -> Outline:
     """Return an outline with a part for each week, and one for the rest. Only the listed lessons count."""
     if syllabus is None or not outline["parts"]:
         return outline
@@ -20,7 +19,7 @@ def by_week(outline: dict[str, Any], syllabus: Syllabus | None) -> dict[str, Any
     }
     syllabus = syllabus.among(entries)
 
-    def listed(one: Listed) -> dict[str, Any]:
+    def listed(one: Listed) -> Notebook:
         if one.name not in entries:
             return plain_entry(one.name, one.title, "missing") | {
                 "number": number_of(one.name),
@@ -28,7 +27,7 @@ def by_week(outline: dict[str, Any], syllabus: Syllabus | None) -> dict[str, Any
             }
         return _with_role(entries[one.name], "extra", "lesson")
 
-    parts = [
+    parts: list[Part] = [
         {
             "title": week.title,
             "date": week.day,
@@ -45,5 +44,5 @@ def by_week(outline: dict[str, Any], syllabus: Syllabus | None) -> dict[str, Any
     return outline | {"parts": parts}
 
 
-def _with_role(entry: dict[str, Any], old: str, new: str) -> dict[str, Any]:
+def _with_role(entry: Notebook, old: Role, new: Role) -> Notebook:
     return entry | {"role": new} if entry["role"] == old else entry

@@ -136,7 +136,7 @@ class Experiment(Observer):
             output = "\n".join(filter(None, [self._record.output, *map(printed_by_members, self._runs)]))
             self._show(self._compare(replace(seen, output=output, began=self._record.began)))
             if marks := MARKS.get(self._record.run.id):
-                self._stage.annotate(predicted={MAIN: marks})
+                self._stage.show_predictions({MAIN: marks})
         return expected
 
     def _show(self, verdict: Shown) -> None:

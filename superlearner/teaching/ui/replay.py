@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from math import inf, nextafter
-from typing import Any
+from typing import Any, cast
 
 from superlearner._util.immutable import immutable
 from superlearner.core.checking.operations import Operation
@@ -24,6 +24,7 @@ from superlearner.views.protocol.payloads import VerdictView
 from superlearner.views.protocol.saved import saved
 from superlearner.views.replay import saved as saved_replay
 from superlearner.views.replay.live import replay_widget
+from superlearner.views.replay.payloads import ReplayView
 from superlearner.views.replay.storyboard import Storyboard, transcript
 from superlearner.views.stage.payloads import StateExtras
 
@@ -36,7 +37,7 @@ class Replay:
     """A recorded run of sandboxes."""
 
     #: Returns the view of a `ReplayWidget`, opened at the step that decided the verdict.
-    view: Callable[[], dict[str, Any]]
+    view: Callable[[], ReplayView]
 
     def drawn(self) -> tuple[str, Any | None]:
         """Return HTML for pages without widgets, and the widget."""
@@ -110,7 +111,7 @@ def replay_of(
         if trace.run is not None:
             return ProtocolReplay(trace.run)
         if isinstance(trace.visual, dict):
-            return Replay(trace.visual.copy)
+            return Replay(cast("ReplayView", trace.visual).copy)
         if trace.visual is not None:
             with suppress(ImportError):  # charts are optional
                 return ChartReplay(trace.visual())
@@ -120,23 +121,26 @@ def replay_of(
         return None
     failed = checked and verdict.outcome in ("wrong", "crashed")
     headline = (verdict.message.removeprefix(CRASHED) or CRASHED).partition(". ")[0].strip() if failed else ""
-    notes = {"predicted": {MAIN: marks} if marks else {}, "violation": headline}
     caller = "the check" if checked else "your cell"
-    if failed:
-        return Replay(lambda: _failed_case(run, verdict.evidence, layers) | notes)
-    return Replay(
-        lambda: (
-            _at_rest(storyboard(run, caller, layers, seats=seats), verdict.evidence, felt=not checked) | notes
-        )
-    )
+
+    def view() -> ReplayView:
+        if failed:
+            made = _failed_case(run, verdict.evidence, layers)
+        else:
+            made = _at_rest(storyboard(run, caller, layers, seats=seats), verdict.evidence, felt=not checked)
+        made["predicted"] = {MAIN: marks} if marks else {}
+        made["violation"] = headline
+        return made
+
+    return Replay(view)
 
 
-def _at_rest(board: Storyboard, evidence: Evidence, *, felt: bool) -> dict[str, Any]:
+def _at_rest(board: Storyboard, evidence: Evidence, *, felt: bool) -> ReplayView:
     """Return the view that opens at the last piece of evidence, with the others in view."""
     return board.view(evidence[-1] if evidence else None, causes=evidence, felt=felt)
 
 
-def _failed_case(run: RecordedRun, evidence: Evidence, layers: Sequence[str] | None) -> dict[str, Any]:
+def _failed_case(run: RecordedRun, evidence: Evidence, layers: Sequence[str] | None) -> ReplayView:
     """Return the view of the case that the evidence ends in, without the probes that it does not cite."""
     if (case := _sandbox_of(evidence[-1], run)) in run.cases:
         evidence = [one for one in evidence if _sandbox_of(one, run) == case]

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from superlearner.core.history import Event
 from superlearner.views.replay import storyboard
+from superlearner.views.replay.payloads import ReplayView
 from superlearner.views.replay.recording import Recording
 
 if TYPE_CHECKING:
@@ -41,7 +42,7 @@ def displayed(text: str, counterexample: Counterexample, *, in_notebook: bool) -
     return bundle[0] if bundle else {}
 
 
-def view_of(counterexample: Counterexample) -> dict[str, Any]:
+def view_of(counterexample: Counterexample) -> ReplayView:
     """Run a counterexample again with its messages traced; return its replay as plain data."""
     recording, reproduced = counterexample.record(Recording)
     view = storyboard.Storyboard(recording, title="Counterexample").view(Event("ended", at=math.inf))

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from superlearner.views.display import kernel_shell, replace_in_cell
+from superlearner.views.replay.payloads import ReplayView
 from superlearner.views.replay.recording import Recording
 from superlearner.views.replay.storyboard import Storyboard
 from superlearner.views.threads import live
@@ -15,7 +16,7 @@ from superlearner.views.threads import live
 DRAW_SHARE = 0.2
 
 
-def replay_widget(view: dict[str, Any]) -> Any | None:
+def replay_widget(view: ReplayView) -> Any | None:
     """Return the widget for a view; None if the widget libraries are not installed."""
     try:
         from superlearner.views.replay.widget import ReplayWidget
@@ -47,7 +48,7 @@ class LiveReplay:
         """Whether the cell's output has the replay."""
         return self._widget is not None
 
-    def _live_view(self) -> dict[str, Any]:
+    def _live_view(self) -> ReplayView:
         return self.storyboard.view(live=True) | {"follow": True}
 
     def _draw(self) -> None:
@@ -64,13 +65,16 @@ class LiveReplay:
         if self._widget is not None:
             self._updater.close()
             view = self.storyboard.view(evidence[-1] if evidence else None, causes=evidence, felt=True)
-            self._widget.view = view | {"follow": True}
+            view["follow"] = True
+            self._widget.view = view
             self._output.update(self._widget)
 
-    def annotate(self, **fields: Any) -> None:
-        """Add fields to the view of the finished replay."""
+    def show_predictions(self, marks: dict[str, dict[str, str]]) -> None:
+        """Add the learner's predictions, by sandbox and process name, to the finished replay."""
         if self._widget is not None:
-            self._widget.view = self._widget.view | fields
+            view: ReplayView = self._widget.view.copy()
+            view["predicted"] = marks
+            self._widget.view = view
 
     def remove(self) -> None:
         """Take the replay out of the cell's output."""

@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from superlearner.views.replay.calls import Call, Observation
+from superlearner.views.replay.payloads import HallSeats
 from superlearner.views.replay.steps import CLIENT, Position, ReplayStep
 from superlearner.views.text import numbers as fmt
 from superlearner.views.text.seats import SeatMap, seat_in
@@ -76,14 +77,12 @@ def _order(call: Call) -> str:
     return request.id if request.request_id is None else repr(request.request_id)
 
 
-def seat_maps(
-    calls: Sequence[Call], steps: Sequence[ReplayStep], *, always: bool
-) -> list[list[dict[str, Any]]]:
-    """Return the map of each hall after each step; see ``Hall`` in ``frontend/replay/seats.js``.
+def seat_maps(calls: Sequence[Call], steps: Sequence[ReplayStep], *, always: bool) -> list[list[HallSeats]]:
+    """Return the map of each hall after each step.
 
     Unless `always`, a hall has a map only if it ends with seats and orders that do not match one to one.
     """
-    maps: list[list[dict[str, Any]]] = [[] for _ in steps]
+    maps: list[list[HallSeats]] = [[] for _ in steps]
     halls: defaultdict[str, _Hall] = defaultdict(lambda: _Hall([], []))
     for ticket in _tickets(calls):
         halls[ticket.hall].tickets.append(ticket)
@@ -95,7 +94,7 @@ def seat_maps(
         if final.oversold or final.unconfirmed or ended.double_orders() or (always and final.tickets):
             for step, drawn in zip(steps, maps, strict=True):
                 now = hall.at(step.end)
-                drawn.append(now.drawn(_window(now.seats(), final)) | {"name": name})
+                drawn.append(now.drawn(name, _window(now.seats(), final)))
     return maps
 
 
@@ -118,7 +117,7 @@ class _Hall(NamedTuple):
         seats = Counter(order for order, _ in {(ticket.order, ticket.seat) for ticket in self.tickets})
         return sum(count > 1 for count in seats.values())
 
-    def drawn(self, window: range) -> dict[str, Any]:
+    def drawn(self, name: str, window: range) -> HallSeats:
         seats = self.seats()
         text = seats.text() if seats.oversold or seats.unconfirmed else f"{seats.summary()}."
         if seats.unconfirmed and seats.tickets.keys() - {sale.seat for sale in self.sales}:
@@ -128,6 +127,7 @@ class _Hall(NamedTuple):
         if repeats := len(self.tickets) - sum(seats.tickets.values()):
             text += f" {fmt.count(repeats, 'call')} with a known order id got the same ticket again."
         return {
+            "name": name,
             "first": window.start,
             "tickets": [seats.tickets.get(seat, 0) for seat in window],
             "unconfirmed": [seat for seat in seats.unconfirmed if seat in window],

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from math import inf
-from typing import Any
 
+from superlearner.views.replay.payloads import ReplayView
 from superlearner.views.replay.storyboard import transcript
 from superlearner.views.web.saved import embedded, preformatted
 
 
-def saved(view: Mapping[str, Any], fallback: str = "") -> str:
+def saved(view: ReplayView, fallback: str = "") -> str:
     """Return a `Storyboard.view` as self-contained HTML. Without scripts it shows `fallback`, or the text version."""
     fallback = fallback or preformatted(transcript(view))
     return embedded("replay", view, fallback, limit=inf)

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from itertools import pairwise
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from superlearner.views.replay.cards import OMITTED, without_values
 from superlearner.views.replay.gaps import KEPT_AT_EACH_END, most_important
+from superlearner.views.replay.payloads import ReplayView
 from superlearner.views.replay.steps import ReplayStep
 from superlearner.views.stage.payloads import State
 
@@ -29,9 +30,9 @@ class Moment(NamedTuple):
 def fitted(
     moments: Sequence[Moment],
     keep: ReplayStep | None,
-    build: Callable[[Sequence[Moment], Counter[str]], dict[str, Any]],
-    fullness: Callable[[dict[str, Any]], float],
-) -> dict[str, Any]:
+    build: Callable[[Sequence[Moment], Counter[str]], ReplayView],
+    fullness: Callable[[ReplayView], float],
+) -> ReplayView:
     """Return the view of as much as fits. `build` also gets what was dropped; `fullness` is 1 at the limit."""
 
     def rank(moment: Moment) -> int:

@@ -10,6 +10,9 @@ CLIENT = "@client"
 OUTSIDE = "@outside"
 CLUSTER = "@cluster"
 
+MarkKind = Literal["call", "cast", "reply", "event"]
+Weight = Literal["routine", "ordinary", "cause"]
+
 
 class Position(NamedTuple):
     """A position in a recording; in simulated time, many things happen at the same instant."""
@@ -29,7 +32,7 @@ class Position(NamedTuple):
 class DiagramMark:
     """An arrow between two lanes of the sequence diagram, or a symbol on one."""
 
-    kind: Literal["call", "cast", "reply", "event"]
+    kind: MarkKind
     #: ``sandbox/process``, ``sandbox/`` for a whole sandbox, or one of the special lanes.
     lane: str
     label: str
@@ -63,7 +66,7 @@ class ReplayStep:
     #: The sequence number of its event; 0 for a message.
     seq: int = 0
     #: Where the diagram lacks room, routine steps lose their labels first, and causes never.
-    weight: Literal["routine", "ordinary", "cause"] = "ordinary"
+    weight: Weight = "ordinary"
     is_fault: bool = False
     #: Whether a method has raised an exception; its reply is an ordinary arrow.
     has_raised: bool = False

@@ -10,7 +10,6 @@ from dataclasses import replace
 from functools import reduce
 from html import escape
 from math import inf, nextafter
-from typing import Any
 
 from superlearner.core.checking.operations import Operation
 from superlearner.core.history import Event
@@ -24,6 +23,7 @@ from superlearner.views.replay.focus import felt_by_caller, step_of
 from superlearner.views.replay.folding import fold
 from superlearner.views.replay.lanes import is_process, namer, rows_of, titles_of
 from superlearner.views.replay.lifetimes import Lifetimes
+from superlearner.views.replay.payloads import Mark, ReplayView, Step
 from superlearner.views.replay.pending_calls import with_pending_calls
 from superlearner.views.replay.placements import Placements
 from superlearner.views.replay.recording import Recording
@@ -32,7 +32,15 @@ from superlearner.views.replay.sales import seat_maps
 from superlearner.views.replay.size import MAX_PACKED, MAX_TEXT, Moment, fitted
 from superlearner.views.replay.startups import early_starts, shown_starting, with_inits
 from superlearner.views.replay.states import States
-from superlearner.views.replay.steps import CLIENT, CLUSTER, OUTSIDE, DiagramMark, Position, ReplayStep
+from superlearner.views.replay.steps import (
+    CLIENT,
+    CLUSTER,
+    OUTSIDE,
+    DiagramMark,
+    Position,
+    ReplayStep,
+    Weight,
+)
 from superlearner.views.replay.task_runs import TaskRun, loss_steps, task_runs, with_tasks
 from superlearner.views.replay.ties import with_ties
 from superlearner.views.replay.timing import corrected_positions
@@ -104,7 +112,7 @@ class Storyboard:
         felt: bool = False,
         live: bool = False,
         omit: Container[str] = (),
-    ) -> dict[str, Any]:
+    ) -> ReplayView:
         """Return the replay as plain data, opened at the step of `focus`, or else at the first one.
 
         A fold has its own ``steps``, unless the view is live.
@@ -126,12 +134,12 @@ class Storyboard:
         start, moments = self._moments(steps, calls, reports, until)
         keep = moments[steps.index(focused)].step if focused else None
 
-        def build(moments: Sequence[Moment], dropped: Counter[str]) -> dict[str, Any]:
+        def build(moments: Sequence[Moment], dropped: Counter[str]) -> ReplayView:
             shown = [moment.step for moment in moments]
             folded = shown if live else fold(shown, keep, is_lesson=is_lesson)
             states = [start, *(moment.state for moment in moments)]
             lanes, places = self._lanes([mark for step in shown for mark in step.marks])
-            view = {
+            view: ReplayView = {
                 "title": self._title,
                 "real": self._recording.real,
                 "live": live,
@@ -141,17 +149,18 @@ class Storyboard:
                 "opened": folded.index(keep) if keep else 0,
                 "steps": self._plain_steps(folded, states, calls, places, explaining),
             }
-            return dict(json.loads(self._shorten(json.dumps(view))))
+            shortened: ReplayView = json.loads(self._shorten(json.dumps(view)))
+            return shortened
 
         return fitted(moments, keep, build, _fullness)
 
     def full_text(self) -> str:
         """Return every step as text, without folds, and whatever its size."""
         steps, calls, reports = self._steps((), live=False)
-        lines = [{"at": step.end.at, "text": self._sentence(step.text)} for step in steps]
+        lines = _numbered([(step.end.at, self._sentence(step.text)) for step in steps])
         note = self._note(reports, calls, Counter())
-        view = {"title": self._title, "real": self._recording.real, "opened": 0, "note": note, "steps": lines}
-        return self._shorten(transcript(view))
+        heading = _heading(self._title, real=self._recording.real)
+        return self._shorten("\n".join(filter(None, [heading, *lines, note])))
 
     def _moments(
         self,
@@ -184,7 +193,7 @@ class Storyboard:
         calls: Sequence[Call],
         places: Mapping[str, int],
         explaining: Container[Position],
-    ) -> list[dict[str, Any]]:
+    ) -> list[Step]:
         """Return the steps as plain data; `states` has the stage at the start, and after each unfolded step."""
         mapped = folded
         if len(states) <= _MAX_SEAT_MAPS:
@@ -195,19 +204,20 @@ class Storyboard:
         halls = {step.end: seats for step, seats in zip(mapped, maps, strict=True)}
         numbers = {call.request.id: str(number) for number, call in enumerate(calls)}
 
-        def plain(steps: Sequence[ReplayStep], done: int) -> Iterator[dict[str, Any]]:
+        def plain(steps: Sequence[ReplayStep], done: int) -> Iterator[Step]:
             for step in steps:
                 size = len(step.parts) or 1
-                yield {
+                made: Step = {
                     "at": step.end.at,
                     "text": self._sentence(step.text),
-                    "marks": [
-                        _plain(mark, places) | {"call": numbers.get(mark.call, "")} for mark in step.marks
-                    ],
+                    "marks": [_plain(mark, places, numbers) for mark in step.marks],
                     "rows": difference(states[done], states[done + size]),
                     "weight": _weight(step, is_evidence=step.end in explaining),
                     "seats": halls.get(step.end, []),
-                } | ({"steps": list(plain(step.parts, done))} if step.parts else {})
+                }
+                if step.parts:
+                    made["steps"] = list(plain(step.parts, done))
+                yield made
                 done += size
 
         return list(plain(folded, 0))
@@ -415,7 +425,7 @@ class Storyboard:
         return list(numbers), {lane: numbers[titles[row]] for lane, row in rows.items()}
 
 
-def _fullness(view: dict[str, Any]) -> float:
+def _fullness(view: ReplayView) -> float:
     text = json.dumps(escape(transcript(view)))
     return max(len(packed(json.dumps(view))) / MAX_PACKED, len(text) / MAX_TEXT)
 
@@ -426,25 +436,34 @@ def _before_effects(calls: Iterable[Call], steps: Sequence[ReplayStep]) -> float
     return min((nextafter(at, -inf) for at in deliveries if steps and at > steps[-1].end.at), default=inf)
 
 
-def _weight(step: ReplayStep, *, is_evidence: bool) -> str:
+def _weight(step: ReplayStep, *, is_evidence: bool) -> Weight:
     """Raise the weight of a step by one if a verdict cites it."""
     if not is_evidence:
         return step.weight
     return "ordinary" if step.weight == "routine" else "cause"
 
 
-def _plain(mark: DiagramMark, rows: Mapping[str, int]) -> dict[str, Any]:
-    fields = {name: value for name, value in vars(mark).items() if name != "summary"}
-    if mark.content in {"", mark.label}:  # otherwise the viewer searches it
-        del fields["content"]
-    return fields | {
+def _plain(mark: DiagramMark, rows: Mapping[str, int], calls: Mapping[str, str]) -> Mark:
+    """Return a mark with the numbers of its lanes and of its call."""
+    plain: Mark = {
+        "kind": mark.kind,
         "lane": rows[mark.lane],
+        "label": mark.label,
         "to": rows[mark.to or mark.lane],
+        "symbol": mark.symbol,
+        "bad": mark.bad,
+        "repeated": mark.repeated,
+        "call": calls.get(mark.call, ""),
+        "count": mark.count,
+        "note": mark.note,
         "toward": rows.get(mark.toward),
     }
+    if mark.content not in {"", mark.label}:  # the viewer searches it
+        plain["content"] = mark.content
+    return plain
 
 
-def unfolded(view: Mapping[str, Any]) -> dict[str, Any]:
+def unfolded(view: ReplayView) -> ReplayView:
     """Return a replay with all its folds open."""
     runs = [step.get("steps", [step]) for step in view["steps"]]
     return {
@@ -454,7 +473,7 @@ def unfolded(view: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def opened_state(view: Mapping[str, Any]) -> State:
+def opened_state(view: ReplayView) -> State:
     """Return the stage at the step at which a replay opens, with its sentence as the headline."""
     steps = view["steps"][: view["opened"] + 1]
     headline = view.get("violation") or (steps[-1]["text"] if steps else "")
@@ -462,13 +481,20 @@ def opened_state(view: Mapping[str, Any]) -> State:
     return reduce(merged, steps, start)
 
 
-def transcript(view: Mapping[str, Any]) -> str:
+def transcript(view: ReplayView) -> str:
     """Return a replay as text, one line per step or fold."""
-    lines = [f"Replay ({origin(view['real'])}) {view['title']}".rstrip()]
-    for number, step in enumerate(view["steps"]):
-        lines.append(f"{number + 1:3}. +{step['at'] - view['steps'][0]['at']:.3f} s  {step['text']}")
-        if number == view["opened"] and view.get("violation"):
-            lines.append(f"     ✕ {view['violation']}")
+    lines = _numbered([(step["at"], step["text"]) for step in view["steps"]])
+    if lines and view.get("violation"):
+        lines.insert(view["opened"] + 1, f"     ✕ {view['violation']}")
     halls = view["steps"][-1].get("seats", ()) if view["steps"] else ()
     lines += [f"What the customers of {hall['name']} were told: {hall['text']}" for hall in halls]
-    return "\n".join(filter(None, [*lines, view["note"]]))
+    return "\n".join(filter(None, [_heading(view["title"], real=view["real"]), *lines, view["note"]]))
+
+
+def _heading(title: str, *, real: bool) -> str:
+    return f"Replay ({origin(real)}) {title}".rstrip()
+
+
+def _numbered(steps: Sequence[tuple[float, str]]) -> list[str]:
+    """Return a line for each time and sentence."""
+    return [f"{number:3}. +{at - steps[0][0]:.3f} s  {text}" for number, (at, text) in enumerate(steps, 1)]

@@ -9,6 +9,7 @@ import traitlets
 
 from superlearner._util.assets import asset
 from superlearner.views.live.base import ViewWidget
+from superlearner.views.replay.payloads import PackedView, ReplayView
 from superlearner.views.replay.saved import saved
 from superlearner.views.replay.storyboard import transcript
 from superlearner.views.stage import predictions
@@ -18,7 +19,7 @@ from superlearner.views.web.saved import packed
 _MAX_PLAIN = 100_000
 
 
-def _serialized(view: dict[str, Any], _widget: object) -> dict[str, Any]:
+def _serialized(view: ReplayView, _widget: object) -> ReplayView | PackedView:
     text = json.dumps(view)
     return view if len(text) <= _MAX_PLAIN else {"packed": packed(text)}
 
@@ -32,9 +33,8 @@ class ReplayWidget(ViewWidget):
 
     def text(self) -> str:
         """Return the steps as text, with a line for each fold."""
-        return "\n".join(
-            filter(None, [transcript(self.view), predictions.describe(self.view.get("predicted", {}))])
-        )
+        view: ReplayView = self.view
+        return "\n".join(filter(None, [transcript(view), predictions.describe(view.get("predicted", {}))]))
 
     def _repr_mimebundle_(self, **kwargs: Any) -> tuple[dict[str, Any], dict[str, Any]] | None:
         bundle = super()._repr_mimebundle_(**kwargs)

@@ -29,11 +29,13 @@ COMMAND = "python -m tests.support.project.browser_types"
 
 #: By the name of a schema, the module that declares it.
 MODULES = {
+    "course": "superlearner.teaching.site.payloads",
     "dashboard": "superlearner.views.web.payloads",
     "debugger": "superlearner.views.protocol.payloads",
     "debugger_colours": "superlearner.views.protocol.colours",
     "details": "superlearner.views.controls.payloads",
     "playback": "superlearner.views.stage.playback_payloads",
+    "replay": "superlearner.views.replay.payloads",
     "stage": "superlearner.views.stage.payloads",
     "stage_words": "superlearner.views.stage.words",
     "stream": "superlearner.views.live.payloads",

@@ -99,12 +99,12 @@ def test_an_update_is_offered_next_to_a_moved_notebook_of_an_earlier_release(tmp
     assert mine.read_bytes() == saved
     assert current_path(folder, FIRST) == mine
     fresh_copy(find_lesson(FIRST), folder)
-    updates = {copy["path"]: copy["update"] for copy in listed_copies(folder) if copy["update"]}
+    updates = {copy.path: copy.update for copy in listed_copies(folder).copies if copy.update}
     assert updates == {"week 1/mine.ipynb": offer}
 
     add_output(folder / offer, judged_at=5)
     assert current_path(folder, FIRST) == folder / offer
-    assert not any(copy["update"] for copy in listed_copies(folder))
+    assert not any(copy.update for copy in listed_copies(folder).copies)
 
 
 def test_next_lesson_links_from_a_moved_notebook_to_a_renamed_one(folder, monkeypatch):

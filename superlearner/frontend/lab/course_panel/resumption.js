@@ -6,7 +6,7 @@ import { isHeld } from "../held_experiments.js";
 import { missingName, offeredFor } from "../missing_names.js";
 import { indexOfStep, showStep } from "./navigation.js";
 
-/** @import {Notebook, Step} from "./types.js" */
+/** @import {Notebook, Step} from "../../generated/course.js" */
 
 const FOR_STEP = "This step needs code from the cells above it. Your answers are kept.";
 const FOR_CELL = "This cell needs code from the cells above it. Your answers are kept.";

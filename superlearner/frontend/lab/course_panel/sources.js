@@ -5,15 +5,17 @@ import { storedCopies } from "../../site/stored_copies.js";
 import { isUntouched } from "../../site/versions.js";
 import { isProgress, PROGRESS } from "../../site/work/progress.js";
 
-/** @typedef {import("../../shared/current_copy.js").Copy & {update?: string}} SavedCopy Its paths start at the root. */
+/** @import {CopyList, ListedCopy, Outline} from "../../generated/course.js" */
+
+/** @typedef {import("../../shared/current_copy.js").Copy & Partial<ListedCopy>} SavedCopy Its paths start at the root. */
 
 /** @typedef {() => Promise<string>} Update Returns the path of a notebook with the new version. */
 
 /**
  * @typedef {object} Source
  * @property {string} prefix The folder of the notebooks with a slash; empty for the root.
- * @property {() => Promise<import("./types.js").Outline>} outline
- * @property {() => Promise<any>} progress
+ * @property {() => Promise<Outline>} outline
+ * @property {() => Promise<import("../../site/work/progress.js").Progress>} progress
  * @property {(lessons: string[]) => Promise<SavedCopy[]>} copies
  * @property {(copy: SavedCopy, model: any) => Promise<Update | undefined>} update Finds one for an open notebook.
  */
@@ -31,7 +33,7 @@ export function serverSource(ServerConnection, prefix) {
     outline: () => request("course", { signal: null }),
     progress: () => request("progress"),
     async copies() {
-      /** @type {{copies: SavedCopy[]}} */
+      /** @type {CopyList} */
       const { copies } = await request("copies");
       return copies.map((copy) => ({
         ...copy,

@@ -1,14 +1,16 @@
 // Combines the outline with the learner's progress. What counts as done is Python's rule, which the outline carries.
 import { countDone } from "../../site/work/progress.js";
 
-/** @import {Goal, Notebook, Outline, Part, Standing, Step, StepStanding} from "./types.js" */
+/** @import {Notebook, Outline, Step} from "../../generated/course.js" */
+/** @import {Progress, SavedEntries} from "../../site/work/progress.js" */
+/** @import {Goal, PartStanding, Standing, StepStanding} from "./types.js" */
 
 /** Whether a step is a lesson's opening, and asks only about earlier lessons. @param {Step} step */
 const isWarmUp = ({ heading, activity }) => !heading && !activity;
 
 /**
  * @param {Notebook} notebook
- * @param {Record<string, any>} entries Its entries in the progress file.
+ * @param {SavedEntries} entries Its entries in the progress file.
  * @returns {Standing}
  */
 function standing(notebook, entries) {
@@ -38,8 +40,8 @@ function standing(notebook, entries) {
 
 /**
  * @param {Outline} outline
- * @param {any} progress The content of the progress file.
- * @returns {Part[]}
+ * @param {Progress} progress
+ * @returns {PartStanding[]}
  */
 export function withProgress(outline, progress) {
   /** @type {Map<string, Standing>} Weeks that share a notebook get the same object. */
@@ -60,7 +62,7 @@ const nextStep = (notebook) => notebook.steps.find((step) => step.state === "nex
 
 /** Return the notebooks that count: the lessons, or the extras where there is no lesson. @param {Standing[]} notebooks */
 export function counted(notebooks) {
-  const graded = (/** @type {string} */ role) =>
+  const graded = (/** @type {Notebook["role"]} */ role) =>
     [...new Set(notebooks)].filter((one) => one.role === role && one.all);
   return graded("lesson").length ? graded("lesson") : graded("extra");
 }

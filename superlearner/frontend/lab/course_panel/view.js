@@ -2,7 +2,8 @@
 import { button, html, isOutdated } from "../../shared/elements.js";
 import { counted, isComplete, passedOver } from "./standing.js";
 
-/** @import {Goal, Part, Standing, Step, StepStanding} from "./types.js" */
+/** @import {Step} from "../../generated/course.js" */
+/** @import {Goal, PartStanding, Standing, StepStanding} from "./types.js" */
 
 /**
  * @typedef {object} Actions
@@ -71,7 +72,7 @@ export class CourseView {
   }
 
   /**
-   * @param {Part[]} parts
+   * @param {PartStanding[]} parts
    * @param {Standing | undefined} open
    * @param {Goal | undefined} goal
    * @param {string} [notice]
@@ -168,7 +169,7 @@ export class CourseView {
   }
 
   /**
-   * @param {Part} part
+   * @param {PartStanding} part
    * @param {string} key
    * @param {HTMLElement[]} rows
    * @param {boolean} isUnfolded

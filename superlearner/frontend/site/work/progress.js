@@ -1,9 +1,18 @@
 // The file of `superlearner.teaching.Progress`. An import merges it by the same rules as `sl.progress().load`.
 
-/** @typedef {Record<string, any>} Fields */
+/** @import {Entry, Step} from "../../generated/course.js" */
+
+/** @typedef {Record<string, Partial<Entry>>} SavedEntries By question id. Earlier releases wrote fewer fields. */
+
+/**
+ * @typedef {object} Progress The parts of the file that the browser reads.
+ * @property {string} [learner]
+ * @property {Record<string, SavedEntries>} [lessons]
+ * @property {Record<string, Record<string, Record<string, object>>>} [predictions] By lesson, notebook and id.
+ */
 
 export const PROGRESS = "progress.json";
-/** From worst to best. */
+/** @type {Entry["outcome"][]} From worst to best. */
 const OUTCOMES = ["not tried", "crashed", "wrong", "passed"];
 
 /**
@@ -16,7 +25,7 @@ function isNested(value, depth) {
   return depth === 1 || Object.values(value).every((inner) => isNested(inner, depth - 1));
 }
 
-/** @param {Fields} entry */
+/** @param {Partial<Entry>} entry */
 function isEntry({ tries = 0, hints = 0, best_steps, sure, mistake, outcome, first }) {
   return (
     [tries, hints, best_steps ?? 0].every(Number.isSafeInteger) &&
@@ -38,37 +47,43 @@ export function isProgress(progress) {
 
 /**
  * Return how many questions are done.
- * @param {Record<string, string[]>} questions By id, the outcomes that count as done, from Python's `done_outcomes`.
- * @param {Record<string, Fields>} entries One lesson's.
+ * @param {Step["required"]} questions By id, the outcomes that count as done, from Python's `done_outcomes`.
+ * @param {SavedEntries} entries One lesson's.
  */
 export function countDone(questions, entries) {
   // In files of the first release, a later failure may have overwritten a pass, but not its time.
   const outcome = (/** @type {string} */ id) => (entries[id]?.passed_at ? "passed" : entries[id]?.outcome);
-  return Object.entries(questions).filter(([id, outcomes]) => outcomes.includes(outcome(id))).length;
+  return Object.entries(questions).filter(([id, outcomes]) => outcomes.some((one) => one === outcome(id)))
+    .length;
 }
 
 /**
  * Return the keys of both objects; `combine` decides those that they share.
- * @param {Fields | undefined} a
- * @param {Fields | undefined} b
- * @param {(a: Fields, b: Fields) => Fields} combine
+ * @template T
+ * @param {Record<string, T> | undefined} a
+ * @param {Record<string, T> | undefined} b
+ * @param {(a: T, b: T) => T} combine
  */
 function union(a, b, combine) {
   const all = new Map(Object.entries(a ?? {}));
   for (const [key, value] of Object.entries(b ?? {})) {
-    all.set(key, all.has(key) ? combine(all.get(key), value) : value);
+    const other = all.get(key);
+    all.set(key, other === undefined ? value : combine(other, value));
   }
   return Object.fromEntries(all);
 }
 
 /**
  * The best outcome and the earlier first try count. A field that is unknown here keeps its later value.
- * @param {Fields} earlier
- * @param {Fields} later
+ * @param {Partial<Entry>} earlier
+ * @param {Partial<Entry>} later
+ * @returns {Partial<Entry>}
  */
 function mergeEntries(earlier, later) {
-  const values = (/** @type {string} */ name) => [earlier[name], later[name]].filter(Boolean);
-  const least = (/** @type {string} */ name) => (values(name).length ? Math.min(...values(name)) : null);
+  /** @type {<Name extends keyof Entry>(name: Name) => NonNullable<Partial<Entry>[Name]>[]} */
+  const values = (name) => [earlier[name], later[name]].flatMap((value) => (value ? [value] : []));
+  const least = (/** @type {"passed_at" | "best_steps"} */ name) =>
+    values(name).length ? Math.min(...values(name)) : null;
   const { first, sure } = earlier.first ? earlier : later;
   return {
     ...earlier,
@@ -86,8 +101,8 @@ function mergeEntries(earlier, later) {
 }
 
 /**
- * @param {Fields} imported
- * @param {Fields} own
+ * @param {Progress} imported
+ * @param {Progress} own
  */
 export function mergeProgress(imported, own) {
   return {
