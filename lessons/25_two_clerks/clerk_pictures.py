@@ -113,12 +113,10 @@ def _outcome(run: Any, transaction: Operation) -> str:
         return ABORTED if transaction.value == ABORTED else COMMITTED
     if transaction.reason:
         return "unknown"
-    for message in run.in_flight:
-        if message.target == transaction.client and message.value in (COMMITTED, ABORTED):
-            is_awaited = not message.caller.answered  # a late reply is about an earlier transaction
-            if is_awaited:
-                return str(message.value)
-    return ""
+    replies = (one for one in run.in_flight if one.target == transaction.client and one.kind == "reply")
+    # A reply that comes too late is about an earlier transaction.
+    awaited = (one.value for one in replies if not one.caller.answered)
+    return next((value for value in awaited if value in (COMMITTED, ABORTED)), "")
 
 
 def draw_versions(run: Any) -> Iterator[Row]:

@@ -3,24 +3,7 @@ import { pictureLegend, pictureRows, pictureShape } from "../debugger/picture.js
 import { handleKey, html, setText } from "../shared/elements.js";
 import { Stepper } from "../shared/stepper.js";
 
-/** @import { GridView } from "../generated/debugger.js" */
-
-/**
- * @typedef {object} Scene
- * @property {number} at
- * @property {number} action
- * @property {string} caption
- * @property {GridView} grid Its first rows are those of the members.
- * @property {Record<string, [string, boolean]>} statuses A few words on each member, and whether its row is old.
- * @property {string[]} requests
- * @property {string} remark
- * @typedef {object} Film
- * @property {string} title
- * @property {string} result
- * @property {Scene[]} scenes
- * @property {number[]} stops The scenes at which Previous and Next stop.
- * @property {number} opened
- */
+/** @import { Replay, Scene } from "../generated/film.js" */
 
 const NOTE = "Each row is its member's latest report, so rows are from different instants.";
 /** Milliseconds for which playing stays at a scene, at most. */
@@ -73,7 +56,7 @@ export class SceneView {
 
 export class FilmView extends SceneView {
   /**
-   * @param {Film} film
+   * @param {Replay} film
    * @param {(action: number) => void} [onAction] Called with the number of each action that it comes to show.
    */
   constructor(film, onAction) {

@@ -3,6 +3,8 @@ import { withHeartbeat } from "../shared/heartbeat.js";
 import { initialize } from "../shared/stream.js";
 import { FilmView, SceneView } from "./film.js";
 
+/** @import { Screen, ShownAction } from "../generated/film.js" */
+
 /**
  * Name each fault button after its tooltip, which includes the member. ipywidgets has no option for that.
  * @param {Element | null} scene
@@ -24,12 +26,13 @@ export default function filmWidget() {
     /** Tell the kernel which action "Watch again" means. @param {number} action */
     const report = (action) => {
       try {
-        model.send({ action });
+        model.send(/** @satisfies {ShownAction} */ ({ action }));
       } catch {
         // JupyterLab throws once the kernel has restarted; the replay works without it.
       }
     };
     const draw = () => {
+      /** @type {Screen} */
       const { scene, film } = JSON.parse(model.get("view") ?? "{}");
       if (scene && el.isConnected) hadFocus = Boolean(el.closest(".sl-live:focus-within"));
       shown.close();

@@ -276,7 +276,7 @@ class LivePanel(Panel):
         if film is not None:
             self._picture.replay(film)
             if self._run is not None and self._shows_charts:
-                end = film.scenes[-1].at
+                end = film.scenes[-1]["at"]
                 self.chart.show(self._run.plots(0, end, end))
         self._draw_parts(is_live=False)
 

@@ -6,13 +6,13 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import pairwise
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from superlearner.core.checking.picture_changes import CellChange, Traces, cell_changes
 from superlearner.core.checking.pictures import Position, Row
 from superlearner.core.checking.protocol_trace import ProtocolTrace
 from superlearner.views.protocol.model import grid_view
-from superlearner.views.protocol.payloads import ClipView
+from superlearner.views.protocol.payloads import ClipView, GridView
 from superlearner.views.protocol.picture import lay_out
 
 #: Pixels for the columns of a picture in the live panel, in a notebook on a small laptop.
@@ -147,7 +147,7 @@ def _last_reply(trace: ProtocolTrace, client: str, ended_at: float) -> int | Non
     return None
 
 
-def _picture(title: str, shot: Shot, trace: ProtocolTrace, traces: Traces) -> tuple[str, Any]:
+def _picture(title: str, shot: Shot, trace: ProtocolTrace, traces: Traces) -> tuple[str, GridView]:
     rows = [
         replace(row, note=shot.outdated[row.label], tone=0) if row.label in shot.outdated else row
         for row in shot.rows

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from math import ceil
 from typing import Any
 
 from superlearner.core.checking.picture_changes import Traces
 from superlearner.core.checking.pictures import Position, Row
 from superlearner.views.protocol.clip import ROOM, Clip
+from superlearner.views.protocol.film_payloads import Replay, Scene
 from superlearner.views.protocol.model import grid_view
-from superlearner.views.protocol.payloads import GridView
 from superlearner.views.protocol.picture import lay_out
 from superlearner.views.text.status_marks import origin
 from superlearner.views.web.saved import embedded, preformatted
@@ -36,29 +36,6 @@ class Action:
     is_fault: bool = False
     #: Whether it only says why the recording ends.
     is_ending: bool = False
-
-
-@dataclass(frozen=True)
-class Scene:
-    """What the panel showed at one time; see ``Scene`` in ``frontend/film/film.js``."""
-
-    at: float = field(compare=False)
-    #: The number of the latest action, and its text.
-    action: int
-    caption: str
-    grid: GridView
-    #: For each member: its faults and the age of its report, and whether that is out of date.
-    statuses: Mapping[str, tuple[str, bool]]
-    #: Each client's latest request.
-    requests: Sequence[str]
-    #: Why the rows are plain states.
-    remark: str
-
-    def lines(self) -> list[str]:
-        """Return the scene as text."""
-        statuses = [f"{name}: {words}" for name, (words, _) in self.statuses.items() if words]
-        details = [*self.grid["text"], *statuses, *self.requests, self.remark]
-        return [f"{self.at:.1f} s: {self.caption}", *(f"  {line}" for line in details if line)]
 
 
 class Film:
@@ -99,7 +76,7 @@ class Film:
     ) -> None:
         """Add a scene, unless nothing has changed."""
         rows = self._members_first(rows)
-        if self.scenes and self.scenes[-1].remark != remark:  # another kind of picture
+        if self.scenes and self.scenes[-1]["remark"] != remark:  # another kind of picture
             self._recent.clear()
             self._traces = Traces(())
         self._traces.add(rows)
@@ -119,7 +96,7 @@ class Film:
             requests=requests,
             remark=remark,
         )
-        if self.scenes[-1:] != [scene]:
+        if not self.scenes or {**self.scenes[-1], "at": scene["at"]} != scene:
             self.scenes.append(scene)
 
     def _members_first(self, rows: Sequence[Row]) -> list[Row]:
@@ -129,14 +106,14 @@ class Film:
 
     def _stops(self) -> dict[int, int]:
         """Return the last scene of each action, which shows what it has led to."""
-        return {scene.action: index for index, scene in enumerate(self.scenes)}
+        return {scene["action"]: index for index, scene in enumerate(self.scenes)}
 
     def _opening(self) -> int:
         """Return the scene of the violation, or else that of the first fault, or else the last."""
         if self.violated_at is not None:
             at = round(self.violated_at, 2)
-            later = [index for index, scene in enumerate(self.scenes) if scene.at >= at]
-            soon = [index for index in later if self.scenes[index].at <= at + _REPORT_DELAY]
+            later = [index for index, scene in enumerate(self.scenes) if scene["at"] >= at]
+            soon = [index for index in later if self.scenes[index]["at"] <= at + _REPORT_DELAY]
             found = soon[-1:] or later
         else:
             found = [index for action, index in self._stops().items() if self.actions[action].is_fault]
@@ -147,7 +124,7 @@ class Film:
         clips = list(self.clips)
         return next((clip for clip in clips if clip.action == action), clips[-1] if clips else None)
 
-    def view(self) -> dict[str, Any]:
+    def view(self) -> Replay:
         """Return what the viewer needs to replay the run without a kernel."""
         opening = self._opening()
         stops = {*self._stops().values(), opening}
@@ -155,14 +132,14 @@ class Film:
         return {
             "title": self.title,
             "result": self.result,
-            "scenes": [vars(self.scenes[index]) for index in kept],
+            "scenes": [self.scenes[index] for index in kept],
             "stops": [place for place, index in enumerate(kept) if index in stops],
             "opened": kept.index(opening),
         }
 
     def text(self) -> str:
         """Return the picture after each action as text."""
-        lines = [line for index in self._stops().values() for line in self.scenes[index].lines()]
+        lines = [line for index in self._stops().values() for line in _lines(self.scenes[index])]
         return "\n".join([f"{self.title}. Each row is a member's latest report.", *lines])
 
     def html(self) -> str:
@@ -178,3 +155,10 @@ class Film:
         widget = FilmWidget()
         widget.replay(self)
         return self.html(), widget
+
+
+def _lines(scene: Scene) -> list[str]:
+    """Return a scene as text."""
+    statuses = [f"{name}: {words}" for name, (words, _) in scene["statuses"].items() if words]
+    details = [*scene["grid"]["text"], *statuses, *scene["requests"], scene["remark"]]
+    return [f"{scene['at']:.1f} s: {scene['caption']}", *(f"  {line}" for line in details if line)]

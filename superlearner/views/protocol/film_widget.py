@@ -13,6 +13,7 @@ from superlearner.views.live.audience import WatchedWidget
 
 if TYPE_CHECKING:
     from superlearner.views.protocol.film import Film
+    from superlearner.views.protocol.film_payloads import Screen, ShownAction
 
 
 class FilmWidget(WatchedWidget):
@@ -20,7 +21,7 @@ class FilmWidget(WatchedWidget):
 
     _esm = asset("film.js")
     _css = asset("film.css")
-    #: A scene or a whole film, as JSON text: Pyodide's comms drop the keys whose value is None.
+    #: A `Screen`, as JSON text: Pyodide's comms drop the keys whose value is None.
     view = traitlets.Unicode("{}").tag(sync=True)
     _streamed = ("view",)
     _film: Film | None = None
@@ -33,13 +34,14 @@ class FilmWidget(WatchedWidget):
 
     def _receive(self, _widget: Any, message: Any, _buffers: Any) -> None:
         match message:
-            case {"action": int(action)}:
-                self.action = action
+            case {"action": int()}:
+                shown: ShownAction = message
+                self.action = shown["action"]
 
     def follow(self, film: Film) -> None:
         """Show the latest scene."""
         self.action = None
-        self._show(film, {"scene": vars(film.scenes[-1])})
+        self._show(film, {"scene": film.scenes[-1]})
 
     def replay(self, film: Film) -> None:
         """Show a finished run."""
@@ -47,7 +49,7 @@ class FilmWidget(WatchedWidget):
         self.action = view["scenes"][view["opened"]]["action"]
         self._show(film, {"film": view})
 
-    def _show(self, film: Film, view: dict[str, Any]) -> None:
+    def _show(self, film: Film, view: Screen) -> None:
         self._film = film
         self.view = json.dumps(view, separators=(",", ":"))
 

@@ -34,6 +34,7 @@ MODULES = {
     "debugger": "superlearner.views.protocol.payloads",
     "debugger_colours": "superlearner.views.protocol.colours",
     "details": "superlearner.views.controls.payloads",
+    "film": "superlearner.views.protocol.film_payloads",
     "playback": "superlearner.views.stage.playback_payloads",
     "replay": "superlearner.views.replay.payloads",
     "stage": "superlearner.views.stage.payloads",

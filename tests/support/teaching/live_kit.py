@@ -67,7 +67,7 @@ def press(run, *labels, pause=2):
 
 def rows(run):
     """Return the text of each row that the panel shows now."""
-    grid = run.film.scenes[-1].grid
+    grid = run.film.scenes[-1]["grid"]
     return {row["label"]: text for row, text in zip(grid["rows"], grid["text"], strict=True)}
 
 

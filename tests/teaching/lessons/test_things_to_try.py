@@ -21,7 +21,7 @@ def by_hand(lesson, about):
         yield run
         verdict = finish(run)
     assert verdict.label == NOTHING_BROKE, verdict.message
-    assert not any(scene.remark for scene in run.film.scenes)
+    assert not any(scene["remark"] for scene in run.film.scenes)
 
 
 def roles(run):
@@ -73,7 +73,7 @@ def test_guest_list():
         )
         adds = r"add 1: Ada \(at alpha, cancelled\).*add 2: Ada \(at gamma, stands\).*value\(\): Ada"
         assert all(re.search(adds, row) for row in rows(run).values())
-        assert run.film.scenes[-1].requests[0].endswith("→ lists nobody")
+        assert run.film.scenes[-1]["requests"][0].endswith("→ lists nobody")
         press(run, "Kill gamma", "Remove Ada at alpha", "Restart gamma")
         assert all("value(): nobody" in row and "stands" not in row for row in without_history(run).values())
 

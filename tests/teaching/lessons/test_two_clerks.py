@@ -94,11 +94,12 @@ def test_the_picture_keeps_a_committed_write_also_while_its_reply_is_in_flight()
 
 
 def test_the_picture_ignores_the_late_reply_to_an_earlier_transaction():
-    run = run_of(worked()["Serializable"])
+    run = run_of(worked()["Serializable"], faults=("delay_message", "clock_jump"))
     prepare(run, "ann", sale("Ada", "jazz"))
     run.deliver(run.oldest("ann", "store"))
     run.timeout("ann")
     run.request("ann", "transact", sale("Ben", "rock"))
+    assert run.oldest("store", "ann").value == "committed"
     assert picture(run)["ann"].cells == {}
 
 

@@ -166,7 +166,7 @@ def reach(subject, run, route):
     with suppress(AssertionError):
         until(Hand(run), lambda _: goals.number in goals.reached)
     assert goals.number in goals.reached, (goals.current.title, goals.problem, rows(run))
-    assert not any(scene.remark for scene in run.film.scenes)
+    assert not any(scene["remark"] for scene in run.film.scenes)
     goals.advance()
 
 

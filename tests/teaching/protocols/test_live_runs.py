@@ -159,7 +159,7 @@ def test_an_unusable_picture_falls_back_to_plain_states(start, picture, remark):
     run = start(register(picture=picture))
     press(run, "Send as ann", pause=0.5)
     assert "value: 1" in rows(run)["alpha"]
-    assert remark in run.film.scenes[-1].remark
+    assert remark in run.film.scenes[-1]["remark"]
     assert finish(run).label == NOTHING_BROKE
 
 

@@ -12,6 +12,7 @@ from superlearner.teaching.protocols.clip_viewer import ClipViewer
 from superlearner.teaching.protocols.live_run import LiveRun, Plan
 from superlearner.testing import Cell, Network, Row, VirtualCluster
 from superlearner.testing.network.deployment import step_log
+from superlearner.views.protocol.film import Action, Film
 from tests.support.teaching.live_kit import finish, leaders, press, rows, started, subject_of
 
 
@@ -66,7 +67,7 @@ def watched(film, clip):
 
 def test_a_trace_stays_until_the_next_action(run):
     press(run, "closed at alpha", pause=4)
-    word, ticks = run.film.scenes[-1].grid["rows"][0]["boxes"]
+    word, ticks = run.film.scenes[-1]["grid"]["rows"][0]["boxes"]
     assert (word["trace"], ticks.get("trace")) == ("open", None)
     press(run, "Cut off alpha", pause=0.5)
     assert "open" not in rows(run)["alpha"]
@@ -199,6 +200,16 @@ def test_the_clip_of_a_failed_run_opens_at_the_violation(run, word):
     view = run.film.view()
     frame, _, _ = watched(run.film, run.film.clip_of(view["scenes"][view["opened"]]["action"]))
     assert frame.effects[0].text == repr(word)
+
+
+def test_a_replay_opens_once_the_reports_show_what_a_reply_has_violated():
+    film = Film(["alpha"], "Sign", real=False)
+    film.act(Action(0, "It starts."))
+    for at, word in ((0, "open"), (2.1, "outdated"), (2.35, "illegal"), (4, "closed")):
+        film.record(at, [Row("alpha", {"word": Cell(word)})], {})
+    film.violated_at = 2
+    view = film.view()
+    assert view["scenes"][view["opened"]]["at"] == 2.35
 
 
 def test_only_the_open_clip_of_the_last_thirty_is_sent_and_none_is_saved(run):
