@@ -99,6 +99,15 @@ async def one_for_one(parent, children):
                 start(running.pop(pid))  # the mistake: the new pid is forgotten
 """
 PUZZLE = "forgotten_vote"
+#: Lesson 15's worked solution, but a node votes for every candidate.
+FAILED_CHECK = """
+import superlearner as sl
+from superlearner.teaching.definition.exercise_script import run_source, standalone
+from superlearner.teaching.definition.lesson import find_lesson
+
+source = standalone(find_lesson("15"), "votes").replace("node.voted_for in (None, peer)", "True")
+sl.lesson("15").check("votes", run_source(source, "<cell>")["Voter"])
+"""
 RUN_CELL = """async source => {
     const notebook = jupyterapp.shell.currentWidget.content;
     notebook.activeCellIndex = 0;
@@ -154,6 +163,12 @@ def debugger(page: Page) -> None:
         view.get_by_role("button", name=name).click()
         view.get_by_text(f"Step {step} of {step}").wait_for()
     save("debugger", view, ".controls", "svg", ".flight")
+
+
+def failed_check(page: Page) -> None:
+    """Check an election in which a node votes twice."""
+    page.evaluate(RUN_CELL, FAILED_CHECK)
+    save("failed_check", page.locator(".sl-debugger.judged"), ".lead", ".story", ".failure", ".buttons")
 
 
 def sweep(page: Page) -> None:
@@ -214,7 +229,7 @@ def course() -> None:
 
 
 # The order matters: the scenes share a cluster, and the last one leaves JupyterLab.
-SCENES = (replay, debugger, sweep, dashboard, details, marking)
+SCENES = (replay, debugger, failed_check, sweep, dashboard, details, marking)
 
 if __name__ == "__main__":
     FOLDER.mkdir(exist_ok=True)

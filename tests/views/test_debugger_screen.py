@@ -107,6 +107,9 @@ def test_the_debugger_opens_at_the_selected_step_and_can_be_taken_over(show):
     expect(debugger.locator(".failed-check .marked")).to_have_text(["alpha"])  # and no cell of votes
     press(debugger, "Step 4")
     expect(debugger.locator(".own-code")).to_contain_text("current = False")
+    expect(debugger.locator(".own-code")).not_to_contain_text("'granted': True")
+    press(debugger, "Show the whole value")
+    expect(debugger.locator(".own-code")).to_contain_text("'granted': True")
     press(debugger, "Show: All 6 steps")
     expect(debugger.locator(".position")).to_contain_text("Step 4 of 6")
     press(debugger, "Take over")

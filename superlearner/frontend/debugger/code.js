@@ -12,13 +12,31 @@ import { executionsFor, executionsOver, failingLine } from "./calls.js";
 /** In pixels. */
 const LINE_HEIGHT = 14;
 
-/** @param {Named} values */
-function valuesOf(values) {
+/** In characters. In a failed check, a longer value is folded. */
+const MAX_VALUE = 48;
+
+/** The beginning of a long value, and a button that unfolds the rest. @param {string} value */
+function foldedValue(value) {
+  const shown = html("b", { tabindex: -1 }, value.slice(0, MAX_VALUE - 8));
+  const unfold = () => {
+    shown.replaceChildren(value);
+    shown.focus({ preventScroll: true });
+  };
+  shown.append(button("⋯", unfold, { class: "code-fold", "aria-label": "Show the whole value" }));
+  return shown;
+}
+
+/**
+ * @param {Named} values
+ * @param {boolean} folds Whether long values are folded.
+ */
+function valuesOf(values, folds) {
   const parts = values
     .filter(([name]) => name !== "_")
     .map(([name, value]) => {
       const prefix = name.endsWith("()") ? `${name} → ` : name === "returns" ? "returns " : `${name} = `;
-      return html("span", { title: prefix + value }, prefix, html("b", {}, value));
+      const shown = folds && value.length > MAX_VALUE ? foldedValue(value) : html("b", {}, value);
+      return html("span", { title: prefix + value }, prefix, shown);
     });
   return html("span", { class: "values" }, ...parts);
 }
@@ -158,9 +176,10 @@ export class CodeView {
 function listing(run, execution, top) {
   const { call, step } = execution;
   const source = run.view.sources[call.source];
+  const folds = Boolean(run.view.verdict);
   if (!source?.lines.length) {
     const missing = `The source of ${call.name} cannot be found. `;
-    return html("p", { class: "listing soft" }, missing, valuesOf(call.arguments));
+    return html("p", { class: "listing soft" }, missing, valuesOf(call.arguments, folds));
   }
   const ran = new Map(call.lines);
   const failing = failingLine(run, execution);
@@ -197,7 +216,7 @@ function listing(run, execution, top) {
       { class: `code-line ${kind}` },
       html("span", { class: "line-number" }, String(number), html("span", { class: "unseen" }, ` ${state} `)),
       ...statementOf(text),
-      valuesOf(values),
+      valuesOf(values, folds),
       waits,
       offset ? "" : where,
     );

@@ -15,7 +15,7 @@ import { html, svg, textWidth } from "../shared/elements.js";
 export const LANE_HEIGHT = 42;
 const JOINED_LANES = { two: 92, more: 68 };
 const BOX = { height: 36, padding: 12, folded: 20 };
-const GAP = { least: 5, most: 28 };
+const GAP = { least: 5, most: 44 };
 const STRIP_HEIGHT = 23;
 const BADGE = 9;
 /** How far an edge starts and ends from the middle of a box, so that two edges at one box stay apart. */

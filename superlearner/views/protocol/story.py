@@ -25,6 +25,9 @@ _MAX_FAULTS = 5
 #: In characters: the longest value that a sentence quotes, and the longest request.
 _MAX_VALUE = 30
 _MAX_REQUEST = 60
+#: For a member that the picture does not show: the most changes in a sentence, and their longest value.
+_MAX_CHANGES = 2
+_MAX_UNSEEN_VALUE = 40
 #: The most kinds of message that a sentence says were sent.
 _MAX_SENDS = 3
 _STRING = re.compile(rf"'([^']{{1,{_MAX_VALUE}}})'")
@@ -199,10 +202,21 @@ class Narrator:
             yield [("plain", "raises an exception")]
         elif "return" in kinds:
             yield [("plain", "returns "), ("value", shorten(kinds["return"], _MAX_REQUEST))]
-        elif not sends and step.frame.kind != "restart":
-            changes = telling_changes(self._run, step, self._frequency).items()
-            for key, value in [one for one in changes if 0 < len(one[1]) <= _MAX_VALUE][:1]:
-                yield [("plain", "sets "), ("name", key), ("plain", " to "), ("value", value)]
+        elif step.frame.kind != "restart":
+            yield from self._assignments(step, has_sent=bool(sends))
+
+    def _assignments(self, step: DebuggerStep, *, has_sent: bool) -> Iterator[list[_Part]]:
+        """Yield a step's most telling changes. If the picture shows its member, only a silent step needs one."""
+        frame = step.frame
+        is_pictured = any(
+            row.label == frame.member and (row.cells or row.note) for row in frame.picture or ()
+        )
+        is_unseen = frame.member in self._run.trace.members and not is_pictured
+        count = _MAX_CHANGES if is_unseen else 0 if has_sent else 1
+        longest = _MAX_UNSEEN_VALUE if is_unseen else _MAX_VALUE
+        changes = telling_changes(self._run, step, self._frequency).items()
+        for key, value in [one for one in changes if 0 < len(one[1]) <= longest][:count]:
+            yield [("plain", "sets "), ("name", key), ("plain", " to "), ("value", value)]
 
     def _receivers(self, messages: Sequence[TracedMessage], lost: Collection[str]) -> list[_Part]:
         trace = self._run.trace
@@ -224,5 +238,5 @@ class Narrator:
 def _joined(clauses: Sequence[Sequence[_Part]]) -> Iterator[_Part]:
     for number, clause in enumerate(clauses):
         if number:
-            yield "plain", " and "
+            yield "plain", " and " if number == len(clauses) - 1 else ", "
         yield from clause

@@ -143,5 +143,9 @@ class DebuggerWidget(ipywidgets.VBox):  # type: ignore[misc]
 
     def _repr_mimebundle_(self, **kwargs: Any) -> dict[str, Any]:
         bundle = exportable(super()._repr_mimebundle_(**kwargs))
+        if "text/html" in (
+            kwargs.get("exclude") or ()
+        ):  # the caller has its own, and a long run is slow to save
+            return bundle
         html = saved(self._trace, walkthrough=self._walkthrough, verdict=self._current_verdict())
         return bundle | {"text/plain": self.text(), "text/html": html}
