@@ -176,7 +176,8 @@ class Declaration:
             return (yield from hanging.watched(self._reload_current(hanging)))
         self._warn(
             f"was still in a stored call or timer after {setting.get('move-timeout'):g} s, so it is restarted to "
-            "reload it. That call then runs again."
+            "reload it. That call then runs again.",
+            alone=True,
         )
         return (yield from hanging.after_restart(self._reload_current(hanging)))
 
@@ -200,7 +201,7 @@ class Declaration:
             yield from self._compare_running(stored, found, _RELOAD_TIMEOUT)
         except SandboxFailed:
             yield self._restart_failed()
-            self._warn("had failed, and was restarted to reload it.")
+            self._warn("had failed, and was restarted to reload it.", alone=True)
             yield from self._compare_running(stored, found, _RELOAD_TIMEOUT)
         if found.code.edited or old is None:
             hanging.blocks_a_fix = is_durable
@@ -295,8 +296,8 @@ class Declaration:
             stays = "The stored value stays" if len(names) == 1 else "The stored values stay"
             self._warn(f"already exists, and differs in {', '.join(names)}. {stays}. {_REPLACE}")
 
-    def _warn(self, text: str) -> None:
-        self.session.state_warnings.warn_once(self.spec.id, f"sandbox {self.spec.id!r} {text}")
+    def _warn(self, text: str, *, alone: bool = False) -> None:
+        self.session.state_warnings.warn_once(self.spec.id, f"sandbox {self.spec.id!r} {text}", alone=alone)
 
 
 async def running_code(session: Session, sandbox: str) -> StoredCode:

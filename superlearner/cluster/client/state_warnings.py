@@ -55,9 +55,12 @@ class StateWarnings:
             self.watch(shard)
             self._ending[shard] = collection
 
-    def warn_once(self, sandbox: str, message: str) -> None:
-        """Log a warning about the caller's own request, unless this sandbox has already caused it."""
-        if sandbox in self._collections:  # its other shards cause the same warning
+    def warn_once(self, sandbox: str, message: str, *, alone: bool = False) -> None:
+        """Log a warning about the caller's own request, unless this sandbox has already caused it.
+
+        A warning about a shard is given once for its collection, unless it concerns that shard `alone`.
+        """
+        if sandbox in self._collections and not alone:
             name, first = self._collections[sandbox]
             message = message.replace(f"sandbox {sandbox!r}", f"collection {name!r}")
             sandbox = first

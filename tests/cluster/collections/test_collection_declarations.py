@@ -248,3 +248,15 @@ def test_differences_are_reported_once_for_the_collection(cluster, carts, caplog
         ["collection", "'carts'", "has", "another"],
         ["collection", "'carts'", "already", "exists,"],
     ]
+
+
+def test_a_reload_restarts_and_names_the_shard_that_hangs(cluster, carts, caplog):
+    class Fixed(Cart):
+        async def add_slowly(self, item, seconds):
+            self.add(item)
+
+    carts[DISTANT].run(lambda self: sl.call_later(0, self.add_slowly, "tea", 10_000)).result()
+    carts = cluster.actors(Fixed, name="carts", if_exists="reload")
+    cluster.sleep(1)
+    assert carts[DISTANT].items == ["tea"]
+    assert "sandbox 'carts-1-of-2' was still in a stored call or timer" in caplog.text
