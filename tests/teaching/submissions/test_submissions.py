@@ -275,3 +275,12 @@ def test_a_thorough_search_of_one_file_runs_on_a_real_cluster(graded):
     assert first["outcome"] == "passed"
     assert "20 times as long as usual" in first["feedback"]
     assert "has workers: True" in first["feedback"]
+
+
+@pytest.mark.full
+def test_the_feedback_on_a_failed_protocol_is_its_card(graded):
+    source = solved_file(find_lesson("19")).replace("self.time = max", "time = max")
+    first = graded("19", source)[0]
+    assert "\n  ✕ " in first["feedback"]
+    assert "\n  Hint: " in first["feedback"]
+    assert "Required:" not in first["feedback"]
