@@ -510,6 +510,9 @@ class Saving:
             if self._complete:
                 return mapping.__reduce__()
             self._saved[id(mapping)] = mapping, mapping._save(self._store)  # noqa: SLF001
+        else:  # a shard tries again after it has replaced an inline item that cannot be pickled
+            _, _, inline, *_ = self._saved[id(mapping)][1]
+            inline |= {number: mapping._items.get(number, item) for number, item in inline.items()}  # noqa: SLF001
         if segments := mapping._log.segments:  # noqa: SLF001
             self.needed.setdefault(self._path, []).extend(segments)
         return DurableDict, (), self._saved[id(mapping)][1]

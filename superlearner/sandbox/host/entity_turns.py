@@ -8,10 +8,7 @@ make another.
 from __future__ import annotations
 
 import inspect
-import pickle
 from collections.abc import Callable
-from contextlib import suppress
-from functools import partial
 from typing import Any
 
 from superlearner._util.signatures import signature_of
@@ -30,29 +27,37 @@ from superlearner.core.durability.shards import (
 )
 from superlearner.core.durability.stored_calls import TimerKey
 from superlearner.errors import InvalidSpec, NotInProcess, NotSerializable
-from superlearner.otp.lowlevel import DurableDict, ServerProcess, peek, record_now, snapshots
+from superlearner.otp.lowlevel import DurableDict, ServerProcess, peek
 from superlearner.sandbox.host.actor_messages import MethodResult
+from superlearner.sandbox.host.entity_savepoints import REMEDY, Savepoints, why_unpicklable
 from superlearner.sandbox.host.method_calls import is_method
 from superlearner.sandbox.host.outbox import Outbox
 from superlearner.sandbox.host.shard import Shard, current_turn
 from superlearner.sandbox.host.stored_arguments import ProxyMethod, serialize
 from superlearner.sandbox.host.timers import TimerHandle, Timers, checked_name, not_the_owner
 from superlearner.sandbox.pickling.payload import dumps, dumps_error, loads
-from superlearner.sandbox.pickling.unpicklable import find_unpicklable
 
 
 class Turn:
-    """One request to a shard, with the effects that wait for its end. Unless it `writes`, it has none."""
+    """One request to a shard, with the effects that wait for its end. Unless it `writes`, it has none.
 
-    def __init__(self, shard: Shard, timers: ShardTimers, *, writes: bool) -> None:
+    A request that `changes` may change an existing entity even so, as the read of a cached property does.
+    """
+
+    def __init__(
+        self, shard: Shard, timers: ShardTimers, savepoints: Savepoints, *, writes: bool, changes: bool
+    ) -> None:
         self._shard = shard
         self._timers = timers
+        self._savepoints = savepoints
         self.writes = writes
+        self._changes = changes
         #: None until the request has reached its entity.
         self.key: Key | None = None
         #: None while its constructor runs.
         self.entity: Any = None
-        #: Returns a copy of the entity as it was before; None if it is new.
+        self._is_new = False
+        #: Returns a copy of the entity as it was before; None if it is new, or was unpicklable already.
         self._before: Callable[[], Any] | None = None
         self._has_read_method = False
         self.deletes = False
@@ -93,11 +98,21 @@ class Turn:
 
         self._enter(key)
         if not name.startswith(ATTRIBUTE):
-            return getattr(self.entity, name)(*args, **kwargs)
+            return self._run(key, name, args, kwargs)
         attribute = name.removeprefix(ATTRIBUTE)
         value = getattr(self.entity, attribute)
         self._has_read_method = is_method(self.entity, attribute, value)
         return None if self._has_read_method else value
+
+    def _run(self, key: Key, name: str, args: Any, kwargs: Any) -> Any:
+        """Run a method. A call that fails before the method begins, as with wrong arguments, creates no entity."""
+        try:
+            return getattr(self.entity, name)(*args, **kwargs)
+        except (TypeError, AttributeError) as error:
+            has_begun = error.__traceback__ is None or error.__traceback__.tb_next is not None
+            if self._is_new and not has_begun:
+                self._shard.entities.pop(key, None)
+            raise
 
     def _addressee(self, to: Any) -> list[Any]:
         """Return the key and, for a timer, the generation. The shard's own proxy and the REST API can send anything."""
@@ -115,14 +130,15 @@ class Turn:
         entities = self._shard.entities
         self.key = key
         if key in entities:
-            self._before = partial(
-                peek, entities, key
-            )  # if it is unpicklable already, a method may repair it
-            with suppress(Exception):
-                self._before = _savepoint(entities, key)
-            self.entity = entities[key] if self.writes else peek(entities, key)
+            try:
+                self._before = self._savepoints.take(entities, key)
+            except Exception:  # if it cannot be put back, a method may still repair it
+                if self._savepoints.repair(entities, key):
+                    self._before = self._savepoints.take(entities, key)
+            self.entity = entities[key] if self._changes else peek(entities, key)
             return
 
+        self._is_new = True
         made = self._shard.entity_class(key)
         while self.owners:
             if self.owners.pop() is not made:
@@ -135,6 +151,7 @@ class Turn:
 
     def _delete(self, key: Key) -> bool:
         self._timers.disarm(key)
+        self._savepoints.forget(key)
         self._shard.generations.pop(key, None)
         return self._shard.entities.pop(key, None) is not None
 
@@ -147,13 +164,13 @@ class Turn:
         entities = self._shard.entities
         if key is None:
             return outcome
-        if key not in entities:  # its constructor has raised, or it was only read
+        if key not in entities:  # its constructor has raised, its method never began, or it was only read
             self._undo_timers()
         elif not self.deletes and (error := self._why_unpicklable(key)) is not None:
             self._undo_timers()
-            if self._before is None:
+            if self._is_new:
                 del entities[key]
-            else:
+            elif self._before is not None:
                 entities[key] = self._before()
             return "error", dumps_error(error)
         else:
@@ -163,16 +180,13 @@ class Turn:
     def _why_unpicklable(self, key: Key) -> NotSerializable | None:
         entities = self._shard.entities
         try:
-            _savepoint(entities, key)
+            self._savepoints.take(entities, key)
         except Exception as raised:
-            reason = snapshots.describe_failure(raised)
-            if where := find_unpicklable(peek(entities, key), snapshots.dumps)[0]:
-                reason += f" (it is at {where})"
-            error = NotSerializable(f"the entity {self.text}", reason)
-            error.advice = (
-                "The call was undone, with its timers and stored calls. Keep locks, sockets and open files out of an "
-                "entity, or omit them in __getstate__."
-            )
+            error = NotSerializable(f"the entity {self.text}", why_unpicklable(peek(entities, key), raised))
+            if self._is_new or self._before is not None:
+                error.advice = f"The call was undone, with its timers and stored calls. {REMEDY}"
+            else:
+                error.advice = f"It was so before this call. Restart its shard to restore it. {REMEDY}"
             return error
         return None
 
@@ -189,11 +203,6 @@ class Turn:
             self._timers.outbox.add(*call)
         if self.deletes:
             self._delete(key)
-
-
-def _savepoint(entities: DurableDict[Key, Any], key: Key) -> Callable[[], Any]:
-    """Return a function that returns a copy of an entity as it is now; raise if it cannot be pickled."""
-    return record_now(entities, key) or partial(pickle.loads, snapshots.dumps(peek(entities, key)))
 
 
 class ShardTimers(Timers):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextvars import ContextVar
 from functools import partial
+from types import FunctionType, MemberDescriptorType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from superlearner.core.durability.shards import ATTRIBUTE, EXISTS, KEYS, Key
@@ -39,9 +40,23 @@ def class_of(state: Any) -> type:
 
 def only_reads(state: Any, name: str) -> bool:
     """Return whether the method or attribute that a request names is read-only."""
-    if type(state) is Shard and (name in (KEYS, EXISTS) or name.startswith(ATTRIBUTE)):
-        return True
+    if type(state) is Shard:
+        if name in (KEYS, EXISTS):
+            return True
+        if name.startswith(ATTRIBUTE):
+            name = name.removeprefix(ATTRIBUTE)
+            if not _is_computed(state.entity_class, name):
+                return True
     return is_read_only(getattr(class_of(state), name, None))
+
+
+def _is_computed(cls: type, attribute: str) -> bool:
+    """Return whether reading an attribute may run the class's code, as a property does."""
+    namespaces = [vars(base) for base in cls.__mro__[:-1]]  # without `object`
+    if any("__getattr__" in names or "__getattribute__" in names for names in namespaces):
+        return True
+    kind = type(next((names[attribute] for names in namespaces if attribute in names), None))
+    return hasattr(kind, "__get__") and kind not in (FunctionType, MemberDescriptorType)
 
 
 def method_of(state: Any, name: str) -> Callable[..., Any]:

@@ -5,15 +5,16 @@ Its application is that of an actor with the entities' class, so declarations an
 
 from __future__ import annotations
 
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from typing import Any
 
-from superlearner.core.durability.shards import plain_name
+from superlearner.core.durability.shards import ATTRIBUTE, plain_name
 from superlearner.errors import InvalidSpec
 from superlearner.otp import Reply
 from superlearner.otp.lowlevel import Conversion, DurableDict, Sender
 from superlearner.sandbox.host.actor import ActorServer
 from superlearner.sandbox.host.actor_messages import Completion, MethodResult
+from superlearner.sandbox.host.entity_savepoints import Savepoints
 from superlearner.sandbox.host.entity_turns import ShardTimers, Turn
 from superlearner.sandbox.host.lifecycle_hooks import START_HOOK, STOP_HOOK
 from superlearner.sandbox.host.method_calls import Raised, failure
@@ -40,6 +41,10 @@ class ShardServer(ActorServer):
     timers: ShardTimers
     _timers_class = ShardTimers
 
+    def __init__(self) -> None:
+        super().__init__()
+        self._savepoints = Savepoints(self._process, self.timers.shard.collection)
+
     def init(self, factory: Any, *_: Any) -> Any:
         """Begin as an actor does. The operations of a collection include reads, whatever its class."""
         self._reads.declared = True
@@ -50,8 +55,19 @@ class ShardServer(ActorServer):
 
     def _converted(self, state: Shard, cls: type, conversion: Conversion) -> Any:
         refuse_hooks(cls)
+        self._savepoints.convert(conversion)
         conversion.apply_code()
         return conversion.convert(state, {id(state.entity_class): cls})
+
+    def dump(self, pickle: Callable[[], Any]) -> Any:
+        """Pickle the shard. An entity that has become unpicklable between its calls must not prevent that."""
+        try:
+            return super().dump(pickle)
+        except Exception:
+            state = self._process.state
+            if type(state) is not Shard or not self._savepoints.repair_all(state.entities):
+                raise
+        return super().dump(pickle)
 
     def format_status(self, state: Any) -> Any:
         """Return the entities by key, or None before the shard exists."""
@@ -73,8 +89,9 @@ class ShardServer(ActorServer):
         return name if turn is None or turn.key is None else f"{turn.text}.{plain_name(name)}"
 
     def _call_method(self, state: Shard, name: str, arguments: Any, begins: Any = None) -> Any:
-        writes = type(arguments) is TimerCall or not only_reads(state, name)
-        turn = self.timers.turn = Turn(state, self.timers, writes=writes)
+        changes = type(arguments) is TimerCall or not only_reads(state, name)
+        writes = changes and not name.startswith(ATTRIBUTE)
+        turn = self.timers.turn = Turn(state, self.timers, self._savepoints, writes=writes, changes=changes)
         current_turn.set(turn)
         try:
             outcome = super()._call_method(state, name, arguments, begins)

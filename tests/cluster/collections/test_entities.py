@@ -3,6 +3,7 @@
 import asyncio
 import copy
 import enum
+import functools
 import pickle
 from collections import defaultdict
 
@@ -65,6 +66,32 @@ def test_reads_take_no_checkpoint(cluster, carts):
     assert cluster.sandbox("carts-0-of-2").checkpoint()["seq"] <= before + 1
 
 
+class Lazy(Cart):
+    @property
+    def plain(self):
+        return self.add("plain")
+
+    @functools.cached_property
+    def cached(self):
+        return self.add("cached")
+
+
+class Dynamic(Cart):
+    def __getattr__(self, name):
+        if name != "dynamic":
+            raise AttributeError(name)
+        return self.add(name)
+
+
+@pytest.mark.parametrize(("cls", "name"), [(Lazy, "plain"), (Lazy, "cached"), (Dynamic, "dynamic")])
+def test_what_an_attribute_changes_when_it_is_read_survives_a_crash(cluster, cls, name):
+    carts = cluster.actors(cls, name="carts", shards=SHARDS)
+    carts[ANN].add("tea").result()
+    assert (getattr(carts[ANN], name), getattr(carts[NEIGHBOUR], name)) == (2, 1)
+    kill_shards(cluster)
+    assert (carts[ANN].items, carts.keys()) == (["tea", name], [ANN])
+
+
 class Refusing(Welcomed):
     def __init__(self, key):
         super().__init__(key)
@@ -77,6 +104,16 @@ def test_a_constructor_that_raises_leaves_nothing(cluster):
         carts[ANN].add("tea").result()
     cluster.sleep(2)
     assert (carts.keys(), cluster.failed_calls()) == ([], [])
+
+
+def test_a_first_call_with_wrong_arguments_leaves_nothing(cluster):
+    carts = cluster.actors(Welcomed, name="carts", shards=SHARDS)
+    carts[DISTANT].add("tea").result()
+    for method in (carts[ANN].add, carts[ANN].add_slowly, carts[DISTANT].add):
+        with pytest.raises(TypeError, match="item"):
+            method().result()
+    cluster.sleep(2)
+    assert (carts.keys(), carts[DISTANT].items) == ([DISTANT], ["tea", "gift"])
 
 
 class Size(enum.IntEnum):
@@ -345,9 +382,32 @@ def test_an_unpicklable_first_call_stored_call_or_timer_fails_alone(cluster, car
     assert (carts.keys(), carts[ANN].items, len(cluster.failed_calls())) == ([ANN], [], 2)
 
 
+async def spoil_in_background(cart):
+    async def later():
+        await asyncio.sleep(1)
+        cart.spoil()
+
+    cart.add("tea")
+    asyncio.get_running_loop().create_task(later())
+
+
+@pytest.mark.parametrize("next_key", [ANN, NEIGHBOUR], ids=["its own call", "a neighbour's call"])
+def test_an_entity_that_a_task_leaves_unpicklable_is_put_back_with_an_alert(cluster, carts, next_key):
+    carts[NEIGHBOUR].add("tea").result()
+    carts[ANN].run_async(spoil_in_background).result()
+    cluster.sleep(1.1)
+    assert carts[next_key].add("jam").result() == 2
+    kill_shards(cluster)
+    assert carts[next_key].items == ["tea", "jam"]
+    assert "spoiled" not in carts[ANN].items
+    (event,) = cluster.events(kind="state_lost")
+    assert f"carts[{ANN!r}]" in event.reason
+    assert ".lock" in event.reason
+
+
 def test_a_method_that_raises_keeps_its_changes_as_in_an_actor(carts):
-    with pytest.raises(ZeroDivisionError):
-        carts[ANN].run(lambda self: self.add("tea") / 0).result()
+    with pytest.raises(TypeError):
+        carts[ANN].run(lambda self: self.add("tea") + "jam").result()
     assert carts[ANN].items == ["tea"]
 
 

@@ -1,0 +1,77 @@
+"""Copies of entities from which one that has become unpicklable is put back, so that its shard can still be saved.
+
+An entity's record in the `DurableDict` is such a copy. But an entity that something else refers to, such as a task, has
+no record: it is *inline*, and can change between its calls. So its pickle from its latest call is kept here.
+"""
+
+from __future__ import annotations
+
+import pickle
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from superlearner.core.durability.shards import Key, entity_text
+from superlearner.otp.lowlevel import Conversion, DurableDict, Process, peek, record_now, snapshots
+from superlearner.sandbox.pickling.unpicklable import find_unpicklable
+
+REMEDY = "Keep locks, sockets and open files out of an entity, or omit them in __getstate__."
+
+
+class Savepoints:
+    """The savepoints of one shard's entities. They are used by one call at a time, or between calls."""
+
+    def __init__(self, process: Process, collection: str) -> None:
+        self._process = process
+        self._collection = collection
+        self._inline: dict[Key, bytes] = {}
+
+    def take(self, entities: DurableDict[Key, Any], key: Key) -> Callable[[], Any]:
+        """Return a function that returns a copy of an entity as it is now; raise if it cannot be pickled."""
+        if (load := record_now(entities, key)) is not None:
+            self.forget(key)
+            return load
+        pickled = self._inline[key] = snapshots.dumps(peek(entities, key))
+        return partial(pickle.loads, pickled)
+
+    def forget(self, key: Key) -> None:
+        """Drop the savepoint of an entity."""
+        self._inline.pop(key, None)
+
+    def convert(self, conversion: Conversion) -> None:
+        """Drop all savepoints, as they have the classes that a reload replaces."""
+        conversion.on_undo.append(partial(setattr, self, "_inline", self._inline))
+        self._inline = {}
+
+    def repair_all(self, entities: DurableDict[Key, Any]) -> bool:
+        """Put back the entities that cannot be pickled; return whether there were any."""
+        return sum(self.repair(entities, key) for key in self._inline) > 0
+
+    def repair(self, entities: DurableDict[Key, Any], key: Key) -> bool:
+        """Put an entity back if it cannot be pickled and has a savepoint, with an alert; return whether it was."""
+        if key not in self._inline:
+            return False
+        try:
+            snapshots.dumps(peek(entities, key))
+        except Exception as raised:
+            why = why_unpicklable(peek(entities, key), raised)
+        else:
+            return False
+
+        entities[key] = pickle.loads(self._inline[key])
+        reason = (
+            f"{entity_text((self._collection, key))} was put back to the end of its last call, as it has become "
+            f"unpicklable since: {why}"
+        )
+        advice = f"Its background tasks and threads no longer change it. {REMEDY}"
+        alert = partial(self._process.kernel.record, "state_lost", reason=reason, detail={"advice": advice})
+        self._process.loop.call_soon_threadsafe(alert)
+        return True
+
+
+def why_unpicklable(entity: Any, raised: Exception) -> str:
+    """Describe the exception that pickling an entity has raised."""
+    reason = snapshots.describe_failure(raised)
+    if where := find_unpicklable(entity, snapshots.dumps)[0]:
+        reason += f" (it is at {where})"
+    return reason
