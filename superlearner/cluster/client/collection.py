@@ -171,7 +171,11 @@ class Collection:
         return done
 
     def destroy(self) -> Any:
-        """Delete the collection with all its entities, and stop its shards. If it is interrupted, call it again."""
+        """Delete the collection with all its entities, and stop its shards.
+
+        If it is interrupted, call it again. A program that no longer has the proxy gets one by declaring the collection
+        with ``if_exists="replace"``.
+        """
         calls: Any = self._shard(0)._route()
         if type(calls) is FromSandbox:
             raise Unsupported(

@@ -39,8 +39,10 @@ from superlearner.sandbox.host.actor_messages import Completion
 from superlearner.sandbox.host.shard_server import ShardServer, refuse_hooks
 from superlearner.sandbox.pickling import payload
 
-#: Seconds that a shard has to say whether it is complete. One that is busy for longer is in use, so it is.
+#: Seconds that a shard has to say whether it is complete. If all exist, one that is busy for longer counts as that.
 _BUSY_AFTER = 1.0
+#: The same if a shard is missing. Silence then proves nothing: the others may be stuck, or still starting.
+_SILENT_AFTER = 30.0
 
 
 def new_shard(cls: Any, name: Any, shards: Any, options: Mapping[str, Any]) -> NewActor:
@@ -156,6 +158,8 @@ class CollectionDeclaration:
             if new.if_exists == "reload":
                 _explain(error, (yield self._versions(shards, len(proxies))), has_changed=bool(proxies))
             raise
+        if not (yield self._is_complete(shards, shards)):  # the first shard was starting, not busy
+            yield self._complete(shards)
         return self._proxy(shards, proxies[0])
 
     async def _versions(self, shards: list[ShardId], done: int) -> str:
@@ -195,11 +199,18 @@ class CollectionDeclaration:
                     return await self._ask(shards[0], marks=False)
             return True
 
-        for shard in shards:
-            if shard in found and await self._ask(shard, marks=False):
-                break
-        else:
-            return False
+        try:
+            if not await self._is_any_marked([shard for shard in shards if shard in found]):
+                return False
+        except TimeoutError:
+            missing = [str(shard) for shard in shards if shard not in found]
+            error = NoSandbox(missing[0])
+            error.advice = (
+                f"The collection {self.name!r} lacks {', '.join(missing)}; nothing was changed. Only its other shards "
+                f"know whether entities were lost, and they have not responded within {_SILENT_AFTER:g} s. Try again "
+                "when they do."
+            )
+            raise error from None
         # Listed again, as another program may have just completed it.
         if lost := sorted(set(shards) - set(await find_shards(self.session, self.name))):
             error = NoSandbox(str(lost[0]))
@@ -210,6 +221,19 @@ class CollectionDeclaration:
             )
             raise error
         return True
+
+    async def _is_any_marked(self, shards: list[ShardId]) -> bool:
+        """Ask the shards concurrently, so that a stuck one delays nothing if another says yes."""
+        answers = [asyncio.create_task(self._ask(shard, marks=False)) for shard in shards]
+        try:
+            for answer in asyncio.as_completed(answers, timeout=_SILENT_AFTER):
+                if await answer:
+                    return True
+            return False
+        finally:
+            for task in answers:
+                task.cancel()
+            await asyncio.gather(*answers, return_exceptions=True)
 
     async def _complete(self, shards: list[ShardId]) -> None:
         """Mark the shards, the first one last: it answers for all."""

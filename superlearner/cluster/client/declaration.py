@@ -18,7 +18,7 @@ from superlearner.cluster.client.sandbox_handle import SandboxHandle
 from superlearner.cluster.client.sandbox_options import IfExists
 from superlearner.cluster.client.session import Session, Steps
 from superlearner.core.control.version_history import VersionChanged, digest
-from superlearner.core.health.deliveries import OutboxStatus
+from superlearner.core.durability.shards import COLLECTION, ShardId
 from superlearner.core.spec import Resources, SandboxSpec
 from superlearner.errors import (
     InvalidSpec,
@@ -60,6 +60,12 @@ class Declaration:
         try:
             created = yield create()
         except SandboxExists as error:
+            if error.id == self.spec.id and (collection := (yield from self._collection_of_namesake())):
+                error.advice = (
+                    f"It is a shard of the collection {collection!r}, which only cluster.actors() can declare. Choose "
+                    "another name."
+                )
+                raise
             if self.if_exists is None or error.id != self.spec.id:  # ``__init__`` may create other sandboxes
                 raise
         else:
@@ -75,6 +81,14 @@ class Declaration:
             # It only warns, so it must not fail: not on an earlier release's cluster, nor in an argument's own code.
             with suppress_errors(Exception):
                 yield from self._keep()
+        return None
+
+    def _collection_of_namesake(self) -> Steps[str | None]:
+        """Return the collection of the existing sandbox, if that is a shard and this is not."""
+        if COLLECTION not in self.spec.labels and ShardId.parse(self.spec.id):
+            with suppress(NoSandbox):
+                stored: SandboxSpec = yield self.session.transport.ask("spec", sandbox=self.spec.id)
+                return stored.labels.get(COLLECTION)
         return None
 
     # -- Replacing
@@ -146,13 +160,17 @@ class Declaration:
         if (actor := setup_of(self.application)) is None or not actor.durable:
             return
         self.session.redeclared.add(id)
-        receivers = sorted(self.session.redeclared - {id})
-        if not (edited and receivers):
-            return
-        status = (yield self.session.transport.ask("outboxes", saves=False)).get(id)
-        if isinstance(status, OutboxStatus) and status.pending:
-            for receiver in receivers:
-                yield from self._reload_receiver(receiver, edited)
+        earlier = sorted(self.session.redeclared - {id})
+        receivers = []
+        if edited and earlier:
+            with suppress(
+                SuperlearnerError
+            ):  # the reload has succeeded; its calls report why it does not respond
+                receivers = yield _command(
+                    self.session, id, "pending_receivers", earlier, timeout=_RELOAD_TIMEOUT
+                )
+        for receiver in receivers:
+            yield from self._reload_receiver(receiver, edited)
 
     def _reload_receiver(self, id: str, edited: set[str]) -> Steps[None]:
         if not (yield HangingCalls(self.session, id).is_in_stored_call()):

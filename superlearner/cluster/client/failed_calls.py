@@ -206,8 +206,10 @@ async def find(
         sweep = await session.transport.ask("outboxes", saves=False)
         unreadable = {name: status for name, status in sweep.items() if isinstance(status, str)}
         holders = sorted(name for name, status in sweep.items() if name not in unreadable and status.failed)
+    elif isinstance(actor, str):  # the name of an actor, a collection or both
+        holders = sorted([actor, *map(str, await find_shards(session, actor))])
     else:
-        holders = [actor] if isinstance(actor, str) else sorted(map(str, actor))
+        holders = sorted(map(str, actor))
 
     async def read(holder: str) -> list[FailedCall[Any]]:
         calls: list[FailedCall[Any]] = []
@@ -226,18 +228,14 @@ async def find(
                     break
                 request = request._replace(after=page.records[-1].position, end=page.end)
         except NoSandbox:
-            if actor is not None:
+            is_collection = holder == actor and len(holders) > 1
+            if actor is not None and not is_collection:
                 raise
         except SuperlearnerError as error:
             unreadable[holder] = error.what().rstrip(".")
         return calls
 
-    try:
-        lists = await asyncio.gather(*(read(holder) for holder in holders if holder >= first_holder))
-    except NoSandbox:
-        if isinstance(actor, str) and (shards := await find_shards(session, actor)):
-            return await find(session, shards, cursor, limit, max_size)
-        raise
+    lists = await asyncio.gather(*(read(holder) for holder in holders if holder >= first_holder))
     found = [call for calls in lists for call in calls]
     listing: FailedCalls[Any] = FailedCalls(found[:limit], dict(sorted(unreadable.items())))
     listing._session = session  # noqa: SLF001

@@ -187,6 +187,10 @@ class CommandRunner:
         outbox = self._outbox()
         return outbox is not None and outbox.has_calls_from(sender)
 
+    def _pending_receivers(self, actors: list[str]) -> list[str]:
+        outbox = self._outbox()
+        return [] if outbox is None else list(filter(outbox.waits_for, actors))
+
     def _return_calls_from(self, sender: str) -> None:
         if (outbox := self._outbox()) is not None:
             outbox.return_calls_from(sender)
@@ -204,6 +208,7 @@ class CommandRunner:
             "blocking_calls": self._blocking_calls,
             "cancel_call": self._cancel_call,
             "has_calls_from": self._has_calls_from,
+            "pending_receivers": self._pending_receivers,
             "return_calls_from": self._return_calls_from,
             "settle_calls": self._settle_calls,
             "class_ids": class_identity.known_ids,

@@ -6,6 +6,8 @@ import itertools
 import pytest
 
 import superlearner as sl
+from superlearner.cluster.client.collection_declaration import CollectionDeclaration
+from superlearner.core.durability.shards import shard_of
 from superlearner.errors import ReloadFailed
 from superlearner.sandbox.host.shard import Shard
 from tests.support.cluster.entities import ANN, DISTANT, SHARDS, Cart
@@ -113,6 +115,37 @@ def test_a_destroyed_shard_is_never_recreated_even_if_the_others_are_empty(clust
     assert cluster.actors(Cart, name="carts", if_exists="replace")[ANN].add("tea").result() == 1
 
 
+@pytest.mark.parametrize(
+    ("shards", "why"), [(2, "lacks carts-1-of-2.*have not responded"), (3, "has lost carts-2-of-3")]
+)
+def test_a_lost_shard_is_reported_while_another_is_stuck(cluster, shards, why):
+    carts = cluster.actors(Cart, name="carts", shards=shards)
+    cluster.destroy_sandbox(ids(cluster)[-1])
+    stuck = carts[next(key for key in itertools.count() if shard_of(key, shards) == 0)].add_slowly("tea", 100)
+    cluster.sleep(1)
+    with pytest.raises(sl.NoSandbox, match=why):
+        cluster.actors("carts")
+    assert not stuck.done()
+
+
+def test_a_rerun_completes_a_collection_whose_first_shard_is_slow_to_respond(cluster, monkeypatch):
+    async def fail(*_, **__):
+        raise TimeoutError
+
+    async def respond_late(*_, **__):
+        monkeypatch.undo()
+        await asyncio.sleep(10)
+
+    monkeypatch.setattr(CollectionDeclaration, "_ask", fail)
+    with pytest.raises(TimeoutError):
+        cluster.actors(Cart, name="carts", shards=SHARDS)
+    monkeypatch.setattr(CollectionDeclaration, "_ask", respond_late)
+    cluster.actors(Cart, name="carts", if_exists="reload")
+    cluster.destroy_sandbox("carts-0-of-2")
+    with pytest.raises(sl.NoSandbox, match="has lost carts-0-of-2"):
+        cluster.actors(Cart, name="carts", if_exists="reload")
+
+
 def interrupted_after(cluster, seconds, cls, **options):
     """Return whether a declaration was cancelled, as Ctrl-C cancels it."""
 
@@ -183,6 +216,23 @@ def test_an_ordinary_actor_is_never_taken_for_a_collection(cluster, taken):
 def test_a_later_actor_with_its_name_does_not_lock_a_collection_out(cluster, carts):
     cluster.actor(Cart, "plain", name="carts")
     assert cluster.actors(Cart, name="carts", if_exists="reload") == carts
+
+
+def test_a_later_actor_with_its_name_does_not_hide_its_failed_calls(cluster, carts):
+    actor = cluster.actor(Cart, "plain", name="carts", durable=True)
+    for holder in (actor, carts[ANN]):
+        holder.run(lambda self: sl.call_later(0, self.add_if_open, "tea")).result()
+    cluster.sleep(1)
+    assert [call.holder for call in cluster.failed_calls("carts")] == ["carts", "carts-0-of-2"]
+    assert [call.holder for call in cluster.failed_calls(carts)] == ["carts-0-of-2"]
+
+
+@pytest.mark.parametrize("if_exists", ["replace", "reload"])
+def test_a_shard_cannot_be_declared_as_an_actor(cluster, carts, if_exists):
+    carts[ANN].add("tea").result()
+    with pytest.raises(sl.SandboxExists, match="is a shard of the collection 'carts'"):
+        cluster.actor(Cart, "plain", name="carts-0-of-2", durable=True, if_exists=if_exists)
+    assert carts[ANN].items == ["tea"]
 
 
 def test_a_collection_can_be_found_while_a_shard_is_stuck(cluster, carts):

@@ -223,6 +223,19 @@ def test_a_receiver_that_this_program_has_not_redeclared_is_left_alone(cluster, 
     assert not cluster.events(kind="sandbox_restarted", sandbox="receiver")
 
 
+def test_an_actor_that_hangs_in_the_call_of_another_sender_is_left_alone(cluster, define_job):
+    job = define_job(10**6)
+    other = cluster.actor(Runner, name="other", durable=True)
+    declare_runner(cluster, "bystander")
+    bystander = declare_runner(cluster, "bystander")
+    other.send(bystander, job).result()
+    send_to_a_late_receiver(cluster, job)
+    cluster.sleep(6)
+    define_job(0)
+    declare_runner(cluster, "sender")
+    assert not cluster.events(kind="sandbox_restarted", sandbox="bystander")
+
+
 SCRIPT = """
 import dataclasses, sys, time
 import dask
