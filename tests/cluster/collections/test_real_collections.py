@@ -7,7 +7,7 @@ import sys
 import pytest
 
 SCRIPT = """
-import os, signal, sys
+import os, signal, sys, time
 import superlearner as sl
 
 class Cart:
@@ -27,6 +27,8 @@ with sl.Cluster(nodes=1, state_dir=sys.argv[1]) as cluster:
     if "interrupt" in sys.argv:
         cluster.subscribe(interrupt, "sandbox_created")
     carts = cluster.actors(Cart, name="carts", shards=3, if_exists="reload")
+    while "interrupt" in sys.argv:  # the event may arrive after the declaration has returned
+        time.sleep(0.01)
     if "task" in sys.argv:
         with cluster.get_client() as client:
             client.submit(lambda cart: cart.add("jam").result(), carts["ann"]).result()
