@@ -3,6 +3,7 @@
 import asyncio
 import os
 import signal
+import threading
 
 import pytest
 
@@ -83,6 +84,40 @@ def test_a_call_that_kills_the_process_gets_three_attempts_and_fails_alone(ledge
     assert [call.result() for call in before + after] == [*range(2, 42)]
     assert ledger.entries == [*range(41)]
     assert len(log.read_text()) == MAX_DEATHS
+
+
+@pytest.mark.slow
+def test_in_a_batch_of_a_shard_an_unpicklable_entity_and_a_killing_call_fail_alone(cluster, fresh, tmp_path):
+    class Account(ledger_class()):
+        def __init__(self, key):
+            super().__init__()
+
+        def add(self, entry, log=None):
+            if entry == "lock":
+                entry = threading.Lock()
+            return super().add(entry, log)
+
+    accounts = cluster.actors(Account, name=fresh, shards=1)
+    shard = cluster.sandbox(f"{fresh}-0-of-1")
+    accounts["gate"].hold(0).result()
+    accounts["gate"].add(0).result()
+
+    def fail_among_others(first, error, *arguments):
+        accounts["gate"].hold(41)
+        before = [accounts[n % 2].add(n) for n in range(first, first + 20)]
+        failing = accounts[0].add(*arguments)
+        after = [accounts[n % 2].add(n) for n in range(first + 20, first + 40)]
+        with pytest.raises(error):
+            failing.result()
+        assert [call.result() for call in before + after] == [n // 2 + 1 for n in range(first, first + 40)]
+
+    checkpoints = shard.checkpoint()["seq"]
+    fail_among_others(0, errors.NotSerializable, "lock")
+    assert shard.checkpoint()["seq"] - checkpoints <= 6
+    log = tmp_path / "attempts"
+    fail_among_others(40, errors.ProcessDied, "lost", log)
+    assert len(log.read_text()) == MAX_DEATHS
+    assert (accounts[0].entries, accounts[1].entries) == ([*range(0, 80, 2)], [*range(1, 80, 2)])
 
 
 def test_only_a_read_is_refused_a_stored_call_among_queued_writes(cluster, ledger):
