@@ -8,6 +8,7 @@ make another.
 from __future__ import annotations
 
 import inspect
+import weakref
 from collections.abc import Callable
 from typing import Any
 
@@ -50,6 +51,8 @@ class Turn:
         self._shard = shard
         self._timers = timers
         self._savepoints = savepoints
+        #: Stands for it in `current_turn`.
+        self.weak = weakref.proxy(self)
         self.writes = writes
         self._changes = changes
         #: None until the request has reached its entity.
@@ -228,7 +231,7 @@ class ShardTimers(Timers):
     def own_turn(self) -> Turn | None:
         """Return the running call if the calling code belongs to it, unlike a task that an earlier call has started."""
         turn = self.turn
-        return turn if turn is not None and turn is current_turn.get(None) and turn.key is not None else None
+        return turn if turn and turn.weak is current_turn.get(None) and turn.key is not None else None
 
     def writing_turn(self, what: str) -> Turn | None:
         """Return the call of the code that wants to do `what`; None if a read is constructing its entity."""

@@ -18,7 +18,8 @@ if TYPE_CHECKING:
         def call(self, name: str, /, *args: Any, **kwargs: Any) -> Any: ...
 
 
-#: The call of an entity that the running code belongs to, which may have ended.
+#: The call of an entity that the running code belongs to, which may have ended. It is a weak proxy: timers and tasks
+#: keep their context, which must not keep the entities from before a reload alive.
 current_turn: ContextVar[_Turn] = ContextVar("turn")
 
 

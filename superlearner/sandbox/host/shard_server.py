@@ -92,7 +92,7 @@ class ShardServer(ActorServer):
         changes = type(arguments) is TimerCall or not only_reads(state, name)
         writes = changes and not name.startswith(ATTRIBUTE)
         turn = self.timers.turn = Turn(state, self.timers, self._savepoints, writes=writes, changes=changes)
-        current_turn.set(turn)
+        current_turn.set(turn.weak)
         try:
             outcome = super()._call_method(state, name, arguments, begins)
         except BaseException as error:
@@ -100,7 +100,7 @@ class ShardServer(ActorServer):
         return self._end(turn, outcome) if type(outcome) is tuple else self._finish(turn, outcome, state)
 
     async def _finish(self, turn: Turn, rest: Awaitable[MethodResult], state: Shard) -> MethodResult:
-        current_turn.set(turn)  # an async method continues in another context
+        current_turn.set(turn.weak)  # an async method continues in another context
         try:
             outcome = await rest
         except Raised as error:
