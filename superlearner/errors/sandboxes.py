@@ -1,5 +1,6 @@
 """Errors of sandboxes and their groups: lookup, failure, migration and reload."""
 
+import re
 from collections.abc import Iterable
 from typing import Any
 
@@ -32,6 +33,16 @@ class NoSandbox(NoProcess):
         # The closest match would be a shard, which someone might then destroy.
         if any(str(id).startswith(f"{target}-0-of-") for id in ids):
             self.hint = f"If you mean the collection, cluster.actors({target!r}) returns it."
+        elif shard := re.fullmatch(r"(.+)-\d+-of-\d+", str(target)):
+            self.hint = ""
+            self.template = (
+                "There is no sandbox {target!q}. "
+                "If it was a shard, it was destroyed or its collection was replaced."
+            )
+            self.plain_advice = NoSandbox.plain_advice
+            self.advice = (
+                f"Use cluster.actors({shard[1]!r}) for a new proxy, also in place of those that actors keep."
+            )
 
 
 @with_fields

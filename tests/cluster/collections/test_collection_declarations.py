@@ -9,7 +9,7 @@ import superlearner as sl
 from superlearner.cluster.client.collection_declaration import CollectionDeclaration
 from superlearner.core.durability.shards import shard_of
 from superlearner.errors import ReloadFailed
-from superlearner.sandbox.host.shard import Shard
+from superlearner.sandbox.host.shard import Shard, current_turn
 from tests.support.cluster.entities import ANN, DISTANT, SHARDS, Cart
 
 
@@ -290,6 +290,29 @@ def test_timers_and_stored_proxies_follow_a_reload(cluster, carts):
     carts[ANN].treat().result()
     cluster.sleep(50)
     assert (carts[ANN].items, carts[DISTANT].items) == (["timer"], ["gift", "gift", "thanks"])
+
+
+def count_inline(_):
+    return len(current_turn.get()._shard.entities._inline)
+
+
+def test_entities_with_timers_keep_their_own_records_after_a_reload(cluster):
+    carts = cluster.actors(Cart, name="carts", shards=1)
+    for call in [carts[number].add_later(1000, "gift") for number in range(100)]:
+        call.result()
+    carts = cluster.actors(Generous, name="carts", if_exists="reload")
+    carts[0].add("tea").result()
+    assert carts[0].run(count_inline).result() == 0
+
+
+def test_the_proxy_of_a_replaced_collection_says_what_has_happened(cluster, carts):
+    sender = cluster.actor(Cart, "sender", durable=True)
+    cluster.actors(Cart, name="carts", shards=3, if_exists="replace")
+    with pytest.raises(sl.NoSandbox, match=r"collection was replaced\. .*cluster\.actors\('carts'\)"):
+        carts[ANN].add("tea").result()
+    sender.run(lambda _, cart: sl.call_later(0, cart.add, "tea"), carts[ANN]).result()
+    with pytest.raises(TimeoutError, match="collection was replaced"):
+        cluster.wait_for_deliveries(timeout=5)
 
 
 def test_differences_are_reported_once_for_the_collection(cluster, carts, caplog):
