@@ -202,7 +202,9 @@ def marking(page: Page) -> None:
         subprocess.run([sys.executable, "-m", "superlearner", *command.split()], cwd=folder, check=True)
         page.goto(Path(folder, "feedback", "sample.html").as_uri())
         page.add_style_tag(content="body { max-width: 60em }")  # leaves a margin for the numbers
-        save("marking", page.locator("body"), "p:has-text('points')", ".sl-verdict", "iframe")
+        # Only the first exercise fits in the window.
+        page.add_style_tag(content=".judged ~ :not(.annotation) { display: none }")
+        save("marking", page.locator("body"), "p:has-text('points')", ".sl-verdict", "iframe", ".judged")
 
 
 def course() -> None:
