@@ -155,7 +155,15 @@ def test_a_history_of_an_unknown_kind_is_refused(run, journal):
 
 
 #: What the commands of a running cluster may load. Any of the others takes longer than all that they do.
-LIGHT_PACKAGES = {"superlearner", "click", "locket", "psutil", "msgpack", "cython_runtime"}
+LIGHT_PACKAGES = {
+    "superlearner",
+    "click",
+    "locket",
+    "psutil",
+    "msgpack",
+    "cython_runtime",
+    "typing_extensions",
+}
 HEAVY_MODULES = {"asyncio", "email", "http", "importlib.metadata", "sqlite3", "ssl", "urllib.request"}
 
 

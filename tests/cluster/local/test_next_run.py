@@ -28,6 +28,7 @@ class Plugin(ScriptedPlane):
     restore = ControlPlane.restore
     retire = ControlPlane._fail_over_retired
     _ask_to_leave = ControlPlane._ask_to_leave
+    _node_retired = ControlPlane._node_retired
 
     def __init__(self, directory=None):
         super().__init__(directory)
