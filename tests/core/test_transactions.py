@@ -211,12 +211,16 @@ def test_fresh_reads_show_what_was_acknowledged_before_they_began(level):
     assert (found.cycle[1].key, found.cycle[1].items) == ("x", (None, 1))
 
 
-def test_update_that_a_stale_read_has_lost_is_named_by_its_cause():
+@pytest.mark.parametrize("level", LEVELS)
+def test_freshness_is_named_only_if_the_level_holds(level):
     ann, bob = history("Ann x= x+1", "Bob x= x+2")
     later = replace(bob, invoked=2.0, completed=3.0)
-    assert Transactions(fresh_reads=True).judge([ann, later]).anomaly == "stale read"
-    assert Transactions(fresh_reads=True).judge([ann, bob]).anomaly == "lost update"
-    assert Transactions().judge([ann, later]).anomaly == "lost update"
+    found = Transactions(level, fresh_reads=True).judge([ann, later])
+    if level == "read committed":
+        assert (found.guarantee, found.anomaly) == ("freshness", "stale read")
+    else:
+        assert found.anomaly == "lost update"
+        assert found == Transactions(level).judge([ann, later])
 
 
 # -- Input

@@ -31,28 +31,18 @@ Cycle = Sequence[Edge]
 Unread = Mapping[Hashable, Mapping[int, Hashable]]
 
 
-def lost_update(history: ListAppends, *, fresh_reads: bool) -> Cycle:
-    """Find two transactions that read the same version of a key, and both appended to it.
-
-    With `fresh_reads`, name the cause if they did not overlap: the second one's read was stale.
-    """
+def lost_update(history: ListAppends) -> Cycle:
+    """Find two transactions that read the same version of a key, and both appended to it."""
     updaters: dict[tuple[Hashable, tuple[Hashable, ...]], int] = {}
     for read in history.reads:
         appends = history.appends[read.key]
         if read.reader in appends:
             other = updaters.setdefault((read.key, read.seen), read.reader)
             if other != read.reader:
-                missed = Edge(read.reader, other, "read-write", read.key, second=appends[other][0])
-                completed = history.operations[other].completed
-                if (
-                    fresh_reads
-                    and completed is not None
-                    and completed < history.operations[read.reader].invoked
-                ):
-                    return Edge(other, read.reader, "real-time", read.key), missed
-                return Edge(
-                    other, read.reader, "read-write", read.key, second=appends[read.reader][0]
-                ), missed
+                return (
+                    Edge(other, read.reader, "read-write", read.key, second=appends[read.reader][0]),
+                    Edge(read.reader, other, "read-write", read.key, second=appends[other][0]),
+                )
     return ()
 
 

@@ -73,7 +73,7 @@ class Transactions:
         if read := read_of_wrong_items(history):
             return explain_read(history, read, guarantee)
         # If a store overwrites lists, a lost update also makes later reads disagree. Name the cause.
-        if self.level != "read committed" and (cycle := lost_update(history, fresh_reads=self.fresh_reads)):
+        if self.level != "read committed" and (cycle := lost_update(history)):
             return explain_cycle(history, cycle, guarantee)
         if read := read_in_wrong_order(history):
             return explain_read(history, read, guarantee)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -13,7 +13,8 @@ from typing import Any
 
 from superlearner._util.garbage import gc_paused
 from superlearner._util.immutable import immutable
-from superlearner.core.checking.protocol_trace import ProtocolTrace
+from superlearner.core.checking.operations import Operation
+from superlearner.core.checking.protocol_trace import ProtocolTrace, TracedViolation
 from superlearner.errors import ClusterClosed, InvalidSpec, NotSerializable
 from superlearner.teaching.definition.check import (
     Evidence,
@@ -356,6 +357,20 @@ def _requirement(network: Network, name: str) -> str:
     return rule.lstrip(", ") if stated else _BUILT_IN.get(name, f"{name.replace('_', ' ')}.")
 
 
+def _snapshot_rule(network: Network, violation: TracedViolation, history: Sequence[Operation]) -> str:
+    """Return the part of snapshot isolation that a violation breaks, or both parts if either may be at fault."""
+    kinds = [one.kind for one in violation.cycle]
+    if kinds == ["read-write"] * 2 and getattr(network.model, "fresh_reads", False):
+        # If the two did not overlap, a stale read has lost the update. A lesson may forbid only that so far.
+        first, *_, last = (one for one in history if one.number in violation.operations)
+        if first.outcome == "ok" and first.completed is not None and first.completed < last.invoked:
+            return _BUILT_IN["freshness"]
+    if violation.anomaly in _LOST_UPDATES:
+        return _NO_LOST_UPDATE
+    rule = _requirement(network, "snapshot_isolation")
+    return f"{rule} Also, {_NO_LOST_UPDATE}" if "write-write" in kinds else rule
+
+
 def _mismatches(mistakes: tuple[Mistake, ...], budget: Costs, seen: Observation) -> Iterator[Mismatch]:
     """Yield the violation, with the requirement that it breaks."""
     if "attempt" in seen.answers:
@@ -363,8 +378,10 @@ def _mismatches(mistakes: tuple[Mistake, ...], budget: Costs, seen: Observation)
     elif "failed" in seen.answers:
         run = seen.answers["run"]
         name, _ = seen.answers["failed"]
-        is_lost = name == "snapshot_isolation" and run.violation.anomaly in _LOST_UPDATES
-        rule = _NO_LOST_UPDATE if is_lost else _requirement(run.network, name)
+        if name == "snapshot_isolation":
+            rule = _snapshot_rule(run.network, run.violation, run.history)
+        else:
+            rule = _requirement(run.network, name)
         yield Mismatch(rule[0].upper() + rule[1:], "", run.violation.message)
     elif any(mistake.found(seen) is not None for mistake in mistakes):  # a crash that the lesson explains
         yield Mismatch("No handler raises an exception.", "", seen.answers["run"].violation.message)
