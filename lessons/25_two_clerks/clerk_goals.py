@@ -136,8 +136,8 @@ GOALS = (
     ),
     Goal(
         "Have a commit refused",
-        "Both shows are tonight, so nobody should get both tickets. Press **Ann sells jazz**, and while she pauses, "
-        "**Bob sells rock**, to the same guest. Each checks both lists. Do both commit?",
+        "Both shows are tonight, so Ann and Bob should not both sell a guest a ticket. Press **Ann sells jazz**, "
+        "and while she pauses, **Bob sells rock**, to the same guest. Each checks both lists. Do both commit?",
         "One sale was aborted. It had read a list that had a newer version by the time of its commit, so it had "
         "decided on outdated facts. A second try would read the new list.",
         reached=_a_crossed_sale_is_aborted,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from clerks import ABORTED, STORE
+from clerks import ABORTED, COMMITTED, STORE
 
 from superlearner.core.checking.transaction_lanes import TransactionStep, listed, word
 from superlearner.teaching.protocols import LessonNetwork
@@ -27,6 +27,8 @@ class ClerkNetwork(LessonNetwork):
                 return TransactionStep("read", key, guests, is_answered=bool(replies))
             case ("write", _, key, (*_, guest)):
                 return TransactionStep("append", key, word(guest))
+            case ("commit", _) if replies and reply != COMMITTED:
+                return TransactionStep("commit", value=word(reply))
             case ("begin" | "commit" as verb, _):
                 return TransactionStep(verb, is_answered=bool(replies))
         return None

@@ -93,3 +93,29 @@ def test_the_cycle_of_another_model_has_one_step_for_each_operation(anomaly, end
     assert list(lanes.steps.values()) == [TransactionStep("other", value="ring()")] * 3
     assert [str(lanes.steps[edge.end]) for edge in lanes.edges] == ["ring()"] * 3
     assert conclusion(found) == f"None of them can come first.{ending}"
+
+
+def test_a_read_is_drawn_after_the_append_that_it_saw_if_the_writer_ends_later():
+    found = judged(
+        ("ann", [("append", "x", 1)], [], 0.5), ("bob", [("read", "x"), ("read", "x")], [[], [1]], 0)
+    )
+    words = [str(step) for step in lanes_of_transactions(found).steps.values()]
+    assert words == ["begins", "reads x: empty", "begins", "adds 1 to x", "reads x: 1", "commits", "commits"]
+
+
+def test_the_read_only_anomaly_is_not_called_write_skew():
+    found = judged(
+        ("ann", [("read", "y"), ("append", "x", 1)], [[]], 0),
+        ("bob", [("append", "y", 2)], [], 0),
+        ("cy", [("read", "x"), ("read", "y")], [[], [2]], 0),
+    )
+    assert conclusion(found) == "None of them can come first."
+
+
+def test_a_cycle_that_assumes_an_order_says_that_the_others_fail_too():
+    found = judged(
+        ("ann", [("read", "x"), ("append", "y", 1), ("append", "z", 1)], [[]], 0),
+        ("bob", [("read", "y"), ("append", "x", 2), ("append", "z", 2)], [[]], 0),
+        level="snapshot isolation",
+    )
+    assert "every other order fails too" in conclusion(found)

@@ -128,6 +128,16 @@ def test_a_traceback_opens_its_line_also_without_a_kernel(page):
     page.set_content(shown.html)
     expect(page.locator(".own-code .raised")).to_contain_text("node.vots.add(peer)")
     expect(page.get_by_role("button", name="Hint")).to_have_count(0)
+    expect(page.locator(".failed-check .remarks")).to_contain_text("q.hint()")
+
+
+@pytest.mark.full
+def test_the_focus_stays_on_an_operation_whose_label_repeats(show):
+    debugger = show(solution_checked("25", "snapshots", "wrong_hides_own_writes.toml").widget)
+    second = debugger.get_by_role("button", name="ann reads jazz: empty").nth(1)
+    second.press("Enter")
+    expect(second).to_have_attribute("aria-expanded", "true")
+    expect(second).to_be_focused()
 
 
 @pytest.mark.full

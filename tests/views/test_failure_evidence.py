@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
-from superlearner.core.checking.transaction_lanes import TransactionStep
 from superlearner.otp import GenServer, cast
 from superlearner.testing import Cell, Contradiction, Network, Row
 from superlearner.views.protocol.evidence import evidence_lines, evidence_of
@@ -96,20 +93,73 @@ def test_transactions_have_lanes_although_their_messages_are_unknown():
     ]
 
 
-def test_nothing_is_called_committed_while_a_commit_has_no_reply():
-    trace = unguarded_store.write_skew().trace
-    trace.violation = None
-    handled = [frame for frame in trace.frames if frame.member == "alpha"]
-    for frame in handled[:2]:
-        frame.transaction_step = TransactionStep("append", "jazz", "Ada")
+def last_of(*messages):
+    """Return the story of a run in which alpha sends these messages, and beta must not receive the last."""
 
-    def strips(**commit):
-        handled[2].transaction_step = TransactionStep("commit", **commit)
-        violation = replace(unguarded_store.write_skew().violation, lanes=None)
-        return evidence_of(Steps(replace(trace, violation=violation)))["lanes"]["strips"]
+    class Sender(GenServer):
+        def init(self):
+            return 0
 
-    assert strips() == [{"key": "jazz", "versions": [(0, ""), (2, "Ada")]}]
-    assert strips(is_answered=False) == []
+        def handle_cast(self, message, state):
+            if message == "go":
+                for one in messages:
+                    cast("beta", one)
+                return state
+            if isinstance(message, tuple):
+                _kind, _leader, _backup = message
+            return 1
+
+    run = Network(Sender, always=[lambda run: not run.states["beta"]]).run()
+    run.request("alpha", "go")
+    run.deliver(run.in_flight[-1])
+    return lines(run)
+
+
+def test_a_story_counts_the_messages_that_it_does_not_name():
+    assert last_of(*"abcde")[0].endswith("sends c to beta and sends 2 more messages.")
+
+
+@pytest.mark.parametrize(
+    ("message", "name", "fields"),
+    [
+        ({"seat": "A1", "type": "vote"}, "vote", "seat='A1'"),
+        ({"seat": "A1"}, "a message", "seat='A1'"),
+        (("elect", "alpha", "gamma"), "elect", "_leader=alpha, _backup=gamma"),
+        (("elect", "beta", "elect"), "elect", "_leader=beta, _backup='elect'"),
+    ],
+)
+def test_a_story_gives_every_field_but_the_one_that_names_the_message(message, name, fields):
+    _, sentence, given = last_of(message)
+    assert sentence.startswith(f"Step 2: beta receives {name} from alpha")
+    assert given == f"  {fields}"
+
+
+def test_a_story_names_the_member_that_cannot_start():
+    class Broken(GenServer):
+        def init(self, me, peers):
+            cast("gamma", "hello")
+            return 1 / (me != "beta")
+
+    assert lines(Network(Broken).run())[0] == "Step 0: The members start, and beta raises an exception."
+
+
+def test_a_bar_shows_a_result_of_none():
+    class Forgetful:
+        def __init__(self, name, members): ...
+
+        async def get(self, key):
+            return None if key == "x" else 1
+
+    def one_operation(run):
+        assert len(run.history) < 2
+
+    def picture(run):
+        return [Row("ann", {"x": Cell("?")})]
+
+    run = Network(Copier, clients={"ann": Forgetful}, always=[one_operation], picture=picture).run()
+    run.request("ann", "get", "x")
+    run.request("ann", "get", "y")
+    assert lines(run)[0].startswith("ann: get('x') → None,")
 
 
 @pytest.mark.slow

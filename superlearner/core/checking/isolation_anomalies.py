@@ -20,7 +20,7 @@ _MEANINGS = {
     "long fork": "Transactions saw the same commits in different orders.",
     "write skew": "Transactions missed changes that the others made to the lists they had read.",
 }
-_ASSUMED = (
+ASSUMED = (
     "Nobody read the order of some appends. This cycle assumes one order, and every other order fails too."
 )
 
@@ -57,7 +57,7 @@ def explain_cycle(history: ListAppends, cycle: Cycle, guarantee: str) -> Judgeme
         if not is_acknowledged(operations[edge.earlier])
     )
     if any(edge.is_assumed for edge in cycle):
-        why.append(_ASSUMED)
+        why.append(ASSUMED)
     return Judgement(
         holds=False,
         guarantee="freshness" if anomaly == "stale read" else guarantee,  # no level forbids a stale read

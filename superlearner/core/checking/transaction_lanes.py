@@ -8,6 +8,7 @@ from typing import Literal, NamedTuple
 
 from superlearner._util.immutable import immutable
 from superlearner._util.value_text import cut
+from superlearner.core.checking.isolation_anomalies import ASSUMED
 from superlearner.core.checking.judgements import Dependency, Judgement, names
 from superlearner.core.checking.list_appends import has_aborted, is_acknowledged, shown, steps_of
 from superlearner.core.checking.operations import Operation
@@ -25,7 +26,8 @@ class TransactionStep:
     #: An operation of another model than `Transactions` is a single step of the kind ``other``.
     kind: Literal["begin", "read", "append", "commit", "abort", "other"]
     key: str = ""
-    #: The list that it read, the item that it appended, or what an operation of another model did.
+    #: The list that it read, the item that it appended, a reply that neither confirms nor refuses a commit,
+    #: or what an operation of another model did.
     value: str = ""
     is_answered: bool = True
 
@@ -104,7 +106,7 @@ def lanes_of_transactions(found: Judgement) -> Lanes:
     """Return the transactions that a judgement names.
 
     A history does not say when the steps inside a transaction ran, so they are placed right after its start.
-    Only a read that a cycle cites for what it saw moves behind the commit of that writer, if that was earlier.
+    Only a read that a cycle cites for what it saw moves: behind the writer's commit, or else behind its start.
     """
     steps = {one.number: _steps(one) for one in found.operations}
     edges = (
@@ -116,9 +118,10 @@ def lanes_of_transactions(found: Judgement) -> Lanes:
         for one in found.cycle
     )
     postponed = {
-        Place(one.later.number, _end(one)): _ended(one.earlier)
+        Place(one.later.number, _end(one)): until
         for one in found.cycle
-        if one.kind == "write-read" and one.later.invoked <= _ended(one.earlier) < _ended(one.later)
+        for until in (one.earlier.invoked, _ended(one.earlier))  # the later one that fits remains
+        if one.kind == "write-read" and one.later.invoked <= until < _ended(one.later)
     }
     return _in_order_of_time(found, steps, edges, postponed)
 
@@ -213,7 +216,11 @@ def conclusion(found: Judgement) -> str:
     if not found.cycle:
         return found.why or found.headline
     impossible = "They cannot both come first." if len(found.cycle) == 2 else "None of them can come first."
-    if not found.anomaly:
+    if ASSUMED in found.why:
+        impossible += f" {ASSUMED}"
+    # A report calls all of Adya's G2-item write skew. In the classic one, nobody sees another's write.
+    is_loose = found.anomaly == "write skew" and any(one.kind == "write-read" for one in found.cycle)
+    if not found.anomaly or is_loose:
         return impossible
     article = (
         "" if found.anomaly.endswith(("skew", "flow")) else "an " if found.anomaly[0] in "aeiou" else "a "

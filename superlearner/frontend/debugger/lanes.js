@@ -113,7 +113,8 @@ function drawStep({ steps, edges }, column, { left, top, width, isFolded }, { se
   const content = isFolded ? ["⋯"] : [lines[0], " ", html(kind === "append" ? "span" : "b", {}, lines[1])];
   if (!onSelect) return html("div", attributes, ...content);
   const control = { type: "button", "aria-label": `${lane} ${text}`, "aria-expanded": column === selected };
-  return html("button", { ...attributes, ...control, onclick: () => onSelect(column) }, ...content);
+  const key = { "data-key": `column ${column}` }; // labels repeat
+  return html("button", { ...attributes, ...control, ...key, onclick: () => onSelect(column) }, ...content);
 }
 
 /** @type {(strip: StripView, top: number, boxes: Box[], right: number) => HTMLElement[]} */

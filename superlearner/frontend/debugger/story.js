@@ -27,6 +27,7 @@ export function drawBars(bars, selected, onSelect) {
       style: at(`${from + 2}/${to + 2}`),
       "aria-label": `${client}: ${call}${result && ` → ${result}`}, ${span}`,
       "aria-expanded": operation === selected,
+      "data-key": `operation ${operation}`,
       onclick: () => onSelect(operation),
     };
     return [

@@ -92,7 +92,7 @@ def verdict_view(
 def show_card(verdict: Verdict, view: VerdictView, commands: Sequence[str] = ()) -> Shown:
     """Render a card without a kernel: as text, and as HTML with a read-only debugger.
 
-    The `commands` stand in for buttons where no script runs.
+    The `commands` stand in for the buttons that need a kernel.
     """
     trace = verdict.traces[0].run.trace
     card = view["card"]
@@ -115,7 +115,10 @@ def show_card(verdict: Verdict, view: VerdictView, commands: Sequence[str] = ())
         *map(_paragraph, below),
     ]
     fallback = verdict_html(f"sl-{verdict.outcome}", view["outcome"], view["title"], "".join(parts))
-    return Shown(text, saved(trace, verdict=view, fallback=fallback), verdict, stamp=stamp(judged=True))
+    typed = [command for command in commands if command not in view["notes"]]
+    remarks = [*card["remarks"], " ".join(typed)] if typed else card["remarks"]
+    page = saved(trace, verdict={**view, "card": {**card, "remarks": remarks}}, fallback=fallback)
+    return Shown(text, page, verdict, stamp=stamp(judged=True))
 
 
 def _paragraph(text: str) -> str:

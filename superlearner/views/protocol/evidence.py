@@ -79,13 +79,12 @@ def _bars(trace: ProtocolTrace, violation: TracedViolation, numbers: Collection[
     for number, one in operations.items():
         began, ended = one["began"], one["ended"]
         is_marked = ended == last if violation.culprit is None else number == violation.culprit
-        is_silent = one["result"] == "None" and not one["call"].endswith("()") and not is_marked
         start, end = spans[number]
         bar = BarView(
             operation=number,
             client=one["client"],
             call=one["call"],
-            result="" if is_silent else one["result"],
+            result=one["result"],
             span=f"from step {began}, no reply" if ended is None else f"steps {began} to {ended}",
             columns=(times.index(start), times.index(end)),
             marked=is_marked,

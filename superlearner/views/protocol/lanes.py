@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
 
 from superlearner.core.checking.transaction_lanes import Lanes, Place, TransactionStep, listed
 from superlearner.views.protocol.payloads import LaneStepView, LanesView, StripView
@@ -45,15 +46,31 @@ def _handled(run: Steps) -> _Handled:
     operations = run.trace.operations
     taken: Counter[int] = Counter()
     handled = {}
+    answered = _answered(run)
     for index, frame in enumerate(run.trace.frames):
-        if frame.transaction_step is None:
+        step = frame.transaction_step
+        if step is None:
             continue
+        if step.kind == "commit" and not step.value and frame.message not in answered:
+            step = replace(step, is_answered=False)
         client = run.messages[frame.message].source
         sent = run.sent[frame.message]
         number = max(n for n, one in enumerate(operations) if one.client == client and one.began <= sent)
-        handled[Place(number, taken[number])] = frame.transaction_step, index
+        handled[Place(number, taken[number])] = step, index
         taken[number] += 1
     return handled
+
+
+def _answered(run: Steps) -> set[str]:
+    """Return the calls whose replies have reached their callers in time."""
+    return {
+        run.messages[frame.message].related
+        for frame in run.trace.frames
+        if frame.kind == "deliver"
+        and frame.message not in frame.lost
+        and run.messages[frame.message].kind == "reply"
+        and not any(effect.kind == "late_reply" for effect in frame.effects)
+    }
 
 
 def _clients(run: Steps, transactions: Collection[int]) -> dict[int, str]:
@@ -88,7 +105,7 @@ def _view(lanes: Lanes, handled: _Handled, note: str = "") -> LanesView:
 
 def _strips(lanes: Lanes, handled: _Handled) -> Iterator[StripView]:
     """Yield what is committed to each list over time, by what the clients were told: the store's state may be wrong."""
-    if any(step.kind == "commit" and not step.is_answered for step, _ in handled.values()):
+    if any(step.kind == "commit" and (step.value or not step.is_answered) for step, _ in handled.values()):
         return  # nobody knows whether it took effect
     appended: defaultdict[int, list[TransactionStep]] = defaultdict(list)
     committed: dict[str, list[str]] = {step.key: [] for step in lanes.steps.values() if step.key}

@@ -15,7 +15,7 @@ from superlearner.core.checking.protocol_trace import Frame, TracedMessage, Trac
 from superlearner.views.protocol.model import tag, telling_changes, telling_variables
 from superlearner.views.protocol.payloads import Named, Phrase
 from superlearner.views.protocol.steps import DebuggerStep, Steps, is_queued
-from superlearner.views.text.numbers import shorten
+from superlearner.views.text.numbers import count, shorten
 
 #: A run of up to this many steps is told in full.
 _SHORT_RUN = 5
@@ -30,6 +30,8 @@ _MAX_CHANGES = 2
 _MAX_UNSEEN_VALUE = 40
 #: The most kinds of message that a sentence says were sent.
 _MAX_SENDS = 3
+#: The keys whose value names a message that is a dict.
+_NAMING_KEYS = ("type", "kind")
 _STRING = re.compile(rf"'([^']{{1,{_MAX_VALUE}}})'")
 
 _Part = tuple[Literal["plain", "name", "value"], str]
@@ -97,6 +99,10 @@ class Narrator:
     def sentence(self, index: int) -> Phrase:
         """Return what a step's member receives, and what it does then."""
         step = self._run.steps[index]
+        if step.frame.kind == "start":  # the only step of several members
+            raised = next((call.member for call in step.frame.calls if call.raised), "one of them")
+            ending = f", and {raised} raises an exception." if self._has_raised(step) else "."
+            return [("plain", step.sentence.removesuffix(".") + ending)]
         results = list(self._results(index))
         event = self._event(step)
         if event is None:  # the reply names the request
@@ -116,16 +122,16 @@ class Narrator:
         name = self._name(message)
         if not name and all(field.isdigit() for field, _ in message.fields):
             return [] if len(message.text) <= _MAX_VALUE else [("", run.plain(message.text))]
-        said = {repr(name), repr(message.source)}
-        fields = ((field, text) for field, text in message.fields if text not in said)
+        naming = [] if tag(message.text, run.lanes) else _naming_fields(message)  # a tag is no field
+        said = next((one for one in naming if name and one[1] == repr(name)), None)
+        fields = (one for one in message.fields if one != said)
         return [("" if field.isdigit() else field, run.plain(text)) for field, text in fields]
 
     def _name(self, message: TracedMessage) -> str:
         """Return a message's tag, or else its first field that is a string but no data; empty if it has neither."""
         if found := tag(message.text, self._run.lanes):
             return found
-        is_dict = message.text.startswith("{")
-        texts = [text for _, text in message.fields[: 1 if is_dict else None] if text not in self._data]
+        texts = [text for _, text in _naming_fields(message) if text not in self._data]
         strings = (match[1] for match in map(_STRING.fullmatch, texts) if match)
         return next((one for one in strings if one not in self._run.lanes), "")
 
@@ -192,18 +198,23 @@ class Narrator:
         for called, messages in list(sends.items())[:_MAX_SENDS]:
             verb = "replies" if messages[0].kind == "reply" else "sends"
             yield [("plain", f"{verb} "), called, *self._receivers(messages, step.frame.lost)]
+        if unnamed := sum(map(len, list(sends.values())[_MAX_SENDS:])):
+            yield [("plain", f"sends {count(unnamed, 'more message')}")]
 
         kinds = {effect.kind: effect.text for effect in step.effects}
-        violation = self._run.trace.violation
-        has_crashed = violation is not None and violation.property == "crash" and step is self._run.steps[-1]
         if "power_failure" in kinds:
             yield [("plain", "loses power while saving")]
-        elif "error" in kinds or has_crashed:
+        elif self._has_raised(step):
             yield [("plain", "raises an exception")]
         elif "return" in kinds:
             yield [("plain", "returns "), ("value", shorten(kinds["return"], _MAX_REQUEST))]
         elif step.frame.kind != "restart":
             yield from self._assignments(step, has_sent=bool(sends))
+
+    def _has_raised(self, step: DebuggerStep) -> bool:
+        violation = self._run.trace.violation
+        has_crashed = violation is not None and violation.property == "crash" and step is self._run.steps[-1]
+        return has_crashed or any(effect.kind == "error" for effect in step.effects)
 
     def _assignments(self, step: DebuggerStep, *, has_sent: bool) -> Iterator[list[_Part]]:
         """Yield a step's most telling changes. If the picture shows its member, only a silent step needs one."""
@@ -212,10 +223,10 @@ class Narrator:
             row.label == frame.member and (row.cells or row.note) for row in frame.picture or ()
         )
         is_unseen = frame.member in self._run.trace.members and not is_pictured
-        count = _MAX_CHANGES if is_unseen else 0 if has_sent else 1
+        most = _MAX_CHANGES if is_unseen else 0 if has_sent else 1
         longest = _MAX_UNSEEN_VALUE if is_unseen else _MAX_VALUE
         changes = telling_changes(self._run, step, self._frequency).items()
-        for key, value in [one for one in changes if 0 < len(one[1]) <= longest][:count]:
+        for key, value in [one for one in changes if 0 < len(one[1]) <= longest][:most]:
             yield [("plain", "sets "), ("name", key), ("plain", " to "), ("value", value)]
 
     def _receivers(self, messages: Sequence[TracedMessage], lost: Collection[str]) -> list[_Part]:
@@ -233,6 +244,12 @@ class Narrator:
             return [("plain", " to the others" if first.source in trace.members else " to all")]
         *others, last = targets
         return [("plain", f" to {', '.join(others)} and {last}" if others else f" to {last}")]
+
+
+def _naming_fields(message: TracedMessage) -> list[tuple[str, str]]:
+    """Return the fields that may name a message. The order of a dict's fields means nothing."""
+    is_dict = message.text.startswith("{")
+    return [(field, text) for field, text in message.fields if not is_dict or field in _NAMING_KEYS]
 
 
 def _joined(clauses: Sequence[Sequence[_Part]]) -> Iterator[_Part]:

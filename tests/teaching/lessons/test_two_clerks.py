@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from copy import deepcopy
 from dataclasses import replace
 from functools import cache
@@ -11,8 +12,11 @@ import pytest
 
 from superlearner.teaching.definition.exercise_script import run_source, standalone
 from superlearner.teaching.definition.lesson import find_lesson
+from superlearner.teaching.protocols.runner import _snapshot_rule
 from superlearner.teaching.submissions.starter import starter_file
-from superlearner.testing import VirtualCluster
+from superlearner.testing import Operation, VirtualCluster
+from superlearner.views.protocol.lanes import lanes_of_walkthrough
+from superlearner.views.protocol.steps import Steps
 from tests.support.teaching.judge_solution import LESSONS, cell_in, corpus, exercises, verdict_on
 from tests.support.teaching.live_kit import finish, press, rows, started, subject_of
 
@@ -251,3 +255,56 @@ def test_the_starter_file_leaves_out_what_is_only_for_the_notebook():
     text = starter_file(LESSON)
     assert "notebook-only" not in text
     assert "shows your cycle" not in text
+
+
+@pytest.mark.parametrize(
+    ("fate", "text"),
+    [
+        ("delivered", "commits"),
+        ("lost", "commits: no reply"),
+        ("late", "commits: no reply"),
+        ("wrong", "commits: ok"),
+    ],
+)
+def test_a_list_is_called_committed_only_once_its_clerk_has_been_told(fate, text):
+    class Store(worked()["Serializable"]):
+        def handle_call(self, request, *rest):
+            reply = super().handle_call(request, *rest)
+            return replace(reply, value="ok") if fate == "wrong" and request[0] == "commit" else reply
+
+    run = run_of(Store, faults=("lose_message", "delay_message", "clock_jump"))
+    prepare(run, "ann", sale("Ada", "jazz"))
+    run.deliver(run.in_flight[0])
+    if fate == "lost":
+        run.drop(run.in_flight[0])
+    elif fate != "wrong":
+        if fate == "late":
+            run.timeout("ann")
+        run.deliver(run.in_flight[0])
+    lanes = lanes_of_walkthrough(Steps(run.trace))
+    assert lanes["steps"][-1]["text"] == text
+    assert bool(lanes["strips"]) == (fate == "delivered")
+
+
+@pytest.mark.parametrize(
+    ("ann", "bob", "start", "rule"),
+    [
+        (sale("Ada", "jazz"), sale("Ben", "jazz"), 0, "^no update is lost"),
+        (sale("Ada", "jazz"), sale("Ben", "jazz"), 2, "^a transaction sees every commit"),
+        (
+            [("read", "jazz"), ("append", "rock", "Ada"), ("append", "folk", "Ada")],
+            [("read", "rock"), ("append", "jazz", "Ben"), ("append", "folk", "Ben")],
+            0,
+            "one snapshot.*no update is lost",
+        ),
+    ],
+)
+def test_a_check_states_the_part_of_snapshot_isolation_that_is_broken(ann, bob, start, rule):
+    network = exercises(LESSON)["snapshots"].network(worked()["Serializable"])
+    history = [
+        Operation("ann", "transact", ann, 0, 1, value=[[]]),
+        Operation("bob", "transact", bob, start, start + 1, value=[[]], number=1),
+    ]
+    found = network.model.judge(history)
+    violation = SimpleNamespace(anomaly=found.anomaly, cycle=found.cycle, operations=(0, 1))
+    assert re.search(rule, _snapshot_rule(network, violation, history))
