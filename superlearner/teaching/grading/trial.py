@@ -452,13 +452,13 @@ def script_of(exercise: Exercise) -> Callable[[Trial], None]:
     return play
 
 
-@sandbox_output.hidden("all")
 def _has_timed_out(error: StartFailed, manager: Any) -> bool:
     """Return whether a sandbox did not start in time, which only the event of its failure records."""
     failures = manager.events(kind="start_failed")
     return any((event.reason, event.reason_code) == (error.reason, "start_timed_out") for event in failures)
 
 
+@sandbox_output.hidden("all")
 def observe(
     script: Callable[[Trial], None],
     given: Any = None,

@@ -10,6 +10,7 @@ from functools import partial
 import pytest
 
 import superlearner as sl
+from superlearner.cluster.client.sandbox_output import SandboxOutput
 from superlearner.core.history import Event
 from superlearner.otp import GenServer, Reply, child
 from superlearner.teaching import Progress, Questions
@@ -153,6 +154,16 @@ def test_a_long_output_is_cut_with_a_mark_and_remains_available(notebook):
     assert "characters omitted; q.printed() shows all]" in shown.text
     assert len(shown.text) < 1.5 * SHOWN
     assert cell.q.printed().text.count("line 250") == 6
+
+
+def test_no_session_shows_output_during_a_trial():
+    """A verdict shows it instead, and `q.use` shows none."""
+    output = SandboxOutput()
+    quiet = []
+    with VirtualCluster(1) as cluster:
+        observe(lambda _trial: quiet.append(output.is_quiet), None, cluster)
+    assert quiet == [True]
+    assert not output.is_quiet
 
 
 def test_a_flood_of_output_is_cut_with_a_mark():
