@@ -46,6 +46,13 @@ def test_migration_does_not_fall_back():
     assert [attempt.strict for attempt in node.of(decisions.StartHost)] == [True]
 
 
+def test_a_restore_that_times_out_is_still_a_timeout():
+    node = holding(version(1, 2), tentative=True, exact=(1, 2))
+    node.outcomes[decisions.StartHost] = [decisions.StartTimedOut("too slow")]
+    with pytest.raises(decisions.StartTimedOut, match="could not be restored: too slow"):
+        start(node)
+
+
 def test_migration_uses_a_later_checkpoint_only_after_eviction():
     node = Node(tentative=True, expects=(1, 2), exact=(1, 2))
     node.store.put(version(1, 2))

@@ -192,15 +192,18 @@ class Sandboxes:
     @property
     def why_waiting(self) -> str:
         """Why a sandbox without a place has none."""
+        why, _ = self._obstacle()
+        return why
+
+    def _obstacle(self) -> tuple[str, SandboxDownCode | None]:
         if not self._nodes.records:
-            return "no worker is connected"
+            return "no worker is connected", None
         refusal = self._nodes.no_quorum
-        return "no node can take it" if refusal is None else refusal.what()
+        return ("no node can take it", None) if refusal is None else (refusal.what(), "no_quorum")
 
     def lose(self, entry: SandboxEntry, event: ControlEvent, placement: Placement) -> str:
         """Leave a sandbox lost until a node can take it; return why none can."""
-        why = self.why_waiting
-        code = "no_quorum" if self._nodes.records and self._nodes.no_quorum else None
+        why, code = self._obstacle()
         self._registry.set(entry, "lost", reason=why, reason_code=code)
         self._output.record(
             "sandbox_lost", event, entry, reason=why, reason_code=code, detail=explain(placement)

@@ -141,7 +141,7 @@ class InstanceState:
                 if version is None or isinstance(error, Interrupted) or self.stopping:
                     raise  # an older version would lose what this one has, though nothing is wrong with it
                 if candidates.strict and not asked:
-                    raise StartFailed(does_not_load(version.version, error.reason), self.spec.id) from error
+                    raise type(error)(does_not_load(version.version, error.reason), self.spec.id) from error
                 yield from candidates.refuse(version, error.reason)
                 if asked:
                     refused = {"refused": does_not_load(version.version, error.reason)}

@@ -16,6 +16,7 @@ from superlearner._util.durations import Duration, call_timeout, optional_timeou
 from superlearner.core.childspec import validate_name
 from superlearner.core.durability.state_versions import StateVersion
 from superlearner.core.history import Event, EventLog
+from superlearner.core.reason_codes import ReasonCode
 from superlearner.errors import CallsItself, CallTimeout, InvalidSpec, NameTaken, NoProcess
 from superlearner.otp._pid import Pid, Ref, SecondsLeft, Timer
 from superlearner.otp._processes.brief import head
@@ -184,6 +185,7 @@ class Kernel:
         *,
         name: str | None = None,
         reason: Any = None,
+        reason_code: ReasonCode | None = None,
         cause: str | None = None,
         detail: Mapping[str, Any] | None = None,
     ) -> Event:
@@ -210,6 +212,7 @@ class Kernel:
                 pid=None if process is None else str(process.pid),
                 name=plain(name),
                 reason=logged,
+                reason_code=reason_code,
                 cause=cause,
                 detail=details,
             )

@@ -163,6 +163,8 @@ class ActorServer(ClassHost):
         self.last_error: tuple[float, Payload] | None = None
         #: The ticket of the latest request that ran alone, and did not finish immediately.
         self.ticket = 0
+        #: What `_run_limited` has raised. The actor's own code may raise a `StartFailed` too.
+        self._timeout_error: StartFailed | None = None
         self._class_data = background_work.ClassData()
         self._process = _this_server()
         #: The context of all the object's code, so that context variables persist between calls.
@@ -243,12 +245,18 @@ class ActorServer(ClassHost):
                 raise
             error = StartFailed(timed_out(limit), self._setup.factory.__name__)
             error.advice = "If it needs more time, increase the actor's start_timeout."
+            self._timeout_error = error
             raise error from None
 
     def _fail_creation(self, raised: Exception) -> NoReply:
         error = for_caller(raised, self._setup.factory)
         reason = raised.reason if isinstance(raised, StartFailed) else exit_reason(error)
-        self._process.kernel.record("start_failed", this_process("__init__"), reason=reason)
+        self._process.kernel.record(
+            "start_failed",
+            this_process("__init__"),
+            reason=reason,
+            reason_code="start_timed_out" if raised is self._timeout_error else None,
+        )
         return NoReply(_Unmade(dumps_error(error)))
 
     def activate(self, expected: Collection[str], on_stop_hook: Callable[[bool], None]) -> None:

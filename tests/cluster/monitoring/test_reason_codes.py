@@ -11,6 +11,7 @@ import superlearner as sl
 from superlearner.cluster.storage.journal import Journal
 from superlearner.core.history import Event
 from superlearner.otp import GenServer, child, supervisor
+from superlearner.teaching.grading.trial import observe
 from superlearner.testing import VirtualCluster
 from superlearner.views.replay.reasons import reason_of
 from superlearner.views.text.sentences import describe
@@ -24,6 +25,16 @@ class Idle(GenServer):
 class NeverStarts(GenServer):
     async def init(self):
         await asyncio.Event().wait()
+
+
+class HangingActor:
+    async def __actor_start__(self):
+        await asyncio.Event().wait()
+
+
+class RefusingActor:
+    def __init__(self):
+        raise sl.StartFailed("start timed out after 1 s")
 
 
 @pytest.fixture
@@ -63,6 +74,16 @@ def test_start_that_times_out(cluster):
         cluster.create_sandbox("shop", supervisor([child(NeverStarts)]), start_timeout=1)
     assert type(raised.value) is sl.StartFailed
     assert codes(cluster, "start_failed") == ["start_timed_out"]
+
+
+@pytest.mark.parametrize(("actor", "code"), [(HangingActor, "start_timed_out"), (RefusingActor, None)])
+def test_start_of_an_actor_that_times_out(cluster, actor, code):
+    seen = observe(lambda trial: trial.cluster.actor(actor, start_timeout=1), manager=cluster, quick=True)
+    assert codes(cluster, "start_failed") == [code]
+    if code:
+        assert "did not finish starting" in seen.broken_off
+    else:
+        assert seen.crash.type == "StartFailed"
 
 
 @pytest.mark.parametrize(
