@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from typing import get_type_hints
+from typing import Required, TypedDict, get_type_hints
 
 import pytest
 from pydantic import TypeAdapter
@@ -65,3 +65,15 @@ def test_a_message_of_another_shape_is_not_recognised(content):
 def test_one_is_not_true():
     assert is_message({"record": True}, RecordRequest)
     assert not is_message({"record": 1}, RecordRequest)
+
+
+class Seek(TypedDict, total=False):
+    to: Required[float]
+    speed: float
+
+
+def test_whole_numbers_and_partial_declarations():
+    assert is_message({"to": 1}, Seek)
+    assert is_message({"to": 1.5, "speed": 2}, Seek)
+    assert not is_message({"to": True}, Seek)
+    assert not is_message({"speed": 2}, Seek)
