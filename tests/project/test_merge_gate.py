@@ -51,6 +51,9 @@ MODULES = [
 ]
 #: Long variations in those modules may wait for a release. Each is listed under the test that covers its guarantee.
 VARIATIONS = {
+    "test_work_from_an_earlier_release_is_imported_whole": [
+        "test_work_that_an_earlier_release_stored_in_the_browser_opens"
+    ],
     "test_acknowledged_calls_survive_the_loss_of_all_disks": [
         "test_the_examples_of_the_manual_find_the_counter_on_each_new_cluster",
         "test_stored_checkpoints_are_listed_when_no_node_has_them",
@@ -147,6 +150,8 @@ FUNCTIONS = {
     "cluster/local/test_cluster_lifecycle.py": ["test_stop_for_restart_saves_latest_state"],
     "cluster/local/test_long_running_clusters.py": ["test_clock_step_loses_no_lease_or_state"],
     "teaching/site/test_returning_learners.py": [
+        "test_work_from_an_earlier_release_is_imported_whole",
+        "test_work_that_an_earlier_release_stored_in_the_browser_opens",
         "test_progress_is_merged_as_python_merges_it",
         "test_a_second_tab_is_warned_and_a_download_has_the_unsaved_edits_of_both",
     ],

@@ -13,7 +13,8 @@ A notebook is judged on what its last ``q.check`` of the exercise receives. Its 
 - A notebook without such a check: only its imports and the cells that the exercise's definition needs are run. The
   last definition is judged.
 - A notebook exported as a Python file: judged as the notebook, if it has such a check.
-- Any other Python file: runs as if imported. An error affects only the exercises that use the broken definition.
+- Any other Python file: runs as ``__main__``, but its ``if __name__ == "__main__"`` block is skipped. An error
+  affects only the exercises that use the broken definition.
 
 An error above the check is reported. Unless it is in an import, the rest of its cell is skipped, except for imports
 and the solution's definitions. That affects the mark only if the solution needs one of the skipped statements.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import tempfile
+import time
 from pathlib import Path
 from typing import Any
 
@@ -40,8 +41,10 @@ def record_storage(target: Path) -> None:
             work = zipped(MANIFEST | FILES | {"progress.json": progress.path.read_bytes()})
             message = import_work(page, work)
             assert message.startswith("Imported 2 files"), message
+            deadline = time.monotonic() + 120
             while TYPED not in json.dumps(state := page.context.storage_state(indexed_db=True)):
-                page.wait_for_timeout(500)  # until the notebook is saved
+                assert time.monotonic() < deadline, "the notebook was not saved"
+                page.wait_for_timeout(500)
     (stored,) = state["origins"]
     del stored["origin"]
     target.write_text(json.dumps(stored) + "\n", encoding="utf-8")
