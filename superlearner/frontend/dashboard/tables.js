@@ -1,7 +1,7 @@
 // Sortable, filterable tables of the current nodes, sandboxes and processes, collapsed by default.
 // @ts-nocheck
 import { html as make, setText as say } from "../shared/elements.js";
-import { NOTES, nodeWord, sandboxWord } from "../stage/words.js";
+import { nodeWord, processWord, sandboxWord } from "../stage/words.js";
 import { inOrder } from "../stage/state.js";
 import { METRICS } from "./charts.js";
 import { lasting, often, percent, size, written } from "./units.js";
@@ -38,7 +38,7 @@ function sandboxRows({ sandboxes }, samples, at) {
 
 function processRows({ processes, sandboxes }) {
   return Object.entries(processes).map(([key, { name, status, value, restarts = 0, mailbox = 0 }]) => ({ key,
-    cells: [cell(name), cell(key.split("/")[0]), cell(sandboxes[key.split("/")[0]].node), cell(NOTES[status] || status), cell(value ?? null), cell(restarts), cell(mailbox || null, count => `${count} queued`)] }));
+    cells: [cell(name), cell(key.split("/")[0]), cell(sandboxes[key.split("/")[0]].node), cell(processWord(status) || status), cell(value ?? null), cell(restarts), cell(mailbox || null, count => `${count} queued`)] }));
 }
 
 /** Compare two rows by a column; missing values come last in both directions. */

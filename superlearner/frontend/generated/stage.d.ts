@@ -173,7 +173,7 @@ export interface Headline {
  * A node.
  */
 export interface NodeRow {
-  status: string;
+  status: "joining" | "up" | "suspected" | "draining" | "down" | "fenced";
   frozen?: boolean;
   killed?: boolean;
   why?: string;
@@ -252,7 +252,18 @@ export interface ProcessRow {
    */
   changed?: number;
   name: string;
-  status: string;
+  status:
+    | "up"
+    | "starting"
+    | "restarting"
+    | "suspended"
+    | "stopping"
+    | "stopped"
+    | "ended"
+    | "exited"
+    | "died"
+    | "gone"
+    | "";
   /**
    * Absent for a worker.
    */
@@ -326,7 +337,18 @@ export interface SandboxRow {
    */
   node: string | null;
   epoch: number;
-  status: string;
+  status:
+    | "starting"
+    | "running"
+    | "suspended"
+    | "migrating"
+    | "restarting"
+    | "stopped"
+    | "failed"
+    | "lost"
+    | "stuck"
+    | "ended"
+    | "gone";
   why?: string;
   frozen?: boolean;
   /**
@@ -525,6 +547,34 @@ export interface TimedRows {
   at: number;
   rows?: ChangedRows;
 }
+
+export type NodeStatus = "joining" | "up" | "suspected" | "draining" | "down" | "fenced";
+
+export type SandboxStatus =
+  | "starting"
+  | "running"
+  | "suspended"
+  | "migrating"
+  | "restarting"
+  | "stopped"
+  | "failed"
+  | "lost"
+  | "stuck"
+  | "ended"
+  | "gone";
+
+export type ProcessStatus =
+  | "up"
+  | "starting"
+  | "restarting"
+  | "suspended"
+  | "stopping"
+  | "stopped"
+  | "ended"
+  | "exited"
+  | "died"
+  | "gone"
+  | "";
 
 export type Fate = "lost" | "silent" | "fenced" | "moved";
 

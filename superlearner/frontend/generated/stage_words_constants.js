@@ -102,3 +102,26 @@ export const PREDICTION_WORDS = {
     "not as predicted"
   ]
 };
+
+export const PROCESS_WORDS = {
+  "died": [
+    "✕",
+    "died"
+  ],
+  "stopped": [
+    "■",
+    "stopped"
+  ],
+  "exited": [
+    "■",
+    "exited"
+  ],
+  "restarting": [
+    "↻",
+    "restarting"
+  ],
+  "suspended": [
+    "‖",
+    "suspended"
+  ]
+};

@@ -3,7 +3,7 @@ import { PREDICTION_WORDS } from "../generated/stage_words_constants.js";
 import { caption, part, selectable } from "./patch.js";
 import { entry, processesOf, shows } from "./state.js";
 import { brackets } from "./ties.js";
-import { joined, NOTES } from "./words.js";
+import { joined, processWord } from "./words.js";
 
 /** @import { Optional, Part } from "./patch.js" */
 /** @import { Branch, Frame } from "./types.js" */
@@ -89,7 +89,7 @@ function process(frame, id, branch, ties) {
   const isAlive = status === "up" || status === "suspended";
   const prediction = entry(PREDICTION_WORDS, entry(entry(frame.marks, id), name) ?? "");
   const remark = joined([
-    NOTES[status],
+    processWord(status),
     strategy,
     entry(frame.state.notes, branch.key),
     isAlive && restarts && `↻ ${restarts}`,

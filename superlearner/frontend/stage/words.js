@@ -1,19 +1,9 @@
 // The phrases on the stage. `superlearner.views.stage.captions` builds the same for its text version and still image.
-import { FATE_WORDS, NODE_WORDS, SANDBOX_WORDS } from "../generated/stage_words_constants.js";
+import { FATE_WORDS, NODE_WORDS, PROCESS_WORDS, SANDBOX_WORDS } from "../generated/stage_words_constants.js";
 import { entry, shows } from "./state.js";
 
 /** @import { Callers, Fate, NodeRow, SandboxRow } from "../generated/stage.js" */
 /** @import { Frame } from "./types.js" */
-
-/** By a process's status. @type {Record<string, string>} */
-export const NOTES = {
-  died: "✕ died",
-  stopped: "■ stopped",
-  exited: "■ exited",
-  restarting: "↻ restarting",
-  suspended: "‖ suspended",
-  gone: "",
-};
 
 /** Join the parts that are present. @type {(parts: unknown[], separator?: string) => string} */
 export const joined = (parts, separator = " · ") => parts.filter(Boolean).join(separator);
@@ -26,6 +16,9 @@ export const nodeWord = (status) => marked(entry(NODE_WORDS, status)) || status;
 
 /** Empty for one that is running or migrating. @param {string} status */
 export const sandboxWord = (status) => marked(entry(SANDBOX_WORDS, status));
+
+/** Empty for one that is up, starting or gone. @param {string} status */
+export const processWord = (status) => marked(entry(PROCESS_WORDS, status));
 
 /** @param {Fate} fate */
 export const fateText = (fate) => marked(FATE_WORDS[fate]);

@@ -96,7 +96,7 @@ def sandbox_status(sandbox: SandboxRow) -> str:
     """
     if sandbox.get("target"):
         return f"migrating to {sandbox['target']}"
-    status = "frozen" if sandbox.get("frozen") else sandbox["status"]
+    status: str = "frozen" if sandbox.get("frozen") else sandbox["status"]
     if status not in SANDBOX_WORDS and sandbox.get("crashing"):
         status = "crashing"
     return SANDBOX_WORDS.get(status, ("", status))[1]

@@ -12,7 +12,7 @@ scheduler: reaches 1 of 1 nodes
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Any
+from typing import Any, cast
 
 from superlearner.core.health.alerts import Alert, by_cause
 from superlearner.core.history import Event
@@ -29,10 +29,13 @@ from superlearner.views.stage.payloads import (
     Arrival,
     Callers,
     NodeRow,
+    NodeStatus,
     OldInstanceRow,
     Outbox,
     ProcessRow,
+    ProcessStatus,
     SandboxRow,
+    SandboxStatus,
     State,
 )
 from superlearner.views.stage.recent import RecentEvents, place_of
@@ -154,7 +157,7 @@ def _alert(group: Sequence[Alert]) -> AlertRow:
 def _node(row: NodeInfo, snapshot: ClusterSnapshot, recent: RecentEvents) -> NodeRow:
     is_frozen = frozen(row.name, snapshot.faults)
     apart = cut_off(row.name, snapshot.faults)
-    status = "fenced" if recent.gone.get(row.name) == "fenced" else row.status
+    status: NodeStatus = "fenced" if recent.gone.get(row.name) == "fenced" else row.status
     if row.name in recent.gone and status != "fenced":
         status = "down"
     fields: NodeRow = {"status": status}
@@ -186,7 +189,7 @@ def _node(row: NodeInfo, snapshot: ClusterSnapshot, recent: RecentEvents) -> Nod
 def _sandbox(
     row: SandboxInfo, snapshot: ClusterSnapshot, recent: RecentEvents, nodes: Mapping[str, NodeRow]
 ) -> SandboxRow:
-    status: str = row.status
+    status: SandboxStatus = row.status
     if status == "running":
         # If it hung before the first known event, only the latest sample shows that. A sample without processes
         # predates the sandbox's start.
@@ -340,9 +343,9 @@ def _process(process: ProcessInfo, how: str | None) -> ProcessRow:
     return fields
 
 
-def stage_status(status: str) -> str:
+def stage_status(status: str) -> ProcessStatus:
     """Return a process's status as the stage shows it: an idle and a busy process are both ``up``."""
-    return "up" if status in {"waiting", "running"} else status
+    return "up" if status in {"waiting", "running"} else cast("ProcessStatus", status)
 
 
 def trees(state: State) -> dict[str, list[tuple[int, ListedProcess]]]:

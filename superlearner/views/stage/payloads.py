@@ -8,7 +8,17 @@ from __future__ import annotations
 from typing import Literal, NotRequired
 
 from superlearner._util.typed_dict import TypedDict
+from superlearner.core import info
 
+#: Besides a node's own statuses: ``fenced``, if it has stopped its old instances.
+NodeStatus = Literal[info.NodeStatus, "fenced"]
+#: Besides a sandbox's own: ``stuck`` does not respond, ``ended`` has lost its OS process, and ``gone`` its node.
+SandboxStatus = Literal[info.SandboxStatus, "stuck", "ended", "gone"]
+#: ``up`` is idle or busy, and ``gone`` has ended with its sandbox's OS process or node.
+#: Only the still image has an empty one, for the processes of an old instance.
+ProcessStatus = Literal[
+    "up", "starting", "restarting", "suspended", "stopping", "stopped", "ended", "exited", "died", "gone", ""
+]
 #: What has become of an old instance. ``silent``: its node is cut off or frozen, so it may still exist.
 Fate = Literal["lost", "silent", "fenced", "moved"]
 #: What one side of a partition has. Saved pages contain these values, and the browser compares them.
@@ -18,7 +28,7 @@ Verdict = Literal["a majority", "a majority, but no scheduler", "no majority"]
 class NodeRow(TypedDict):
     """A node."""
 
-    status: str
+    status: NodeStatus
     frozen: NotRequired[bool]
     killed: NotRequired[bool]
     why: NotRequired[str]
@@ -80,7 +90,7 @@ class SandboxRow(Arrival):
     #: Its node according to the registry.
     node: str | None
     epoch: int
-    status: str
+    status: SandboxStatus
     why: NotRequired[str]
     frozen: NotRequired[bool]
     #: Whether one of its processes is in a crash loop.
@@ -111,7 +121,7 @@ class ProcessRow(ProcessState):
     """A process."""
 
     name: str
-    status: str
+    status: ProcessStatus
     #: Absent for a worker.
     type: NotRequired[str]
     pid: NotRequired[str]

@@ -38,3 +38,11 @@ PREDICTION_WORDS = {
     "true": ("✓", "as predicted"),
     "false": ("≠", "not as predicted"),
 }
+#: By a process's status.
+PROCESS_WORDS = {
+    "died": ("✕", "died"),
+    "stopped": ("■", "stopped"),
+    "exited": ("■", "exited"),
+    "restarting": ("↻", "restarting"),
+    "suspended": ("‖", "suspended"),
+}
