@@ -165,6 +165,16 @@ def lost(condition=lambda _rules, _standby: True):
     return found
 
 
+def no_room(seen):
+    """Find a fourth service that no node would take, after the first three were kept apart."""
+    if seen.crash is None or seen.crash.type != "NoPlacement":
+        return None
+    started = finders.placed(seen, *SERVICES)
+    rules = [seen.answers.get(f"the rules of {name}", {}) for name in SERVICES]
+    is_spread = len(started) == len({event.node for event in started}) == 3
+    return [] if is_spread and any(one.get("anti_affinity") for one in rules) else None
+
+
 def stayed_down(seen):
     """Find a service that did not recover from the loss of its node."""
     failed = [call for call in seen.calls if call.outcome != "ok"]
@@ -214,7 +224,7 @@ ANY_NODE = Exercise(
     mistakes=(
         Mistake(
             "no-room",
-            lambda seen: [] if "keep the two apart" in str(seen.crash) else None,
+            no_room,
             "There are three nodes, but your rule needs four: all four services avoid each other.",
             "Does a card service have to avoid a voucher service? Which services do the same job?",
             {'{"job": job}': '{"job": "pay"}'},

@@ -50,7 +50,8 @@ def without_majority(choice, nodes):
     """Find a hall that could not sell because half of the nodes, or more, were missing; one beside it did."""
 
     def found(seen):
-        closed = [event for event in seen.of("sandbox_lost") if f"of {nodes} nodes" in str(event.reason)]
+        refusals = [NoQuorum(reachable, nodes).what() for reachable in range(nodes)]
+        closed = [event for event in seen.of("sandbox_lost") if event.reason in refusals]
         *near, far = seen.calls[-2:]
         happened = closed and far.reason == NoQuorum.code and all(call.outcome == "ok" for call in near)
         return (choice, [*seen.of("node_lost")[:2], *closed, *near, far]) if happened else None

@@ -41,7 +41,7 @@ def messages_kept(seen):
     asked = asked_for(seen, "What is kept?")
     if not asked or not seen.of("fault_injected"):
         return None
-    full = [event for event in seen.of("process_exited") if "memory limit" in str(event.reason)]
+    full = [event for event in seen.of("process_exited") if str(event.reason).startswith("MemoryError")]
     return "crash" if full else "kept", [*seen.of("fault_injected"), *full[:1], *asked]
 
 

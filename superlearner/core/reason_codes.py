@@ -15,3 +15,12 @@ PlacementCode: TypeAlias = Literal["freest", "highest_hash", "requested", "outra
 
 #: The losses of a node that are no failure.
 GRACEFUL: tuple[NodeLossCode, ...] = ("left", "retired")
+
+
+def killed_by(signal: str) -> str:
+    """Return the exit reason of an OS process that a signal has ended. Like ``"normal"``, it is its own code.
+
+    >>> killed_by("SIGTERM")
+    'killed (SIGTERM)'
+    """
+    return f"killed ({signal})"

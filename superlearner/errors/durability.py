@@ -7,6 +7,7 @@ from superlearner.errors.base import (
     SuperlearnerError,
     with_fields,
 )
+from superlearner.errors.phrases import CANNOT_BE_SAVED, DASK_FUTURE, LOADING, NOT_AWAITED, NOT_WRITTEN
 
 
 class DurabilityWarning(UserWarning):
@@ -15,16 +16,16 @@ class DurabilityWarning(UserWarning):
 
 def unsaved_advice(reason: Any) -> str:
     """Return what to do about a state that cannot be saved for this reason."""
-    if "does not await" in str(reason):
+    if NOT_AWAITED in str(reason):
         return "Define that method without async, and move what needs the event loop to __actor_start__."
-    if "a Dask future" in str(reason):
+    if DASK_FUTURE in str(reason):
         return "Store the computed result, or publish the collection with client.publish_dataset() and store its name."
     if "MemoryError" in str(reason):
         return (
             "The sandbox has reached its memory limit, or that of its machine, and saving needs memory too: keep less "
             "in its state, or create it with a higher resources=Resources(memory=...)."
         )
-    if "(loading " in str(reason):
+    if f"({LOADING} " in str(reason):
         return (
             "That value can be pickled but not unpickled: store plain data instead, such as an exception's message, "
             "or give its class a __reduce__."
@@ -72,16 +73,16 @@ class NotDurable(SuperlearnerError):
     def __post_init__(self) -> None:
         super().__post_init__()
         reason = str(self.reason)
-        if "cannot be saved" in reason:
+        if CANNOT_BE_SAVED in reason:
             self.advice += (
                 " Make a call that removes the value, or restart the sandbox from its last checkpoint. "
                 + unsaved_advice(reason)
             )
         elif any(f"[Errno {code}]" in reason for code in (errno.ENOSPC, errno.EDQUOT)):
             self.advice += " Checkpoints resume as soon as space is available where this write failed."
-        elif "could not be written to s3://" in reason:
+        elif f"{NOT_WRITTEN} to s3://" in reason:
             self.advice += " Checkpoints resume automatically once the object store accepts writes again."
-        elif "could not be written" in reason:
+        elif NOT_WRITTEN in reason:
             self.advice += (
                 " Check that this directory exists, is mounted and is writable; checkpoints then resume "
                 "automatically."

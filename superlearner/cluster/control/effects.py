@@ -55,6 +55,7 @@ from superlearner.core.node_reports import Restoration
 from superlearner.core.reason_codes import SandboxDownCode
 from superlearner.core.snapshot.saved_values import WATCH_SECONDS
 from superlearner.errors import NotDurable, StaleEpoch, SuperlearnerError
+from superlearner.errors.phrases import NOT_WRITTEN
 
 logger = logging.getLogger(__name__)
 #: Seconds before retrying a command whose connection broke.
@@ -152,7 +153,7 @@ class Effects:
             try:
                 i = await self._fenced(i, self._store)
             except (OSError, StaleEpoch) as error:
-                why = f"it could not be written to {self._store.path}: {error}"
+                why = f"it {NOT_WRITTEN} to {self._store.path}: {error}"
                 self._start_failed(i.spec.id, i.node, i.epoch, why, i.cause)
                 return
         if (held := self._held_checkpoints.get(i.spec.id)) is not None:
@@ -210,7 +211,7 @@ class Effects:
         if self._store.failure is None:
             with suppress(OSError):
                 await asyncio.wrap_future(self._store.saved())
-        return self._store.failure and f"it could not be written to {self._store.path}: {self._store.failure}"
+        return self._store.failure and f"it {NOT_WRITTEN} to {self._store.path}: {self._store.failure}"
 
     async def require_stored(self, id: str, change: str) -> None:
         """Raise `NotDurable` if the object store lacks a `change` of a sandbox or group that has taken effect."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from superlearner.cluster.storage.interfaces import Registry
 from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
+from superlearner.errors.phrases import NOT_WRITTEN
 
 Saved = SavedSandbox | SavedGroup
 
@@ -58,7 +59,7 @@ class RegistryFiles:
         return {key: error for key, error in failures.items() if key in self._wanted}
 
     def _reason(self, error: OSError) -> str:
-        return f"it could not be written to {self._directory.path}: {error}"
+        return f"it {NOT_WRITTEN} to {self._directory.path}: {error}"
 
     def forget_sandbox(self, sandbox: str, epoch: int) -> None:
         """Delete all files of a sandbox, unless an epoch later than `epoch` has begun."""

@@ -19,6 +19,7 @@ from superlearner.core.history import Event
 from superlearner.core.node_reports import EventsReport
 from superlearner.core.spec import Checkpoint
 from superlearner.errors import StaleEpoch, SuperlearnerError
+from superlearner.errors.phrases import NOT_WRITTEN
 from superlearner.sandbox.instance.lifecycle import Instance
 from superlearner.sandbox.instance.services import NodeServices
 
@@ -89,7 +90,7 @@ class CheckpointWriter:
         if sandbox not in self._unsynced and self._unwritten.pop(sandbox, None) is not None:
             self._report("checkpoint_written", sandbox, version.version, _IN_DIRECTORY)
         if not self.files.has_spec(sandbox):
-            why = f"the sandbox's specification could not be written to {self.files.path} yet"
+            why = f"the sandbox's specification {NOT_WRITTEN} to {self.files.path} yet"
             return Replication(in_directory=False, trouble=why)
         return Replication(in_directory=True)
 
@@ -163,7 +164,7 @@ class CheckpointWriter:
             self._report("state_safe", sandbox, version, {"risk": "fsync"})
 
     def _failed(self, sandbox: str, version: Version, error: OSError) -> str:
-        why = f"it could not be written to {self.files.path}: {error}"
+        why = f"it {NOT_WRITTEN} to {self.files.path}: {error}"
         if self._retrying is None or self._retrying.done():
             self._retrying = asyncio.create_task(self._retry_all())
         if self._unwritten.get(sandbox) != version:

@@ -11,6 +11,7 @@ from collections.abc import Container, Iterable
 from datetime import UTC, datetime
 
 from superlearner.core.history import Event
+from superlearner.core.reason_codes import killed_by
 
 #: `SavedSandbox.reason` of such a sandbox, which tells the next scheduler. It is stored, so it must not change.
 UNSAVED = "no final checkpoint"
@@ -88,7 +89,7 @@ class FinalCheckpoints:
                 if exposed:
                     self._running[id] = event.node
                 return loss
-            case "host_exited" if is_owner and event.reason == "killed (SIGTERM)":
+            case "host_exited" if is_owner and event.reason == killed_by("SIGTERM"):
                 self._interrupted.add(id)  # its node may restart it just before it gets the signal too
             case "host_exited" if is_owner:
                 self._failed.add(id)

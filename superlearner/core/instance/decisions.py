@@ -24,6 +24,7 @@ from superlearner.core.instance.stages import Stage
 from superlearner.core.node_reports import InstanceReport
 from superlearner.core.snapshot.saved_values import HostValues
 from superlearner.errors import StartFailed
+from superlearner.errors.phrases import CANNOT_BE_SAVED
 
 T = TypeVar("T")
 #: Each includes the previous one; `superlearner.core.instance.stopping` has the table of stages and goals.
@@ -68,7 +69,7 @@ class HostCheckpoint:
         if not self.skipped:
             return None
         process, why = self.skipped[0]
-        return f"the state of {process!r} cannot be saved: {why}"
+        return f"the state of {process!r} {CANNOT_BE_SAVED}: {why}"
 
 
 @immutable

@@ -22,6 +22,7 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 from superlearner._util.cpython_compat.event_loops import has_waiters, unbound_state
+from superlearner.errors.phrases import DASK_FUTURE, LOADING, NOT_AWAITED
 from superlearner.otp._classes.fingerprints import special_method
 from superlearner.otp._state.layouts import reducer_with_names
 from superlearner.otp._state.reduction import Reducer, Reduction, default_reducer
@@ -67,7 +68,7 @@ class CheckedReducers(dict[type, Reducer]):
             return _reduce_memmap
         if cls not in _passed:
             if (cls.__module__, cls.__name__) == ("distributed.client", "Future"):
-                raise Unloadable("a Dask future would be restored without its data")
+                raise Unloadable(f"{DASK_FUTURE} would be restored without its data")
             check_hooks(cls)
         return self._reduce_first
 
@@ -93,7 +94,7 @@ class CheckedReducers(dict[type, Reducer]):
                 if make is _NEW and state is not None:
                     _check_state(args[0], state)
             except Exception as error:
-                raise Unloadable(f"loading it would raise {_describe(error)}") from None
+                raise Unloadable(f"{LOADING} it would raise {_describe(error)}") from None
             _passed.setdefault(cls, set()).add(shape)
         if make is _NEW and _is_node(cls, state):
             self._nodes.add(cls)
@@ -116,7 +117,7 @@ def check_hooks(cls: type) -> None:
     for name in _HOOKS:
         hook = getattr(cls, name, None)
         if inspect.iscoroutinefunction(hook) or inspect.isasyncgenfunction(hook):
-            raise Unloadable(f"pickle does not await {cls.__name__}.{name}")
+            raise Unloadable(f"pickle {NOT_AWAITED} {cls.__name__}.{name}")
 
 
 def _describe(error: Exception) -> str:
@@ -234,7 +235,7 @@ class _Placeholder:
 
     def __hash__(self) -> int:
         if self._needs_state:
-            raise Unloadable("loading a reference cycle would call __hash__ before the attributes are set")
+            raise Unloadable(f"{LOADING} a reference cycle would call __hash__ before the attributes are set")
         return id(self)
 
 

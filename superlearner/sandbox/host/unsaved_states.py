@@ -6,6 +6,7 @@ import pickle
 from collections.abc import Mapping
 from typing import Any
 
+from superlearner.errors.phrases import CANNOT_BE_SAVED
 from superlearner.otp.lowlevel import Kernel, ServerProcess, describe_failure, dumps
 from superlearner.sandbox.pickling.payload import cut
 from superlearner.sandbox.pickling.unpicklable import find_unpicklable
@@ -68,7 +69,7 @@ class UnsavedStates:
                 continue
             previous = self._previous[path]
             if previous is None:
-                raise pickle.PicklingError(f"the state of {path_name(path)!r} cannot be saved: {why}")
+                raise pickle.PicklingError(f"the state of {path_name(path)!r} {CANNOT_BE_SAVED}: {why}")
             snapshot["states"][path] = previous
             if path in self._versions:
                 snapshot["versions"][path] = self._versions[path]

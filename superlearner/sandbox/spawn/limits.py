@@ -31,6 +31,7 @@ import threading
 
 from superlearner._util.immutable import immutable
 from superlearner._util.signal_numbers import SIGKILL, SIGUSR2, SIGXCPU, signal_name
+from superlearner.core.reason_codes import killed_by
 from superlearner.core.spec import Resources
 from superlearner.sandbox.host.audit_hook import install_audit_hook
 from superlearner.sandbox.spawn.usage import Usage, private_memory
@@ -172,11 +173,11 @@ def name_exit(status: ExitStatus, limits: Resources) -> str:
     cpu_time = limits.cpu_time
     used_up = cpu_time is not None and status.cpu_time >= math.ceil(cpu_time) - _CPU_TOLERANCE
     if -code == SIGXCPU or (-code == SIGKILL and used_up):
-        return f"CPU time limit {cpu_time:g} s" if cpu_time is not None else "killed (SIGXCPU)"
+        return f"CPU time limit {cpu_time:g} s" if cpu_time is not None else killed_by("SIGXCPU")
     try:
-        return f"killed ({signal_name(-code)})"
+        return killed_by(signal_name(-code))
     except ValueError:
-        return f"killed (signal {-code})"
+        return killed_by(f"signal {-code}")
 
 
 def name_memory(limits: Resources) -> str:

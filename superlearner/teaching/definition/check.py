@@ -440,6 +440,8 @@ class Verdict:
     why: str = ""
     #: The violated history of a run on a real cluster, which is drawn below the message.
     report: HistoryReport | None = field(default=None, repr=False, compare=False)
+    #: Why the outcome is ``not tried``, where a program acts on it: a ``...`` is left, or the check itself has failed.
+    reason_code: Literal["untouched", "check_failed"] | None = None
 
 
 def title_of(question: Question) -> str:

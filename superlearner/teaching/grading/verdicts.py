@@ -34,8 +34,6 @@ from superlearner.teaching.grading.missing_await import NOT_AWAITED
 
 #: The start of the message for a crash that none of the exercise's known mistakes explains.
 CRASHED = "It crashed during the check. "
-#: The start of the message for an error in one of the check's own actions.
-CHECK_FAILED = "The check itself has failed, so your code was not judged. "
 #: The number of exits shown as evidence of a crash.
 EXITS = 3
 
@@ -85,17 +83,22 @@ def judge(exercise: Exercise, seen: Observation) -> Verdict:
     return replace(verdict, mismatch=mismatch)
 
 
+def _check_failed(exercise: Exercise, why: object) -> Verdict:
+    text = f"The check itself has failed, so your code was not judged. Run it again. {why}"
+    return Verdict(exercise.id, "not tried", text, reason_code="check_failed")
+
+
 def _first_verdict(exercise: Exercise, seen: Observation) -> Verdict:
     if seen.forgotten_faults:
         return not_judged(exercise.id, seen.forgotten_faults)
     if seen.untouched:
         text = "There is still a ... in the cell above. Replace it, run that cell, then run this one again."
-        return Verdict(exercise.id, "not tried", text, line=seen.blank)
+        return Verdict(exercise.id, "not tried", text, line=seen.blank, reason_code="untouched")
     if seen.check_error is not None:
-        return Verdict(exercise.id, "not tried", f"{CHECK_FAILED}Run it again. {seen.check_error}")
+        return _check_failed(exercise, seen.check_error)
     if isinstance(exercise, Challenge):
         if failure := failure_of_check(seen):
-            return Verdict(exercise.id, "not tried", f"{CHECK_FAILED}Run it again. {failure}")
+            return _check_failed(exercise, failure)
         if ATTACK in seen.answers:
             return judge_attack(exercise, seen)
     if seen.unawaited and judge(exercise, replace(seen, unawaited="")).outcome != "passed":

@@ -25,7 +25,6 @@ from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.grading import seeds
 from superlearner.teaching.grading.kernel_history import Replayable
 from superlearner.teaching.grading.thorough import thoroughly
-from superlearner.teaching.grading.verdicts import CHECK_FAILED
 from superlearner.teaching.learner.progress import Progress
 from superlearner.teaching.loader.deleted_uses import uses_in, with_deleted_uses
 from superlearner.teaching.loader.loading import Loader, NotAvailable, NotLoaded
@@ -75,7 +74,7 @@ def _show(
     remarks = [note for note in notes if note and not note.startswith("q.")]
     if verdict.hint:
         remarks.append(f"Hint: {verdict.hint}")
-    if verdict.outcome == "not tried" and verdict.message.startswith("There is still a ..."):
+    if verdict.reason_code == "untouched":
         verdict = replace(verdict, message="There is still a ... in your code. Replace it.")
     if isinstance(question, Exercise) and is_failed_run(verdict):
         return show_card(
@@ -231,7 +230,7 @@ def _judge(
         except (SystemExit, KeyboardInterrupt) as error:
             return unchecked("crashed", f"Your code ended the check with {error!r}.")
     one = Grade.of(exercise, shown)
-    if one.message.startswith(CHECK_FAILED):
+    if shown.verdict and shown.verdict.reason_code == "check_failed":
         return replace(one, judged=False, doubt="Not judged: the lesson's check has failed.")
     if one.outcome != "passed":
         one = replace(one, doubt=unjudged)

@@ -1,0 +1,11 @@
+"""The phrases by which advice is chosen for a state that was not saved.
+
+Such a reason is plain text in checkpoints, journals and replies, including those of earlier releases. So whoever writes
+one uses these phrases, and they must not be reworded.
+"""
+
+CANNOT_BE_SAVED = "cannot be saved"
+NOT_WRITTEN = "could not be written"
+NOT_AWAITED = "does not await"
+DASK_FUTURE = "a Dask future"
+LOADING = "loading"
