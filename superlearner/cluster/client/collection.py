@@ -228,6 +228,12 @@ class Collection:
     def _shard_for(self, key: Key) -> Actor:
         return self._shard(shard_of(key, self._shards))
 
+    def _not_a_sandbox(self) -> InvalidSpec:
+        return InvalidSpec(
+            f"{self._name!r} is a collection, not a sandbox; nothing was done. Pass the id of one of its shards, such "
+            f"as {str(self._shard_ids()[0])!r}."
+        )
+
     def _operate(self, operation: str, key: Key) -> ActorFuture[Any]:
         label = f"{self._name}.{plain_name(operation)}({key!r})"
         return self._shard_for(key)._method(operation, label)(**{TO: (self._name, key)})
@@ -346,6 +352,13 @@ class Entity:
         read._label = f"{self!r}.{name}"
         shard._send(read, ATTRIBUTE + name, (), {TO: (collection._name, self._key)})
         return _waited(read)
+
+    def _not_a_sandbox(self) -> InvalidSpec:
+        shards = self._collection._shard_ids()
+        return InvalidSpec(
+            f"{self!r} is an entity, not a sandbox; nothing was done. To address its shard, which holds other entities "
+            f"too, pass {str(shards[shard_of(self._key, len(shards))])!r}."
+        )
 
     def _as_stored_call(self, name: str, args: tuple[Any, ...], _kwargs: dict[str, Any]) -> Any:
         return self._collection._proxy_method(self._key, name), args

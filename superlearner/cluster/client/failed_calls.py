@@ -33,8 +33,8 @@ from superlearner.sandbox.pickling import payload
 logger = CellLogger(__name__)
 #: Maximum number of skipped calls that a message names.
 _MAX_NAMED = 5
-#: The name of an actor or a collection, the shards of a collection, or None for all actors.
-Holders = str | list[ShardId] | None
+#: The name of an actor or a collection, the ids of actors or shards, or None for all actors.
+Holders = str | list[str] | list[ShardId] | None
 
 
 class FailedCall(HasMode[Mode]):

@@ -19,7 +19,7 @@ from superlearner.cluster.client import deliveries, new_actor, sandbox_options, 
 from superlearner.cluster.client.actor import Actor
 from superlearner.cluster.client.call_reports import report_creation
 from superlearner.cluster.client.chaos import Chaos
-from superlearner.cluster.client.collection import Collection
+from superlearner.cluster.client.collection import Collection, Entity
 from superlearner.cluster.client.collection_declaration import CollectionDeclaration, new_shard
 from superlearner.cluster.client.declaration import Declaration
 from superlearner.cluster.client.failed_calls import FailedCalls, find, find_and_retry, find_and_warn
@@ -572,9 +572,16 @@ class Manager(HasMode[Mode]):
         >>> cluster.failed_calls("mailer").retry()                              # doctest: +SKIP
         <Retries: 30 retried, 0 skipped>
         """
+        if isinstance(actor, Entity):
+            raise InvalidSpec(
+                f"failed_calls() takes an actor or a collection, not the entity {actor!r}. Call "
+                f"failed_calls({actor._collection._name!r}), and select the calls whose receiver is {repr(actor)!r}."  # noqa: SLF001
+            )
         if isinstance(actor, Collection):
             return self._session.run(find_and_warn(self._session, actor._shard_ids()))  # noqa: SLF001
         holder = None if actor is None else self.sandbox(actor).id
+        if holder is not None and not isinstance(actor, str):  # only a name also stands for a collection
+            return self._session.run(find_and_warn(self._session, [holder]))
         return self._session.run(find_and_warn(self._session, holder))
 
     def _some_failed_calls(self, actor: str | None, cursor: Cursor, limit: int, max_size: int) -> Any:

@@ -23,6 +23,8 @@ _LISTINGS = {"node": ("nodes", "name"), "sandbox": ("sandboxes", "id")}
 
 def id_in(session: Session, value: Any) -> Any:
     """Like `sandbox_id`, but refuse a sandbox of another cluster: this one may have a namesake."""
+    if hasattr(type(value), "_not_a_sandbox"):  # the proxy of a collection or an entity
+        raise value._not_a_sandbox()  # noqa: SLF001
     found = referent(value)
     if found is None:
         return value
