@@ -35,6 +35,8 @@ class RestoreReport:
         self.not_restored: dict[str, str] = {}
         #: Why a sandbox runs without its newest state.
         self.state_lost: dict[str, str] = {}
+        #: Those among them that have only kept a failed call since the start.
+        self._only_failed_calls: set[str] = set()
         self._broken: set[str] = set()
         #: Seconds between each restored checkpoint and the crash; None: it started without one.
         self.before_crash: dict[str, float | None] = {}
@@ -61,11 +63,13 @@ class RestoreReport:
                 if event.sandbox is None or event.sandbox not in self.restored:
                     continue
                 if event.kind == "state_lost":
-                    self.state_lost[event.sandbox] = str(event.reason)
+                    self._note_loss(event.sandbox, str(event.reason), is_kept="kept" in event.detail)
                 else:
                     stored.setdefault(event.sandbox, event.detail.get("restored_at"))
         self.before_crash = _before_crash(stored)
         for id, why in self.state_lost.items():
+            if id in self._only_failed_calls:
+                continue
             if (at := stored.get(id)) is not None:
                 self.state_lost[id] = (
                     f"{why}; it resumed with its state from {time.strftime('%F %T', time.localtime(at))}"
@@ -74,6 +78,14 @@ class RestoreReport:
                 self.restored.remove(id)
                 self.before_crash.pop(id, None)
                 self.state_lost[id] = f"{why}; it started with its initial state"
+
+    def _note_loss(self, id: str, why: str, *, is_kept: bool) -> None:
+        if not is_kept:
+            self._only_failed_calls.discard(id)
+            self.state_lost[id] = why
+        elif id not in self.state_lost:  # it must not hide a real loss
+            self._only_failed_calls.add(id)
+            self.state_lost[id] = why
 
     def as_json(self) -> dict[str, Any]:
         """Return the report as JSON fields."""
@@ -96,7 +108,8 @@ class RestoreReport:
             echo(f"  {line}")
         for id, why in self.state_lost.items():
             if id not in self._broken:
-                echo(f"Lost state: {id} ({why}).", err=True)
+                label = "Failed call" if id in self._only_failed_calls else "Lost state"
+                echo(f"{label}: {id} ({why}).", err=True)
         for name, why in self.not_restored.items():
             echo(f"Not restored: {name} ({why}). Its other files are kept.", err=True)
         if self.starting:

@@ -277,6 +277,8 @@ def test_a_risk_lasts_until_its_cause_is_gone(until_restart, kind, key, ended):
         ({"restored": [2, 6]}, "Sandbox shop lost state and resumed from an older checkpoint: why."),
         ({"restored": None}, "Sandbox shop lost its state and started from scratch: why."),
         ({"advice": "Do this."}, "Sandbox shop lost state: why. Do this."),
+        ({"kept": 1}, "Sandbox shop kept a failed call: why."),
+        ({"kept": 2}, "Sandbox shop kept failed calls: why."),
     ],
 )
 def test_lost_state_lasts_until_expiry_or_destruction(detail, summary):

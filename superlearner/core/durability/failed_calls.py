@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
+from superlearner.core.durability.stored_calls import TimerKey
+
 #: Maximum number of calls, and of bytes of their arguments, in one page of a listing.
 PAGE_CALLS = 1000
 PAGE_BYTES = 2**20
@@ -29,16 +31,21 @@ class Past(NamedTuple):
     is_timer: bool = False
     #: Whether it is a timer that has set another one, and then raised.
     has_set_timer: bool = False
+    #: Of a timer: its key, by which its handle can still cancel it. Releases up to 0.10.0 have not stored it.
+    timer: TimerKey | None = None
+    #: Of a pending retry: whether its timer was cancelled since, so that it must not run.
+    is_cancelled: bool = False
 
     def after_failure(self, *, has_set_timer: bool = False) -> Past:
         """Count a failure. The timer that an earlier attempt has set is not undone by a later one.
 
         >>> Past(is_timer=True).after_failure(has_set_timer=True).after_failure()
-        Past(failures=2, is_timer=True, has_set_timer=True)
+        Past(failures=2, is_timer=True, has_set_timer=True, timer=None, is_cancelled=False)
         >>> Past().after_failure(has_set_timer=True)
-        Past(failures=1, is_timer=False, has_set_timer=False)
+        Past(failures=1, is_timer=False, has_set_timer=False, timer=None, is_cancelled=False)
         """
-        return Past(self.failures + 1, self.is_timer, self.has_set_timer or (self.is_timer and has_set_timer))
+        has_set_timer = self.has_set_timer or (self.is_timer and has_set_timer)
+        return self._replace(failures=self.failures + 1, has_set_timer=has_set_timer)
 
 
 class FailedRecord(NamedTuple):

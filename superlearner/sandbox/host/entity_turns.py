@@ -201,7 +201,7 @@ class Turn:
         if self._new_generation is not None:
             self._shard.generations[key] = self._new_generation
         for timer in self.cancelled:
-            self._timers.remove(timer)
+            self._timers.withdraw(timer)
         for call in self.stored:
             self._timers.outbox.add(*call)
         if self.deletes:
@@ -311,10 +311,10 @@ class ShardTimers(Timers):
         assert self.turn is not None
         if handle.actor != self.turn.text:
             raise not_the_owner(handle)
-        if turn is None or handle.key not in self._keys or handle.key in turn.cancelled:
+        if turn is None or handle.key in turn.cancelled:
             return False
         turn.cancelled.add(handle.key)
-        return True
+        return handle.key in self._keys
 
     def _note_entity(self, timer: TimerKey, key: Key) -> None:
         self._entity_of[timer] = key
@@ -329,9 +329,10 @@ class ShardTimers(Timers):
         return super().remove(key)
 
     def disarm(self, key: Key) -> None:
-        """Remove the timers of an entity."""
-        for timer in list(self._timers_of.get(key, ())):
-            self.remove(timer)
+        """Remove the timers of an entity, also the failed ones. Its generation keeps a pending retry from running."""
+        failed = self.outbox.failed.timers_of(entity_text((self.shard.collection, key)))
+        for timer in [*self._timers_of.get(key, ()), *failed]:
+            self.withdraw(timer)
 
     def restore(self, saved: Any) -> Any:
         """Restore the timers, and find the entity of each."""

@@ -21,6 +21,7 @@ from superlearner.core.durability.failed_calls import (
     shortened_traceback,
 )
 from superlearner.core.durability.shards import plain_name, without_keys
+from superlearner.core.durability.stored_calls import TimerKey
 from superlearner.otp.lowlevel import Conversion, DurableDict, peek
 from superlearner.sandbox.host.call_texts import entities_of
 from superlearner.sandbox.host.stored_arguments import call_text, converted_if_possible
@@ -66,8 +67,11 @@ class FailedTable:
         #: The total length of the arguments, and of the tracebacks.
         self._size = 0
         self._traceback_size = 0
-        #: The ids of the timers, oldest first.
-        self._timers: OrderedDict[str, None] = OrderedDict()
+        #: The ids of the timers, oldest first, each with the text of its entity, which is empty in an actor.
+        self._timers: OrderedDict[str, str] = OrderedDict()
+        #: For cancelling: the id of each timer by its key, and the keys by entity.
+        self._timer_ids: dict[TimerKey, str] = {}
+        self._timers_of: dict[str, set[TimerKey]] = {}
         #: The highest position so far, even if that call has left.
         self._last_position = 0
         for id in table or ():
@@ -89,8 +93,12 @@ class FailedTable:
         self._last_position = record.position
         self._size += len(record.arguments)
         self._traceback_size += len(record.traceback)
-        if Past(*record.past).is_timer:
-            self._timers[record.id] = None
+        past = Past(*record.past)
+        if past.is_timer:
+            entity = self._timers[record.id] = entities_of(record.arguments).receiver
+            if past.timer is not None:
+                self._timer_ids[past.timer] = record.id
+                self._timers_of.setdefault(entity, set()).add(past.timer)
 
     def add(
         self,
@@ -131,8 +139,22 @@ class FailedTable:
         record = FailedRecord(*self.table.pop(id))
         self._size -= len(record.arguments)
         self._traceback_size -= len(record.traceback)
-        self._timers.pop(id, None)
+        entity = self._timers.pop(id, "")
+        timer = Past(*record.past).timer
+        if timer is not None and timer in self._timer_ids:
+            del self._timer_ids[timer]
+            self._timers_of[entity].remove(timer)
+            if not self._timers_of[entity]:
+                del self._timers_of[entity]
         return record
+
+    def take_timer(self, timer: TimerKey) -> FailedRecord | None:
+        """Remove and return the call of a timer; None if it is not here."""
+        return self.take(self._timer_ids.get(timer, ""))
+
+    def timers_of(self, entity: str) -> list[TimerKey]:
+        """Return the failed timers of the entity with this text."""
+        return sorted(self._timers_of.get(entity, ()))
 
     def evict(self) -> list[FailedRecord]:
         """Remove and return the oldest calls beyond the limits; timers first, as a periodic one can fail forever."""

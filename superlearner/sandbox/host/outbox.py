@@ -102,7 +102,7 @@ class WithOutbox(NamedTuple):
 
 
 class Outbox:
-    """The stored calls of one actor. Any thread may call `add` and `delay`, but only the event loop the rest."""
+    """The stored calls of one actor. Any thread may call `add`, `delay` and `cancel_failed`; only the loop the rest."""
 
     def __init__(self, process: ServerProcess) -> None:
         self._process = process
@@ -114,6 +114,10 @@ class Outbox:
         self._received: DurableDict[str, Any]
         self.revived = 0
         self.failed = FailedTable()
+        #: The number of the pending retry of each failed timer.
+        self._retries: dict[TimerKey, int] = {}
+        #: The cancelled timers whose failed calls and retries the tables may still have.
+        self._cancelled: deque[TimerKey] = deque()
         self._replaced = ReplacedClasses()
         #: The receivers of the pending calls that the latest reload has converted.
         self._converted_for: set[str] = set()
@@ -224,7 +228,7 @@ class Outbox:
         self._process.task.add_done_callback(allow, context=self._context)
 
     def _take_new(self) -> None:
-        """Add the queued calls to the table."""
+        """Add the queued calls to the table, and apply the queued cancellations."""
         if self._new or self.delayed:
             self._begin_use()
         for _ in range(len(self._new)):  # a thread may keep adding more
@@ -233,6 +237,7 @@ class Outbox:
             number = max(first, self._newest + 1)
             self._calls[number] = tuple(entry)
             self._enqueue(number, entry)
+        self._take_cancelled()
         if self._deadlines or self._new_deadlines:
             self.update_deadlines()
         # Before the checkpoint: the node must know of a call before the sender of its cause gets an answer.
@@ -257,6 +262,8 @@ class Outbox:
         courier = self._waiting[receiver] = self._couriers[receiver]
         courier.lane.pending.append(number)
         self._newest = number
+        if entry.past and (timer := Past(*entry.past).timer) is not None:
+            self._retries[timer] = number
         self._resize(len(entry.arguments))
         if self._next_check is None:
             self._next_check = self._loop.call_later(SILENCE, self._check, context=self._context)
@@ -323,8 +330,10 @@ class Outbox:
         if dropped is not None:
             self._keep_dropped(courier.receiver, dropped)
         for number in answered if dropped is None else dropped.numbers:
-            _, _, arguments, *_ = self._calls.pop(number)
-            self._resize(-len(arguments))
+            entry = Entry(*self._calls.pop(number))
+            self._resize(-len(entry.arguments))
+            if entry.past and (timer := Past(*entry.past).timer) and self._retries.get(timer) == number:
+                del self._retries[timer]
             self._removed += 1
             self.on_change()  # no hurry: after a crash, the receiver recognises the repeat
         if dropped is not None:
@@ -373,7 +382,9 @@ class Outbox:
         entries = [self._entry(number) for number in dropped.numbers]
         _log("Dropped the stored call", entries)
         self._alert(
-            f"it dropped {count_calls(len(entries))} to {receiver!r}, as {dropped.reason}", _IF_DROPPED
+            f"it dropped {count_calls(len(entries))} to {receiver!r}, as {dropped.reason}",
+            _IF_DROPPED,
+            kept=len(entries),
         )
         for entry in entries:
             past = Past(*entry.past).after_failure()
@@ -381,8 +392,10 @@ class Outbox:
             self.failed.add(call, f"It was dropped, as {dropped.reason}", self._now(), may_have_run=True)
         self._limit_failed()
 
-    def _alert(self, reason: str, advice: str) -> None:
-        self._process.kernel.record("state_lost", reason=reason, detail={"advice": advice})
+    def _alert(self, reason: str, advice: str, *, kept: int = 0) -> None:
+        """Report a loss, or that many failed calls that are `kept`."""
+        detail = {"advice": advice, "kept": kept} if kept else {"advice": advice}
+        self._process.kernel.record("state_lost", reason=reason, detail=detail)
 
     def _check(self) -> None:
         self._next_check = self._loop.call_later(SILENCE, self._check) if self._couriers else None
@@ -465,6 +478,9 @@ class Outbox:
         ):
             self._received[call.sender] = call.number
             self._report_skipped(method, call)
+            return "duplicate", b""
+        if call.sender == self._id and self._is_cancelled(call.number):
+            self._count(call)
             return "duplicate", b""
         if call.number in self._received.get(_skip_slot(call.sender), ()):
             return self._refuse_for_good(method, call, SKIPPED)
@@ -577,18 +593,19 @@ class Outbox:
         bursts = self._raised_timers if call.past.is_timer else self._raised_calls
         if bursts.admit():
             sys.stderr.write(f"{call.for_log()} raised:\n{details}")
-            self._alert(f"{call.for_alert()} raised {summary}", _IF_RAISED)
+            self._alert(f"{call.for_alert()} raised {summary}", _IF_RAISED, kept=1)
         self._keep(call, summary, details, has_set_timer=has_set_timer)
 
     def keep_undone(self, call: FailingCall, what: str) -> None:
         """Report and keep a call that has had no effect on the state; `what` continues "It"."""
         sys.stderr.write(f"{call.for_log()} {what}.\n")
-        self._alert(f"{call.for_alert()} {what}", _IF_NOT_RUN)
+        self._alert(f"{call.for_alert()} {what}", _IF_NOT_RUN, kept=1)
         self._keep(call, f"It {what}")
 
     def _keep(self, call: FailingCall, error: str, details: str = "", *, has_set_timer: bool = False) -> None:
         """Keep a call in the step that counts or consumes it, so that every checkpoint has both or neither."""
         self._begin_use()
+        self._take_cancelled()  # first: a timer that has cancelled itself, and then raised, is kept
         past = call.past.after_failure(has_set_timer=has_set_timer)
         self.failed.add(call._replace(past=past), error, self._now(), traceback=details)
         self._limit_failed()
@@ -598,6 +615,7 @@ class Outbox:
         self._alert(
             f"{describe(count)} raised within {BURST:g} s, besides those already reported",
             "cluster.failed_calls() lists each with its error.",
+            kept=count,
         )
 
     def _limit_failed(self) -> None:
@@ -614,6 +632,34 @@ class Outbox:
             "They can no longer be retried; timers are deleted first. Fix the cause, then retry or discard the rest "
             "of cluster.failed_calls().",
         )
+
+    def cancel_failed(self, timer: TimerKey) -> None:
+        """Discard the failed call of a timer, and keep its pending retry from running, if it has either."""
+        if self._id:
+            self._cancelled.append(timer)
+            self._loop.call_soon_threadsafe(self._take_cancelled, context=self._context)
+
+    def _take_cancelled(self) -> None:
+        """Apply the queued cancellations. `saved` does so too, so each is stored with the call that made it."""
+        has_changed = False
+        for _ in range(len(self._cancelled)):  # a thread may keep adding more
+            timer = self._cancelled.popleft()
+            if self.failed.take_timer(timer) is not None:
+                has_changed = True
+            if (number := self._retries.pop(timer, None)) is not None:
+                # It stays pending, since it may be in flight, and the later calls would see a gap without it.
+                entry = self._entry(number)
+                past = Past(*entry.past)._replace(is_cancelled=True)
+                self._calls[number] = tuple(entry._replace(past=tuple(past)))
+                has_changed = True
+        if has_changed:
+            self.on_change()
+            self.report()
+
+    def _is_cancelled(self, number: int) -> bool:
+        """Return whether a call of this actor to itself is the retry of a timer that was cancelled since."""
+        self._take_cancelled()
+        return number in self._calls and Past(*self._entry(number).past).is_cancelled
 
     def settle_failed(self, ids: list[str], *, retry: bool) -> list[str]:
         """Retry or discard failed calls, and return the ids of those that were kept.
@@ -654,6 +700,7 @@ class Outbox:
             f"it did not retry {len(misfits):,} of its failed calls, whose arguments do not fit the reloaded classes "
             f"({misfits[0].misfit})",
             f"Each is still in cluster.failed_calls(). {_IF_MISFIT}",
+            kept=len(misfits),
         )
 
     # -- Checkpoints and reloads

@@ -5,6 +5,7 @@ thread may set or cancel a timer, even while a checkpoint is being taken. So it 
 applies the edits to the table.
 
 A durable actor keeps a timer that fails among its failed calls. A retry is a stored call of the actor to itself.
+Cancelling the timer discards both.
 """
 
 from __future__ import annotations
@@ -103,7 +104,7 @@ def call_later(delay: Duration, callback: Callable[..., Any], /, *args: Any, **k
 
     A timer fails if it raises, names a method that a reload has removed, kills the process three times on one node,
     or is skipped by ``restart(skip_call=True)``. A ``lost_state`` alert then fires. A durable actor keeps the timer in
-    the cluster's ``failed_calls()``; any other drops it.
+    the cluster's ``failed_calls()``, until it is retried, discarded or cancelled; any other drops it.
 
     Only the actor can set or cancel its timers, from any of its threads. Outside a method, the change is saved by the
     next checkpoint, even if no call follows. In a simulated cluster, the method must wait for the thread; a thread
@@ -167,7 +168,11 @@ class TimerHandle:
         return self.key[0]
 
     def cancel(self) -> bool:
-        """Cancel the timer; return False if it has already started or was cancelled."""
+        """Cancel the timer; return False if it has already started or was cancelled.
+
+        A timer that has failed has started, so the result is False. Its failed call is discarded all the same, and a
+        retry that has not begun does not run.
+        """
         return _as_actor(self._cancel)
 
     def _cancel(self) -> bool:
@@ -253,7 +258,14 @@ class Timers:
         """Implement `TimerHandle.cancel`."""
         if handle.actor != self.actor:
             raise not_the_owner(handle)
-        return self.remove(handle.key)
+        return self.withdraw(handle.key)
+
+    def withdraw(self, key: Key) -> bool:
+        """Remove a timer, or else what its failure has left; return False if it is not set."""
+        was_set = self.remove(key)
+        if not was_set:
+            self.outbox.cancel_failed(key)
+        return was_set
 
     def add(self, seconds: float, callback: Any, arguments: tuple[Any, Any]) -> TimerHandle:
         """Set a timer."""
@@ -476,7 +488,8 @@ class TimerCall(Sender):
             return None
         actor = str(self._timers.actor)
         receiver, _, method = self.method.rpartition(".")
-        return FailingCall(actor, receiver or actor, method, arguments, Past(is_timer=not receiver))
+        past = Past() if receiver else Past(is_timer=True, timer=self.key)
+        return FailingCall(actor, receiver or actor, method, arguments, past)
 
     def run(self, state: Any) -> Awaitable[Any] | None:
         """Consume the timer and call its method; return what is left to await."""

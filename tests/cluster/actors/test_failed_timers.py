@@ -21,10 +21,8 @@ class Crawler:
         self.is_down = False
 
     def plan(self, method, *pages, delay=0):
-        self.timers = [sl.call_later(delay, getattr(self, method), page) for page in pages]
-
-    def cancel(self):
-        return [timer.cancel() for timer in self.timers]
+        for page in pages:
+            sl.call_later(delay, getattr(self, method), page)
 
     def route(self, shards, pages):
         for page in pages:
@@ -101,7 +99,6 @@ def test_a_call_to_the_senders_own_shard_is_kept_like_the_others(simulated, craw
 def test_a_private_method_is_retried_with_its_original_arguments(simulated, crawler):
     crawler.plan("_drain", [1, 2]).result()
     (call,) = failed(simulated)
-    assert crawler.cancel().result() == [False]
     call.retry()
     (again,) = failed(simulated)
     assert (again.args, again.is_timer, again.attempts) == (([1, 2],), True, 2)

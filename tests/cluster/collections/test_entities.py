@@ -300,7 +300,7 @@ def test_a_failed_timer_is_retried_only_on_the_entity_that_set_it(cluster, carts
     for key in (ANN, NEIGHBOUR):
         carts[key].add("open").result()
         carts[key].add_later(100, "later").result()
-    assert len(cluster.failed_calls().retry().retried) == 2
+    assert len(cluster.failed_calls().retry().retried) == 1
     cluster.wait_for_deliveries()
     assert (carts[ANN].items, carts[NEIGHBOUR].items) == (["open", "gift"], ["open"])
 
