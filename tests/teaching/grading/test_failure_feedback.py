@@ -15,7 +15,7 @@ from superlearner.core.history import Event
 from superlearner.otp import GenServer, Reply, child
 from superlearner.teaching import Progress, Questions
 from superlearner.teaching.content.retry_storm import Scenario, shop
-from superlearner.teaching.definition.check import Verdict
+from superlearner.teaching.definition.check import Observation, Raised, Verdict
 from superlearner.teaching.definition.exercise_script import run_source, standalone
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.grading.kernel_history import NOTEBOOK
@@ -306,3 +306,9 @@ def test_an_actor_with_the_wrong_name_does_not_outlive_its_check(notebook):
     cell = notebook("17", "job")
     for _ in range(2):
         assert "under the name that it is given" in cell.check({"name=name": "name='mine'"}).text
+
+
+def test_a_verdict_says_by_a_code_why_nothing_was_tried():
+    exercise = find_lesson("01", LESSONS).questions()["counter"]
+    assert judge(exercise, Observation(blank="return ...")).reason_code == "untouched"
+    assert judge(exercise, Observation(check_error=Raised("KeyError"))).reason_code == "check_failed"
