@@ -51,6 +51,9 @@ MODULES = [
 ]
 #: Long variations in those modules may wait for a release. Each is listed under the test that covers its guarantee.
 VARIATIONS = {
+    "test_the_books_of_entities_agree_after_simulated_faults": [
+        "test_the_books_of_entities_agree_after_real_faults_and_a_new_cluster"
+    ],
     "test_work_from_an_earlier_release_is_imported_whole": [
         "test_work_that_an_earlier_release_stored_in_the_browser_opens"
     ],
