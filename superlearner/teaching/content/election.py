@@ -114,7 +114,8 @@ def elected_by_a_majority(run: World) -> None:
             heard = [peer for peer, latest in record.heard[name].items() if latest >= term]
             if len(heard) + 1 < MAJORITY:
                 raise Contradiction(
-                    f"{name} leads term {term} without a majority: in that term, it heard from {names(heard)}.",
+                    f"{name} leads term {term} without a majority of the {len(NODES)} nodes: "
+                    f"in that term, it heard from {names(heard)}.",
                     look=[(name, "leader"), (name, "votes")],
                 )
 
