@@ -224,6 +224,7 @@ def test_a_later_actor_with_its_name_does_not_hide_its_failed_calls(cluster, car
         holder.run(lambda self: sl.call_later(0, self.add_if_open, "tea")).result()
     cluster.sleep(1)
     assert [call.holder for call in cluster.failed_calls("carts")] == ["carts", "carts-0-of-2"]
+    assert [call.holder for call in cluster.failed_calls(actor)] == ["carts"]
     assert [call.holder for call in cluster.failed_calls(carts)] == ["carts-0-of-2"]
 
 
