@@ -17,7 +17,7 @@ KEYS = 1000
 #: The numbers of operations in flight that are tried; a product's better result counts.
 WIDTHS = (8, 100)
 #: The length of one workload.
-SECONDS = 0.7
+SECONDS = 0.5
 
 
 class Totals(NamedTuple):

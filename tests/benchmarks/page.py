@@ -1,131 +1,184 @@
-"""Runs the benchmarks that the manual quotes and rewrites its table: ``python tests/benchmarks/page.py [NAME ...]``.
+"""Runs the benchmarks that the manual quotes and rewrites its tables: ``python tests/benchmarks/page.py [NAME ...]``.
 
-The table is in ``docs/performance.md``, and the README repeats its headlines. With names, only those rows are
-measured again. Run this on an idle machine.
+The tables are in ``docs/performance.md``, and the README repeats the headlines. Both are written from ``results.json``.
+With names, only those rows are measured again. Run this on an idle machine, with all peers installed.
 """
 
 from __future__ import annotations
 
 import datetime as dt
+import json
 import os
 import platform
 import re
 import statistics
+import subprocess
 import sys
-from importlib.metadata import version
+from collections.abc import Mapping
+from contextlib import suppress
+from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import psutil
+from alone import MeasurementFailed
+from isolation import isolated
 from run import Measurements
 
 ROOT = Path(__file__).parents[2]
 PAGE, README = ROOT / "docs" / "performance.md", ROOT / "README.md"
-#: A smaller factor between two medians does not show which is faster.
-NOISE = 1.25
-BEGIN, END = "<!-- begin of the figures -->\n", "<!-- end of the figures -->\n"
-#: What the page shows.
-SHOWN = {
-    "start_from_nothing": "Start Python and three nodes",
-    "create_100_sandboxes": "Create 100 sandboxes",
-    "memory_per_sandbox": "Memory per sandbox",
-    "idle_processor": "Idle CPU, 30 sandboxes",
-    "call_latency": "Latency of `sandbox.call`",
-    "actor_call": "`cluster.actor`, one call",
-    "actor_500_in_flight": "`cluster.actor`, 500 calls in flight",
-    "actor_echo_1_mb": "`cluster.actor`, echo of 1 MB",
-    "actor_echo_32_mb": "`cluster.actor`, echo of 32 MB",
-    "actor_echo_200_mb": "`cluster.actor`, echo of 200 MB",
-    "actor_40_waits": "`cluster.actor`, 40 concurrent waits of 50 ms",
-    "actor_call_tls": "`cluster.actor`, one call over TLS",
-    "actor_echo_32_mb_tls": "`cluster.actor`, echo of 32 MB over TLS",
-    "actor_echo_200_mb_tls": "`cluster.actor`, echo of 200 MB over TLS",
-    "calls_in_flight_one": "Throughput of `sandbox.call`, one sandbox",
-    "calls_in_flight_ten": "Throughput of `sandbox.call`, ten sandboxes",
-    "durable_call": 'Latency with `durability="reply"`',
-    "durable_call_s3": "Latency of a durable call with state in S3; ratio to a bare PUT",
-    "durable_call_s3_tcp": "The same over TCP",
-    "durable_calls_in_flight_s3": "Time per call with 500 of those in flight; ratio to a bare PUT",
-    "conditional_put_s3": "A conditional PUT alone, after a 2 ms pause; ratio to a bare PUT",
-    "dask_tasks_beside_actors": "Dask tasks beside 30 idle actors; ratio to Dask alone",
-    "restart_after_process_crash": "Restart of a killed process",
-    "restart_after_host_kill": "Recovery of a killed sandbox, with its state",
-    "failover_30_last": "Failover of 30 sandboxes from a killed node",
-    "failover_30_lost": "States lost in that failover",
-    "scheduler_killed_30_last": "Recovery of 30 sandboxes after a scheduler kill",
-    "migration_pause": "Migration pause, 1 MB of state",
-    "explore_runs": "Runs of `explore` per CPU second; ratio to a hand-written search",
+RESULTS = Path(__file__).with_name("results.json")
+#: The percentage of background load from which the README mentions it.
+BUSY = 10
+#: The results of `Measurements.figure`, by name.
+Figures = Mapping[str, Mapping[str, Any]]
+
+
+class Table(NamedTuple):
+    """One table of the page. Every figure in it is a cost, so that lower is better."""
+
+    heading: str
+    #: The title of each column of ratios, by the name of its peer or baseline in `run.FIGURES`.
+    peers: Mapping[str, str]
+    #: The title of each row, by the name of its figure.
+    rows: Mapping[str, str]
+
+
+DURABLE_PEERS = {"restate": "Restate", "dbos": "DBOS", "dask with sqlite": "Dask with SQLite"}
+PLAIN_PEERS = {"dask actor, direct": "Dask", "ray": "Ray"}
+DURABLE_ROWS = {
+    "durable_increment": "One call at a time",
+    "durable_one_key": "Many calls to one key",
+    "durable_keys": "Many calls to 1,000 keys",
+    "durable_transfers": "Many transfers",
 }
-#: What the README repeats.
+#: By the name in their markers.
+TABLES = {
+    "durable": Table("Without `fsync`", DURABLE_PEERS, DURABLE_ROWS),
+    "fsync": Table(
+        "With `fsync`", DURABLE_PEERS, {f"{name}_fsync": title for name, title in DURABLE_ROWS.items()}
+    ),
+    "s3": Table(
+        "Time per call",
+        {"bare_put_s3": "a bare PUT"},
+        {"durable_call_s3": "One call at a time", "durable_calls_in_flight_s3": "500 calls in flight"},
+    ),
+    "entities": Table(
+        "Cost",
+        {"entity_write_1000": "1,000 entities", "entity_writes_in_flight_1000": "1,000 entities"},
+        {
+            "entities_memory": "Memory of a million entities",
+            "entity_write_100000": "CPU time of a write to one of 100,000",
+            "entity_writes_in_flight_100000": "The same with 100 writes in flight",
+        },
+    ),
+    "plain": Table(
+        "Time",
+        PLAIN_PEERS,
+        {
+            "actor_call": "One call",
+            "actor_500_in_flight": "500 calls in flight, in total",
+            "actor_echo_1_mb": "An echo of 1 MB",
+            "actor_echo_32_mb": "An echo of 32 MB",
+            "actor_echo_200_mb": "An echo of 200 MB",
+            "actor_call_tls": "One call over TLS",
+            "actor_echo_32_mb_tls": "An echo of 32 MB over TLS",
+        },
+    ),
+    "processes": Table(
+        "Cost",
+        {"dask": "Dask", "ray": "Ray"},
+        {
+            "start_from_nothing": "Starting Python and three nodes",
+            "create_100_sandboxes": "Creating 100 sandboxes",
+            "memory_per_sandbox": "Memory of one sandbox",
+        },
+    ),
+    "recovery": Table(
+        "Fault",
+        {},
+        {
+            "restart_after_host_kill": "A sandbox is killed",
+            "failover_30_last": "A node with 30 sandboxes is killed",
+            "scheduler_killed_30_last": "The scheduler of 30 sandboxes is killed",
+            "migration_pause": "A sandbox with 1 MB of state migrates",
+        },
+    ),
+}
+#: For a time of recovery, the figure that must be zero: a recovery without the state does not count.
+LOSSES = {"failover_30_last": "failover_30_lost", "scheduler_killed_30_last": "scheduler_killed_30_lost"}
+#: The rows that the README repeats.
 HEADLINES = {
-    "durable_call": "A durable call",
-    "actor_call": "A plain call",
-    "actor_echo_32_mb": "A plain call that echoes 32 MB",
-    "restart_after_host_kill": "Recovery of a killed sandbox",
+    "durable_increment": "One durable call at a time",
+    "durable_increment_fsync": "The same with `fsync`",
+    "durable_keys": "Many durable calls to 1,000 keys",
+    "durable_transfers": "Many transfers",
 }
-HEADING = (
-    "| Benchmark | Median | Range | Dask | Dask, direct | Ratio | Ratio to Ray | Name |\n"
-    + "|---" * 8
-    + "|\n"
-)
+NAMES = [name for table in TABLES.values() for name in table.rows]
 
 
 def shown(value: float, unit: str) -> str:
-    """Format a result with at least two significant digits, in a suitable unit."""
-    for small, large in (("us", "ms"), ("ms", "s")):
-        if unit == small and value >= 1000:
-            value, unit = value / 1000, large
-    number = f"{value:,.0f}" if value >= 9.95 or value == 0 else f"{value:#.2g}"
-    return (
-        f"{number} {unit.removesuffix(' PSS')}".replace(" 1/s", "/s")
-        .replace(" us", " µs")
-        .removesuffix(" sandboxes")
+    """Format a result with two or three significant digits, in a suitable unit."""
+    if unit == "us":
+        value, unit = value / 1000, "ms"
+    if unit == "ms" and value >= 1000:
+        value, unit = value / 1000, "s"
+    number = f"{value:,.0f}" if value >= 9.95 else f"{value:#.2g}"
+    return f"{number} {unit.removesuffix(' PSS')}"
+
+
+def markdown(heading: list[str], rows: list[list[str]]) -> str:
+    """Return a table."""
+    lines = [heading, ["---"] * len(heading), *rows]
+    return "".join(f"| {' | '.join(cells)} |\n" for cells in lines)
+
+
+def table_text(table: Table, figures: Figures) -> str:
+    """Return a table of the page, without the rows that have no result."""
+    columns = list(dict.fromkeys(table.peers.values()))
+    rows = []
+    for name, title in table.rows.items():
+        if (figure := figures.get(name)) is None:
+            continue
+        ratios = figure.get("against", {}) | {peer: seen["ratio"] for peer, seen in figure["peers"].items()}
+        cells = {table.peers[peer]: f"{ratio:.2f}" for peer, ratio in ratios.items()}
+        rows.append(
+            [title, shown(figure["median"], figure["unit"]), *(cells.get(one, "–") for one in columns)]
+        )
+    return markdown([table.heading, "superlearner", *(f"Ratio to {one}" for one in columns)], rows)
+
+
+def headlines(results: Mapping[str, Any]) -> str:
+    """Return the README's table of times, in which the lowest of each row is bold."""
+    rows = []
+    for name, title in HEADLINES.items():
+        if (figure := results["figures"].get(name)) is None:
+            continue
+        times = [figure["median"], *(figure["peers"][peer]["median"] for peer in DURABLE_PEERS)]
+        cells = [shown(time, figure["unit"]) for time in times]
+        best = cells[times.index(min(times))]
+        rows.append([title, *(f"**{cell}**" if cell == best else cell for cell in cells)])
+    caveat = f"\nBackground CPU load: {results['load']} %.\n" if results["load"] >= BUSY else ""
+    return markdown(["Time per operation", "superlearner", *DURABLE_PEERS.values()], rows) + caveat
+
+
+def within(text: str, name: str, new: str) -> str:
+    """Return a page with the text between two of its markers replaced."""
+    begin, end = f"<!-- begin of the {name} -->\n", f"<!-- end of the {name} -->\n"
+    before, rest = text.split(begin)
+    _, after = rest.split(end)
+    return f"{before}{begin}\n{new}\n{end}{after}"
+
+
+def pages(results: Mapping[str, Any]) -> dict[Path, str]:
+    """Return the page and the README with these results."""
+    about = (
+        f"Measured on {results['date']}: {results['machine']}. Background CPU load: {results['load']} %.\n"
     )
-
-
-def row(name: str, figure: dict[str, Any]) -> str:
-    """Return one line of the table."""
-    median, lowest, highest = (shown(figure[key], figure["unit"]) for key in ("median", "minimum", "maximum"))
-    peers = figure["peers"]
-    routes = peers.get("dask") or peers.get("dask actor"), peers.get("dask actor, direct")
-    dask, direct = (shown(peer["median"], figure["unit"]) if peer else "–" for peer in routes)
-    least_flattering = min if figure["unit"] == "1/s" else max
-    ratio = f"{least_flattering(peer['ratio'] for peer in routes if peer):.2f}×" if any(routes) else "–"
-    for baseline in figure.get("against", {}).values():
-        ratio = f"{baseline:.2f}×"
-    ray = f"{peers['ray']['ratio']:.2f}×" if "ray" in peers else "–"
-    between = lowest if lowest == highest else f"{lowest} to {highest}"
-    return f"| {SHOWN[name]} | {median} | {between} | {dask} | {direct} | {ratio} | {ray} | `{name}` |\n"
-
-
-def in_words(ratio: float, peer: str) -> str:
-    """Return the ratio of our time to a peer's as a phrase."""
-    factor = max(ratio, 1 / ratio)
-    times = f"{factor:.0f}" if factor >= 10 else f"{factor:.1f}"
-    if factor < NOISE:
-        return f"about as fast as {peer}"
-    return f"{times} times as fast as {peer}" if ratio < 1 else f"takes {times} times as long as {peer}"
-
-
-def headlines(page: str) -> str:
-    """Return the README's table, which says in words what some rows of the page's table say."""
-    rows = re.findall(r"^\| .+? \| (.+?) \| .+ \| (\S+) \| (\S+) \| `(\w+)` \|$", page, re.MULTILINE)
-    lines = {}
-    for median, dask, ray, name in rows:
-        if name in HEADLINES:
-            ratios = {"Dask": dask, "Ray": ray}
-            phrases = [in_words(float(ratio[:-1]), peer) for peer, ratio in ratios.items() if ratio != "–"]
-            lines[name] = f"| {HEADLINES[name]} | {median} | {'; '.join(phrases) or '–'} |\n"
-    busy = re.search(r"Background CPU load: (\d+) %\.", page)
-    caveat = f"\n{busy[0]}\n" if busy and int(busy[1]) >= 10 else ""
-    heading = "\n| Benchmark | Median | Comparison |\n|---|---|---|\n"
-    return heading + "".join(lines[name] for name in HEADLINES) + caveat + "\n"
-
-
-def within(text: str, new: str) -> str:
-    """Return a page with the text between its markers replaced."""
-    before, _, rest = text.partition(BEGIN)
-    return f"{before}{BEGIN}{new}{END}{rest.partition(END)[2]}"
+    page = within(PAGE.read_text("utf-8"), "machine", about)
+    for name, table in TABLES.items():
+        page = within(page, f"{name} figures", table_text(table, results["figures"]))
+    return {PAGE: page, README: within(README.read_text("utf-8"), "figures", headlines(results))}
 
 
 def hardware() -> str:
@@ -138,32 +191,54 @@ def hardware() -> str:
     )
 
 
-def machine(busy: float) -> str:
-    """Describe the machine, and the other load on its CPUs."""
-    return (
-        f"Measured on {dt.datetime.now(dt.UTC):%Y-%m-%d} with `test-venv/bin/python tests/benchmarks/page.py`: "
-        f"{hardware()}. Background CPU load: {busy:.0f} %.\n"
-    )
+def peer_versions() -> list[str]:
+    """Describe the peers that are installed, other than Dask."""
+    found = []
+    for title, package in (("Ray", "ray"), ("DBOS", "dbos"), ("Restate's SDK", "restate-sdk")):
+        with suppress(PackageNotFoundError):
+            found.append(f"{title} {version(package)}")
+    command = isolated(["restate-server", "--version"])
+    if server := subprocess.run(command, capture_output=True, text=True, check=False).stdout.split():
+        found.append(f"Restate {server[-1]}")
+    return found
+
+
+def measure(measurements: Measurements, name: str) -> dict[str, Any]:
+    """Return a figure with all of its peers."""
+    figure = measurements.figure(name)
+    if troubles := dict.fromkeys(figure["missing"], "it is not installed") | figure["failed"]:
+        raise MeasurementFailed("; ".join(f"{peer}: {why}" for peer, why in troubles.items()))
+    if name in LOSSES and measurements.figure(LOSSES[name])["maximum"]:
+        raise MeasurementFailed("a sandbox has lost its state")
+    return {key: value for key, value in figure.items() if key not in ("missing", "failed", "note")}
 
 
 def main() -> None:
     """Measure the named benchmarks, or all of them, and write both pages."""
-    names = sys.argv[1:] or list(SHOWN)
-    if unknown := set(names) - set(SHOWN):
-        sys.exit(f"Unknown benchmark: {', '.join(unknown)}. Choose from {', '.join(SHOWN)}.")
-    rows = {
-        name: line
-        for line, name in re.findall(r"^(\|.* `(\w+)` \|\n)", PAGE.read_text("utf-8"), re.MULTILINE)
+    names = sys.argv[1:] or NAMES
+    if unknown := set(names) - set(NAMES):
+        sys.exit(f"Unknown benchmark: {', '.join(unknown)}. Choose from {', '.join(NAMES)}.")
+    figures = json.loads(RESULTS.read_text("utf-8"))["figures"] if sys.argv[1:] else {}
+    about = {
+        "date": f"{dt.datetime.now(dt.UTC):%Y-%m-%d}",
+        "machine": ", ".join([hardware(), *peer_versions()]),
     }
     measurements, busy = Measurements(None), []
     for name in names:
-        busy.append(psutil.cpu_percent(interval=1))
-        rows[name] = row(name, measurements.figure(name))
-        print(rows[name], end="", flush=True)
-    table = HEADING + "".join(rows[name] for name in SHOWN if name in rows)
-    page = within(PAGE.read_text("utf-8"), f"{machine(statistics.mean(busy))}\n{table}")
-    PAGE.write_text(page, encoding="utf-8")
-    README.write_text(within(README.read_text("utf-8"), headlines(page)), encoding="utf-8")
+        busy.append(psutil.cpu_percent(interval=0.3))
+        try:
+            figures[name] = measure(measurements, name)
+        except MeasurementFailed as error:
+            print(f"{name} failed: {error}", file=sys.stderr, flush=True)
+            continue
+        print(f"{name}: {shown(figures[name]['median'], figures[name]['unit'])}", flush=True)
+        # After each row, so that an interrupted run can be completed by naming the rest.
+        results = {**about, "load": round(statistics.mean(busy)), "figures": figures}
+        RESULTS.write_text(json.dumps(results, indent=1) + "\n", encoding="utf-8")
+        for path, text in pages(results).items():
+            path.write_text(text, encoding="utf-8")
+    if missing := [name for name in NAMES if name not in figures]:
+        sys.exit(f"These rows are missing; run this again with their names: {' '.join(missing)}")
 
 
 if __name__ == "__main__":

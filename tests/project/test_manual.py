@@ -498,17 +498,18 @@ def test_the_settings_page_matches_the_schema():
     assert settings_page.page(text) == text, "run `python -m tests.support.project.settings_page`"
 
 
-def test_the_readme_repeats_the_figures_of_the_manual():
-    code = "import page, sys; sys.stdout.write(page.headlines(page.PAGE.read_text('utf-8')))"
-    told = subprocess.run(
-        [sys.executable, "-c", code],
-        cwd=ROOT / "tests" / "benchmarks",
-        capture_output=True,
-        text=True,
-        check=True,
-    ).stdout
-    assert told
-    assert told in README.read_text(encoding="utf-8")
+SHOW_FIGURES = """
+import json, page
+
+results = json.loads(page.RESULTS.read_text("utf-8"))
+outdated = [path.name for path, text in page.pages(results).items() if text != path.read_text("utf-8")]
+print(outdated, [name for name in page.NAMES if name not in results["figures"]])
+"""
+
+
+def test_the_manual_and_the_readme_show_every_stored_figure():
+    command = [sys.executable, "-c", SHOW_FIGURES]
+    assert subprocess.check_output(command, cwd=ROOT / "tests" / "benchmarks", text=True) == "[] []\n"
 
 
 def test_every_environment_variable_is_explained():
