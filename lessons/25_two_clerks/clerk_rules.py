@@ -6,10 +6,21 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from clerk_lanes import ClerkNetwork
 from clerk_pictures import OUTCOME, WRITES, draw_versions
-from clerks import ABORTED, CLERKS, STORE, Clerk, any_transaction, has_committed, overlap, used, written
+from clerks import (
+    ABORTED,
+    CLERKS,
+    COMMITTED,
+    STORE,
+    Clerk,
+    any_transaction,
+    has_committed,
+    overlap,
+    used,
+    written,
+)
 
+from superlearner.teaching.content.clerk_lanes import TransactionNetwork
 from superlearner.teaching.protocols import LATENCY, names, text_of
 from superlearner.testing import Contradiction, Network, Transactions
 
@@ -20,6 +31,12 @@ SNAPSHOT_ISOLATION = Transactions("snapshot isolation", fresh_reads=True)
 SERIALIZABLE = Transactions("serializable", fresh_reads=True)
 #: What the store may reply to each kind of call, besides "aborted". A read has no fixed reply.
 _REPLIES = {"begin": "ok", "write": "ok", "commit": "committed"}
+
+
+class ClerkNetwork(TransactionNetwork):
+    """A network whose transactions are drawn on lanes."""
+
+    store, committed, aborted = STORE, COMMITTED, ABORTED
 
 
 def valid_replies(run: Any) -> None:
