@@ -125,7 +125,8 @@ def test_only_operators_see_attributes(server, world):
 
     assert where("read", SECRET) == set()
     with_states = {"page", "cluster_trees", "get_process_state"}
-    assert where("operate", SECRET) == with_states | {"list_events", "stream", "read_trace"}
+    # Another test's alert names the secret, and stays listed after it has been resolved.
+    assert where("operate", SECRET) - {"list_alerts"} == with_states | {"list_events", "stream", "read_trace"}
     assert where("read", "4711") >= with_states
     assert where("read", "by choice") >= {"page", "cluster_trees"}
     assert where("read", "out of tea") >= {"page", "later page", "list_events", "stream"}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import json
 import subprocess
 import sys
@@ -216,9 +217,11 @@ def test_a_receiver_that_refuses_other_code_waits_for_the_reload_of_the_sender(d
     with dask.config.set({"superlearner.class-mismatch": "refuse"}), VirtualCluster(nodes=2) as cluster:
         front, worker = (declare(cluster, name) for name in ("front", "worker"))
         old = define("'old'")
+        worker.send(worker, old, delay=86_400).result()  # an actor forgets a class that nothing in it uses
         front.send(worker, old).result()
         front.send(worker, old, delay=10).result()
         cluster.sleep(5)
+        gc.collect()
         define("'new'")
         cluster.sandbox("worker").reload(Clerk)
         cluster.sleep(10)

@@ -67,7 +67,8 @@ def cell(page, source: str):
 
 def press(page) -> None:
     page.keyboard.press("Shift+Enter")
-    page.wait_for_timeout(300)  # a press may neither run nor scroll anything, so there is nothing to wait for
+    # A press may neither run nor scroll anything, so there is nothing to wait for.
+    page.wait_for_timeout(scaled(300))
     page.wait_for_function(IS_IDLE)
     page.evaluate(END_OF_SCROLLING)
 
