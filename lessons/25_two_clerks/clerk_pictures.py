@@ -94,7 +94,7 @@ def _committed_cells(run: Any, transaction: Operation) -> Cells:
     """Keep drawing what the store has forgotten: a cell that disappears is struck through, as an aborted write is."""
     steps = transaction.argument
     keys = [key for verb, key, *_ in steps if verb == "read"]
-    writes = {}
+    writes: dict[str, Any] = {}
     for key, name in tickets(steps):
         if has_committed(transaction):  # the store's report may be older than the reply
             known = writes.get(key) or transaction.value[keys.index(key)]
