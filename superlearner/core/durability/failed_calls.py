@@ -31,7 +31,7 @@ class Past(NamedTuple):
     is_timer: bool = False
     #: Whether it is a timer that has set another one, and then raised.
     has_set_timer: bool = False
-    #: Of a timer: its key, by which its handle can still cancel it. Releases up to 0.10.0 have not stored it.
+    #: Of a timer: its key, by which its handle can still cancel it.
     timer: TimerKey | None = None
     #: Of a pending retry: whether its timer was cancelled since, so that it must not run.
     is_cancelled: bool = False
