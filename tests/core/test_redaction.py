@@ -1,5 +1,6 @@
 """Readers get the public counterpart of each summary, or nothing if a record has none."""
 
+from superlearner.core.health.alerts import Alert
 from superlearner.core.history import Event
 from superlearner.core.info import ProcessInfo
 from superlearner.core.redaction import ReaderSnapshots, for_reader
@@ -58,3 +59,9 @@ def test_process_that_an_earlier_release_pickled_has_no_public_value():
     loaded = object.__new__(ProcessInfo)
     loaded.__setstate__(process.__getstate__()[:-1])
     assert loaded == process
+
+
+def test_readers_see_no_keys_of_entities_in_failed_calls():
+    text, hidden = "carts['ann'].expire() raised", "carts[…].expire() raised"
+    assert for_reader(Event("state_lost", reason=text)).reason == hidden
+    assert for_reader(Alert("lost_state-1", "lost_state", "critical", "firing", text, 1.0)).summary == hidden
