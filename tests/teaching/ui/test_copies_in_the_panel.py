@@ -77,10 +77,7 @@ def test_the_panel_follows_a_fresh_copy_and_a_move(folder, page):
         page.get_by_text("You predict").wait_for()
         run_cell(page, 'q.experiment("process")')
         (folder / "week 1").mkdir()
-        page.evaluate(
-            "([from, to]) => jupyterapp.serviceManager.contents.rename(from, to)",
-            [f"course/{fresh}", "course/week 1/mine.ipynb"],
-        )
+        lab.rename(page, f"course/{fresh}", "course/week 1/mine.ipynb")
         panel.get_by_text("File: week 1/mine.ipynb").wait_for()
 
         close_all(page)

@@ -59,9 +59,7 @@ def test_the_copy_is_next_to_a_notebook_that_was_moved_while_its_kernel_ran(tmp_
         lab.open_notebook(page, url, path.name)
         lab.run_all(page)
         wait_until(lambda: "own_name" in path.read_text("utf-8"))
-        page.evaluate(
-            "name => jupyterapp.serviceManager.contents.rename(name, 'mine/counter.ipynb')", path.name
-        )
+        lab.rename(page, path.name, "mine/counter.ipynb")
         page.get_by_role("button", name="Get a fresh copy of this lesson").click()
         page.get_by_role("link", name="01_a_process_that_dies").click()
         page.get_by_role("heading", name="A process that dies", level=1).wait_for()
