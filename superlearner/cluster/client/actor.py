@@ -258,11 +258,7 @@ class Actor:
 
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_"):
-            # Includes the names that notebooks and pickle probe for.
-            raise AttributeError(
-                f"{type(self).__name__!r} object has no attribute {name!r}. "
-                "A proxy does not forward names that begin with an underscore."
-            )
+            raise not_forwarded(self, name)
         described = self._described
         if name in described.methods:
             return self._method(name)
@@ -526,3 +522,11 @@ class Attribute(ActorFuture[Any]):
         near = difflib.get_close_matches(self._name, [*described.methods, *described.attributes], 1)
         hint = f" Did you mean {near[0]!r}?" if near else ""
         return f"{described.name!r} has no attribute {self._name!r}; nothing was done.{hint}"
+
+
+def not_forwarded(proxy: object, name: str) -> AttributeError:
+    """Return the error for a private name, which includes those that notebooks and pickle probe for."""
+    return AttributeError(
+        f"{type(proxy).__name__!r} object has no attribute {name!r}. "
+        "A proxy does not forward names that begin with an underscore."
+    )

@@ -18,7 +18,7 @@ from weakref import WeakKeyDictionary
 
 from superlearner._util.completion import is_called_by_completer
 from superlearner._util.cpython_compat.event_loops import running_loop
-from superlearner.cluster.client.actor import Actor, Attribute, FromSandbox
+from superlearner.cluster.client.actor import Actor, Attribute, FromSandbox, not_forwarded
 from superlearner.core.durability.shards import (
     ATTRIBUTE,
     DELETE,
@@ -129,9 +129,8 @@ class Collection:
         self._address = address
         self._cluster_id = cluster_id
         self._proxies: dict[int, Actor] = {}
-        if (
-            calls is not None
-        ):  # now, as a proxy that is made in a forked child would take the connection for its own
+        if calls is not None:
+            # Create them now: a proxy created in a forked child would treat the parent's connection as its own.
             self._proxies = {number: self._new_proxy(number, calls) for number in range(shards)}
 
     def __getitem__(self, key: Key) -> Entity:
@@ -329,10 +328,7 @@ class Entity:
 
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_"):
-            raise AttributeError(
-                f"'Entity' object has no attribute {name!r}. A proxy does not forward names that begin with an "
-                "underscore."
-            )
+            raise not_forwarded(self, name)
         collection = self._collection
         if name in collection._described.methods:
             return _Method(self, name)
