@@ -53,6 +53,24 @@ function queued(inTurn, save) {
 }
 
 /**
+ * Make the renaming of an open lesson, or of a folder above it, wait for that lesson's turn. A save that overlapped it
+ * would create the file again under the old name, and take the tab back there.
+ * @param {any} contents JupyterLab's contents manager.
+ * @param {Map<any, ReturnType<typeof turns>>} lessons By document context. All renames take their turns in this order,
+ *   so none can wait for another that waits for it.
+ */
+function renameInTurn(contents, lessons) {
+  const rename = contents.rename.bind(contents);
+  contents.rename = (/** @type {string} */ from, /** @type {string} */ to) => {
+    let act = () => rename(from, to);
+    for (const [context, inTurn] of lessons) {
+      if (`${context.path}/`.startsWith(`${from}/`)) act = inTurn.bind(undefined, act);
+    }
+    return act();
+  };
+}
+
+/**
  * Run `act` while no other tab of this browser reads or writes the file. One that has just lost the focus is saving.
  * @param {string} path
  * @param {() => Promise<any>} act
@@ -79,10 +97,10 @@ const isAway = (error) =>
  * @param {any} context Its document context.
  * @param {any} documents JupyterLab's document manager.
  * @param {Views} views
+ * @param {ReturnType<typeof turns>} inTurn
  */
-function keepSaved(context, documents, views) {
+function keepSaved(context, documents, views, inTurn) {
   const file = new LessonFile(context, documents.services.contents, views);
-  const inTurn = turns();
   let delay = DELAY;
   let hasResults = false;
   /** @type {number | undefined} */
@@ -255,11 +273,19 @@ export async function savingPlugin(module, hasServer) {
     if (!documents || !notebooks) return; // a puzzle's REPL
     /** @type {WeakMap<object, (() => void) | undefined>} By context, which the views of a notebook share. */
     const followed = new WeakMap();
+    /** @type {Map<any, ReturnType<typeof turns>>} */
+    const lessons = new Map();
+    renameInTurn(documents.services.contents, lessons);
 
     /** @param {any} panel */
     function follow({ context, content }) {
       if (context.model.collaborative) return undefined; // the server saves a shared document
-      if (isOfCourse(content.widgets)) return keepSaved(context, documents, viewsOf(app, notebooks, context));
+      if (isOfCourse(content.widgets)) {
+        const inTurn = turns();
+        lessons.set(context, inTurn);
+        context.disposed.connect(() => lessons.delete(context));
+        return keepSaved(context, documents, viewsOf(app, notebooks, context), inTurn);
+      }
       // The site's autosave is so frequent that a save on a busy machine can outlast its interval.
       if (!hasServer) context.save = queued(turns(), context.save.bind(context));
       return undefined;

@@ -164,12 +164,8 @@ def close_side_bar(page: Any) -> None:
 
 
 def rename(page: Any, old: str, new: str) -> None:
-    """Rename an open notebook between two automatic saves. A save that is under way would bring back the old name."""
-    page.evaluate(
-        """([from, to]) => navigator.locks.request(
-            `superlearner file ${from}`, () => jupyterapp.serviceManager.contents.rename(from, to))""",
-        [old, new],
-    )
+    """Rename or move a file, as the file browser does."""
+    page.evaluate("([from, to]) => jupyterapp.serviceManager.contents.rename(from, to)", [old, new])
 
 
 def write_notebook(path: Path, *cells: str) -> None:

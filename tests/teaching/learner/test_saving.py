@@ -233,6 +233,37 @@ def test_a_failed_save_is_repeated_until_the_server_is_back_and_no_longer(file, 
     assert requests == []
 
 
+@pytest.mark.parametrize("renamed", ["file", pytest.param("folder", marks=pytest.mark.full)])
+def test_a_rename_during_a_save_leaves_one_file_with_all_the_work(server, browser, renamed):
+    root, url = server
+    old = f"rename_{renamed}/old.ipynb"
+    paths, new = {
+        "file": ([old, "new.ipynb"], "new.ipynb"),
+        "folder": (["rename_folder", "week_1"], "week_1/old.ipynb"),
+    }[renamed]
+    (root / old).parent.mkdir()
+    lab.write_notebook(root / old, OPENING, "# empty")
+    page = new_page(browser)
+    lab.open_notebook(page, url, old)
+    held = []
+    page.route(
+        "**/api/contents/**",
+        lambda route: held.append(route) if route.request.method == "PUT" and not held else route.fallback(),
+    )
+    write(page, "# before the rename")
+    wait_until(lambda: page.wait_for_timeout(100) or held)
+
+    page.evaluate("paths => void jupyterapp.serviceManager.contents.rename(...paths)", paths)
+    page.wait_for_timeout(1000)  # long enough for a rename that did not wait to overtake the save
+    held[0].fallback()
+    assert held[0].request.response().ok
+    wait_until_saved(page, root / new, "# before the rename")
+    write(page, "# after the rename")
+    wait_until_saved(page, root / new, "# after the rename")
+    assert page.evaluate(f"{CONTEXT}.path") == new
+    assert not (root / old).exists()
+
+
 def test_a_stale_tab_keeps_its_own_edits_and_the_newer_ones(file, open_tab):
     old = open_tab(file)
     refuse_saves(old, status=503)
