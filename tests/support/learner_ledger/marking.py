@@ -20,11 +20,11 @@ def the_best_copy_is_marked(learner: Learner) -> None:
     """Mark the last download and, unless the learner has only a browser, their home."""
     with tempfile.TemporaryDirectory() as scratch:
         collected = Path(scratch, "collected")
-        (collected / "download").mkdir(parents=True)
-        (collected / "download/superlearner-work-2027-02-01.zip").write_bytes(
+        (collected / "browser").mkdir(parents=True)
+        (collected / "browser/superlearner-work-2027-02-01.zip").write_bytes(
             zipped(learner.downloads[-1].files)
         )
-        students = ["download"]
+        students = ["browser"]  # a generic name, such as "download", would not count as a student's
         if isinstance(learner.place, Machine):
             _collect(learner.place, collected / "home")
             students.append("home")
@@ -38,7 +38,7 @@ def the_best_copy_is_marked(learner: Learner) -> None:
         path = (
             Path(mark["file"])
             .as_posix()
-            .rpartition(".zip/" if mark["name"] == "download" else "/superlearner/")[2]
+            .rpartition(".zip/" if mark["name"] == "browser" else "/superlearner/")[2]
         )
         assert path in copies, f"The mark is for {path}, which is no copy of the lesson: {mark}"
         assert mark["total"] == _points(copies[path]), f"{path} has not earned this: {mark}"

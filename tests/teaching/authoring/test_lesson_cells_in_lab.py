@@ -28,9 +28,18 @@ OPEN_EXPLANATIONS = "details[data-sl-fold=ready][open]"
 
 
 @pytest.fixture(scope="module")
-def served(tmp_path_factory):
-    with running_lab(tmp_path_factory.mktemp("lab")) as found:
-        yield found
+def shared_lab(tmp_path_factory):
+    with running_lab(tmp_path_factory.mktemp("lab")) as (url, folder):
+        yield url, folder, {path: path.read_bytes() for path in folder.glob("*.ipynb")}
+
+
+@pytest.fixture
+def served(shared_lab):
+    """The lab's URL and folder, without the work that earlier tests' pages have saved."""
+    url, folder, untouched = shared_lab
+    for path, content in untouched.items():
+        path.write_bytes(content)
+    return url, folder
 
 
 @pytest.fixture
@@ -137,7 +146,7 @@ def test_edits_are_run_before_a_check_and_an_explanation_opens(reloads, served, 
     if not reloads:
         return
 
-    # Nothing was saved: the page has the starter again, while the kernel has the solution.
+    # After a reload, the page gets the starter again, while the kernel has the solution.
     page.reload()
     lab.wait_for_kernel(page, 60_000)
     select(page, fold).locator(OPEN_EXPLANATIONS).wait_for()
