@@ -36,7 +36,7 @@ from superlearner.cluster.dask_compat import tasks as dask_tasks
 from superlearner.cluster.dask_compat.jobs import Jobs
 from superlearner.cluster.dask_compat.plugin_loader import UNUSABLE_OP, Guarded
 from superlearner.cluster.dask_compat.spans import own_span
-from superlearner.cluster.node.agent import IDENTIFY_OP, LEASE_OP, RENEWER_OP, START_OP
+from superlearner.cluster.node.agent import IDENTIFY_OP, LEASE_OP, RENEWER_OP, SETTLED_OP, START_OP
 from superlearner.cluster.node.commands import ChannelNodeClient
 from superlearner.cluster.node.plugin import NodePlugin, find_instance
 from superlearner.cluster.storage.bucket import Bucket
@@ -688,12 +688,17 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
     def send_to_node(self, to: str, op: str, **fields: Any) -> None:
         """Send a message without a response to a worker."""
         sent = servers.send_to_worker(self.scheduler, to, {"op": op, **fields})
-        if not sent and op == LEASE_OP and to in self._leaving:  # keeps its lease valid while it saves
-            self._spawn(self._send_lease(to, **fields))
+        if sent or to not in self._leaving:
+            return
+        # Dask has removed a retired worker, which needs its lease to save, and confirmations for its last replies.
+        if op == LEASE_OP:
+            self._spawn(self._tell_retired(to, "lease", fields["verb"], fields["number"]))
+        elif op == SETTLED_OP:
+            self._spawn(self._tell_retired(to, "confirmed", fields["number"]))
 
-    async def _send_lease(self, address: str, verb: str, number: int) -> None:
+    async def _tell_retired(self, address: str, command: str, *args: Any) -> None:
         with suppress(OSError):  # it has exited
-            await self.nodes.ask(address, "lease", verb, number)
+            await self.nodes.ask(address, command, *args)
 
     def abandon(self, address: str) -> None:
         """Cancel all effects on a lost node immediately; through Dask some would wait for 30 s."""

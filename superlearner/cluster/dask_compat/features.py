@@ -100,6 +100,7 @@ RETIREMENT = Feature(
     (
         *names_of("distributed:Scheduler#", "retire_workers retire-workers- closing_gracefully"),
         *names_of("distributed:Scheduler.", "client_releases_keys workers_to_close"),
+        "distributed:Worker#worker-close-gracefully-",
         "distributed.scheduler:WorkerState#actors",
     ),
 )

@@ -142,8 +142,8 @@ def postpone_idle_timeout(scheduler: Scheduler) -> None:
 
 
 def is_retirement(stimulus_id: str) -> bool:
-    """Return whether ``retire_workers`` caused the removal of a worker."""
-    return stimulus_id.startswith("retire-workers")
+    """Return whether ``retire_workers`` caused the removal of a worker, which calls it itself after its lifetime."""
+    return stimulus_id.startswith(("retire-workers", "worker-close-gracefully"))
 
 
 def begins_retirement(event: Any) -> bool:

@@ -194,7 +194,7 @@ class NodeAgent(Node):
             NODE_LOST_OP: self._peers.on_lost,
             NODE_REJOINED_OP: self._peers.on_rejoined,
             DISTANCES_OP: self._peers.on_distances,
-            SETTLED_OP: self._reports.on_confirmed,
+            SETTLED_OP: self.on_confirmed,
         }
         servers.add_handlers(worker, rpc={}, stream=stream)
 
@@ -282,6 +282,10 @@ class NodeAgent(Node):
     def on_lease(self, verb: str, number: int) -> None:
         """Handle the control plane's reply to a lease request."""
         self._membership.on_lease(verb, number)
+
+    def on_confirmed(self, number: int) -> None:
+        """Handle the control plane's confirmation of a report."""
+        self._reports.on_confirmed(number)
 
     def on_lease_extended(self) -> None:
         """Ping the hosts now, to spare them a separate wake-up."""

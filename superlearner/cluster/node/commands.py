@@ -253,6 +253,10 @@ class Commands:
         """Handle a lease response that can no longer be delivered through Dask."""
         self._agent.on_lease(verb, number)
 
+    async def confirmed(self, number: int) -> None:
+        """Handle the confirmation of a report that can no longer be delivered through Dask."""
+        self._agent.on_confirmed(number)
+
     async def inventory(self) -> dict[str, Any]:
         """Return everything that this node holds of any sandbox."""
         return self._agent.inventory()

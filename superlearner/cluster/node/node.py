@@ -129,6 +129,10 @@ class Node(NodeServices):
         """Handle the control plane's response to a lease request."""
         raise NotImplementedError
 
+    def on_confirmed(self, number: int) -> None:
+        """Handle the control plane's confirmation of a report."""
+        raise NotImplementedError
+
     def signal(self, number: int) -> None:
         """Send a signal to this node's own process."""
         send_signal(os.getpid(), number)

@@ -15,7 +15,7 @@ import superlearner as sl
 from superlearner._util.os_compat.signals import send_signal
 from superlearner._util.signal_numbers import SIGKILL
 from tests.support.cluster.cluster_kit import awaiting, dask_by_hand, wait_for_nodes
-from tests.support.cluster.power_cut import wait_for_reason
+from tests.support.cluster.power_cut import wait_for_reason, wait_until
 from tests.support.pace import scaled
 
 
@@ -83,6 +83,40 @@ class SlowToSave(Counter):
             self.file.unlink()
             time.sleep(3.5)
         return self.__dict__
+
+
+class SlowCounter(Counter):
+    def increment_slowly(self, begun):
+        begun.touch()
+        time.sleep(3.5)  # longer than a lease
+        return self.increment()
+
+
+@pytest.mark.full
+def test_a_worker_at_the_end_of_its_lifetime_finishes_a_durable_call_after_its_peer_has_left(tmp_path):
+    """The reply needs a lease, and a confirmation that the replica is gone, after Dask has removed the worker."""
+
+    def end_lifetime(dask_worker):
+        dask_worker.loop.add_callback(dask_worker.close_gracefully)
+
+    with (
+        dask_by_hand(tmp_path, ["a", "b"]) as address,
+        Client(address, set_as_default=False) as client,
+        sl.connect(client, state_dir=tmp_path / "state") as cluster,
+    ):
+        wait_for_nodes(cluster, 2)
+        workers = {node.name: node.address for node in cluster.nodes()}
+        counter = cluster.actor(SlowCounter, name="counter", durable=True, node="a")
+        assert counter.increment().result() == 1
+        begun = tmp_path / "begun"
+        with awaiting(cluster, "node_lost", node="a") as has_left:
+            call = counter.increment_slowly(begun)
+            wait_until(begun.exists)
+            for name in ("b", "a"):
+                client.run(end_lifetime, workers=[workers[name]])
+            has_left()
+        assert [event.reason for event in cluster.events() if event.kind == "checkpoint_failed"] == []
+        assert call.result(scaled(10)) == 2
 
 
 @pytest.mark.slow
