@@ -84,7 +84,7 @@ def given():
 
 
 @pytest.mark.full
-def test_a_raft_that_indexes_its_log_carries_the_store(q, given, save, capsys):
+def test_a_raft_that_indexes_its_log_carries_the_store(q, given, save, tmp_path, capsys):
     save(**DIRECT)
     raft = q.load(FILE, given)
     assert capsys.readouterr().out == (
@@ -107,7 +107,8 @@ def test_a_raft_that_indexes_its_log_carries_the_store(q, given, save, capsys):
 
     q.use("store")
     assert "uses the given Raft, not yours" in capsys.readouterr().out
-    assert q.load("missing.ipynb", raft) is given
+    (tmp_path / FILE).unlink()
+    assert q.load(FILE, raft) is given
 
 
 @pytest.mark.full
