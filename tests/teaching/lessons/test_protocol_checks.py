@@ -104,7 +104,8 @@ def test_a_progress_line_counts_the_runs_and_is_removed_when_one_fails(monkeypat
 def test_timers_that_spin_are_stopped():
     shown = check("15", "detector", {"INTERVAL = 0.2": "INTERVAL = 1e-6", 'cast(peer, state["me"])': "pass"})
     assert shown.verdict.mistake == "flood"
-    assert 'send_after(self_(), "beat", self.INTERVAL)' in shown.text
+    assert "keeps setting a timer of zero seconds" in shown.text
+    assert 'send_after(self_(), "beat", self.INTERVAL)' in shown.widget.text()
 
 
 @pytest.mark.slow
