@@ -155,6 +155,10 @@ CASES = {
         Event("node_lost", node="beta", reason="it has left", reason_code="left", detail={"sandboxes": 0}),
         "Node beta left; it hosted no sandboxes.",
     ),
+    "node_lost by retirement": (
+        Event("node_lost", node="beta", reason="it was retired", reason_code="retired", detail={"sandboxes": 0}),
+        "Node beta left; it hosted no sandboxes.",
+    ),
     "sandbox_moved": (
         Event(
             "sandbox_moved",

@@ -321,6 +321,14 @@ def test_a_frozen_node_says_what_will_move_and_when():
     assert text(state, now=12.0).startswith("alpha is frozen; shop will fail over in 2 s.")
 
 
+@pytest.mark.parametrize(
+    ("code", "said"), [("left", "has left"), ("retired", "has left"), ("lease_expired", "is lost")]
+)
+def test_a_node_that_shut_down_gracefully_is_not_called_lost(code, said):
+    rows = Rows(at=12.0, nodes={"gamma": node("gamma", "down", reason_code=code)})
+    assert stage(WELL.changed(rows, 2))["glance"]["text"] == f"gamma {said}."
+
+
 def test_a_lease_that_the_scheduler_cannot_renew_is_shown_as_expired():
     state = stage(WELL.changed(Rows(at=12.0, nodes={"alpha": node("alpha", lease=LeaseInfo(11.0, 11.0))}), 2))
     assert state["nodes"]["alpha"] == {"status": "up", "expired": True}

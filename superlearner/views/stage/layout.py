@@ -18,6 +18,7 @@ from superlearner.core.health.alerts import Alert, by_cause
 from superlearner.core.history import Event
 from superlearner.core.info import ACTOR_PROCESS, NodeInfo, ProcessInfo, SandboxInfo
 from superlearner.core.link_faults import SCHEDULER, cut_off, frozen
+from superlearner.core.reason_codes import GRACEFUL
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.trees import Tree
 from superlearner.views.stage import captions
@@ -175,7 +176,7 @@ def _node(row: NodeInfo, snapshot: ClusterSnapshot, recent: RecentEvents) -> Nod
     if status == "down":
         if "unheard" in fields and row.reason_code == "lease_expired":
             fields["expired"] = True
-        if row.reason_code == "left":
+        if row.reason_code in GRACEFUL:
             fields["has_left"] = True
     elif row.lease is not None and (is_frozen or row.lease.suspected):
         fields["lease"] = [row.lease.heard_at, row.lease.ends_at]

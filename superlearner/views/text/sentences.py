@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from superlearner._util.stderr_tail import last_words
 from superlearner.core.health.state_loss import what_was_lost
 from superlearner.core.history import Event
+from superlearner.core.reason_codes import GRACEFUL
 from superlearner.core.supervision.restart import is_normal
 from superlearner.views.text import numbers as fmt
 from superlearner.views.text.faults import describe_injection, describe_revert, endpoints
@@ -322,7 +323,7 @@ def _variant(event: Event, restart: Event | None) -> str:
             return "member"
         case "group_restored" if detail.get("status") == "failed":
             return "failed"
-        case "node_lost" if event.reason_code == "left":
+        case "node_lost" if event.reason_code in GRACEFUL:
             return "left" if detail.get("sandboxes") else "empty"
         case "messages_dropped" if "receiver" in detail:
             return "calls"
