@@ -219,6 +219,7 @@ ARGUMENTS = {
     "happened": threading.Event(),
 }
 OWN_ARGUMENTS = {
+    "Experiment.wait": {"kind": "node_lost"},
     "Manager.call": {"target": "shop/Echo"},
     "Manager.create_sandbox": {"id": "new"},
     "SimulatedManager.call": {"target": "shop/counter"},
