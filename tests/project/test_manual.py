@@ -263,7 +263,7 @@ LIMITS = {
     "queue below 1 MiB": "sandbox.instance.backlog:SHORT_QUEUE",
     "returns at least 1 s": "otp._processes.slow_calls:SLOW_CALL",
     "Within any 5 s": "otp._processes.slow_calls:RECORD_EVERY",
-    "250 calls": "cluster.client.actors.session_calls:_MAX_DURABLE_CALLS",
+    "250 calls": "cluster.client.actors.call_slots:MAX_DURABLE_CALLS",
     "20,000 characters of each": "cluster.client.output.cell_output:MAX_PER_SANDBOX",
     "100,000 characters in all": "cluster.client.output.cell_output:MAX_PER_CELL",
     "1 s after a cell": "cluster.client.output.cell_output:GRACE",

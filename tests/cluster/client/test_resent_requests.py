@@ -8,7 +8,7 @@ import pytest
 
 from superlearner import __protocol_version__
 from superlearner.cluster.client.actors import proxy as actor
-from superlearner.cluster.client.actors import session_calls
+from superlearner.cluster.client.actors import call_slots, session_calls
 from superlearner.cluster.client.connection.session import Session
 from superlearner.cluster.client.connection.transport import ClusterTransport
 from superlearner.cluster.client.sandboxes.handle import SandboxHandle
@@ -251,12 +251,12 @@ async def test_a_forked_child_reuses_no_request_id_of_its_parent(monkeypatch):
 
 @in_a_loop
 async def test_no_more_durable_calls_are_in_flight_than_an_actor_remembers(monkeypatch):
-    monkeypatch.setattr(session_calls, "_MAX_DURABLE_CALLS", 1)
+    monkeypatch.setattr(call_slots, "MAX_DURABLE_CALLS", 2)
     client = Client()
     proxy = await client.proxy(durable=True)
-    for name in "abcd":
+    for name in "abcda":
         getattr(proxy, name)()
-    for expected in ("ab", "c", "d"):  # a call that is alone needs no slot
+    for expected in ("ab", "cd", "a"):
         attempts = await client.attempts()
         assert methods(attempts) == expected
         for one in attempts:
@@ -266,7 +266,7 @@ async def test_no_more_durable_calls_are_in_flight_than_an_actor_remembers(monke
 @pytest.mark.parametrize("waiting_for", ["its lookup", "its turn", "a slot"])
 @in_a_loop
 async def test_no_call_reaches_a_namesake_in_another_cluster_at_the_same_address(monkeypatch, waiting_for):
-    monkeypatch.setattr(session_calls, "_MAX_DURABLE_CALLS", 1)
+    monkeypatch.setattr(call_slots, "MAX_DURABLE_CALLS", 2)
     client = Client()
     proxy = await client.proxy(durable=True)
     await client.reconnect("first")
@@ -275,11 +275,14 @@ async def test_no_call_reaches_a_namesake_in_another_cluster_at_the_same_address
     first, second = await client.attempts()
     if waiting_for == "its lookup":
         client.transport.on_event(Event("node_lost", detail={"address": "alpha"}))
-    await first.end("ok" if waiting_for == "a slot" else "disconnected")
+    if waiting_for != "a slot":
+        await first.end("disconnected")
 
     await client.reconnect("second")
     client.pool.close.assert_awaited_once()
     client.place = ("beta", 1)
+    if waiting_for == "a slot":
+        await first.end()
     await second.end()
     assert await client.attempts() == []
     assert isinstance(calls[0].exception(), NoConnection) == (waiting_for != "a slot")

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Mapping
 from typing import Any
 
 from superlearner._util.wakeups import call_on
-from superlearner.cluster.client.actors.future import ActorFuture
+from superlearner.cluster.client.actors.call_slots import CallSlots
+from superlearner.cluster.client.actors.future import ActorFuture, closed_during_call
 from superlearner.cluster.client.connection.call_reports import SentMessage
-from superlearner.cluster.client.connection.transport import ClusterTransport
+from superlearner.cluster.client.connection.transport import ClusterTransport, cluster_replaced
 from superlearner.cluster.wire.channel import Response
 from superlearner.errors import NotSerializable
 from superlearner.sandbox.actors.server import PROCESS, Invoke
@@ -20,10 +21,13 @@ from superlearner.sandbox.protocol.statuses import OK
 
 
 class CallPipeline:
-    """Passes method calls from any thread to `transport`, in order."""
+    """Passes requests from any thread to `transport`, in order. `slots` has those of each durable actor."""
 
-    def __init__(self, transport: ClusterTransport, loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(
+        self, transport: ClusterTransport, loop: asyncio.AbstractEventLoop, slots: Mapping[str, CallSlots]
+    ) -> None:
         self._transport = transport
+        self._slots = slots
         self._loop = loop
         self._queue: deque[_Call] = deque()
         self._scheduled = False
@@ -33,10 +37,11 @@ class CallPipeline:
         """Set whether new calls are reported to recordings. Both kinds share the queue, so they stay in order."""
         self._call_type = _ReportedCall if enabled else _Call
 
-    def submit(self, future: ActorFuture[object], verb: str, sandbox: str, body: Payload) -> None:
-        """Send a ``call``, or a ``once`` call, which has a request id; its outcome completes `future`."""
+    def submit(self, future: ActorFuture[object], sandbox: str, body: Payload, *, has_id: bool) -> None:
+        """Send a request, whose outcome completes `future`."""
+        slots = self._slots[sandbox] if has_id else None
         try:
-            self._queue.append(self._call_type(self._transport, future, verb, sandbox, body))
+            self._queue.append(self._call_type(self._transport, future, sandbox, body, slots))
             if not self._scheduled:
                 self._scheduled = True
                 self._loop.call_soon_threadsafe(self._send_queued)
@@ -48,24 +53,64 @@ class CallPipeline:
     def _send_queued(self) -> None:
         self._scheduled = False
         for _ in range(len(self._queue)):
-            self._queue.popleft().send()
+            self._queue.popleft().begin()
 
 
 class _Call:
-    """The `Waiter` of one call. Unless the first attempt succeeds, the transport's retry rules take over."""
+    """The `Waiter` of one call. Unless the first attempt succeeds, the transport's retry rules take over.
 
-    __slots__ = ("_body", "_future", "_position", "_sandbox", "_transport", "_verb")
+    A call with a request id holds one of its actor's `slots` from its first attempt to its end.
+    """
+
+    __slots__ = ("_body", "_cluster", "_future", "_position", "_sandbox", "_slots", "_transport", "_verb")
 
     def __init__(
-        self, transport: ClusterTransport, future: ActorFuture[object], verb: str, sandbox: str, body: Payload
+        self,
+        transport: ClusterTransport,
+        future: ActorFuture[object],
+        sandbox: str,
+        body: Payload,
+        slots: CallSlots | None,
     ) -> None:
         self._transport = transport
         self._future = future
-        self._verb = verb
+        self._verb = "call" if slots is None else "once"
         self._sandbox = sandbox
         self._body = body
+        self._slots = slots
 
-    def send(self) -> None:
+    def begin(self) -> None:
+        if self._slots is None or self._slots.take():
+            self._send()
+            return
+        self._cluster = self._transport.cluster_id
+        self._future._waits_for_slot = True  # noqa: SLF001 - internal to this package
+        self._slots.wait().add_done_callback(self._on_slot)
+
+    def _on_slot(self, granted: asyncio.Future[None]) -> None:
+        assert self._slots is not None
+        self._future._waits_for_slot = False  # noqa: SLF001
+        if granted.cancelled():
+            self._drop(closed_during_call())
+        elif self._future.cancelled():
+            self._slots.release()
+            self._drop(asyncio.CancelledError())
+        elif self._transport.cluster_id != self._cluster:
+            self._slots.release()
+            self._drop(cluster_replaced(self._sandbox))
+        else:
+            self._send()
+
+    def _drop(self, error: BaseException) -> None:
+        """End the call without sending it, or sending it again; a cancelled future ignores the error."""
+        self._future._fail(error)  # noqa: SLF001
+
+    def _end(self, _: object = None) -> None:
+        self._position.finish()
+        if self._slots is not None:
+            self._slots.release()
+
+    def _send(self) -> None:
         self._position = self._transport.submit(self, self._verb, self._sandbox, PROCESS, self._body)
         if self._position.place is None:
             self._hand_over(None)
@@ -80,7 +125,7 @@ class _Call:
         if response[0] != OK:
             self._hand_over(response)
             return
-        self._position.finish()
+        self._end()
         try:
             outcome = payload.loads(response[1], "the reply")
         except NotSerializable as error:
@@ -93,11 +138,12 @@ class _Call:
 
     def _hand_over(self, attempt: Response | BaseException | None) -> None:
         if self._future.cancelled():  # a retry would execute it
-            self._position.finish()
+            self._end()
+            self._drop(asyncio.CancelledError())
             return
         # The task may be cancelled before it begins.
         task = self._future._run(self._remaining_work(attempt))  # noqa: SLF001 - internal to this package
-        task.add_done_callback(self._position.finish)
+        task.add_done_callback(self._end)
 
     def _remaining_work(self, attempt: Response | BaseException | None) -> Coroutine[Any, Any, Any]:
         return self._transport.request(
@@ -117,9 +163,9 @@ class _ReportedCall(_Call):
 
     __slots__ = ("_message",)
 
-    def send(self) -> None:
+    def begin(self) -> None:
         self._message = SentMessage(self._transport, "call", f"{self._sandbox}/{PROCESS}", self._request())
-        super().send()
+        super().begin()
 
     def _request(self) -> Any:
         if type(self._body) is not bytes:  # large arguments are not read
@@ -130,10 +176,9 @@ class _ReportedCall(_Call):
     def set_result(self, response: Response, /) -> None:
         self._hand_over(response)
 
-    def _hand_over(self, attempt: Response | BaseException | None) -> None:
-        if self._future.cancelled():
-            self._message.report("failed", "CancelledError")
-        super()._hand_over(attempt)
+    def _drop(self, error: BaseException) -> None:
+        self._message.report("failed", type(error).__name__)
+        super()._drop(error)
 
     async def _remaining_work(self, attempt: Response | BaseException | None) -> Any:
         return await self._message.outcome(super()._remaining_work(attempt))

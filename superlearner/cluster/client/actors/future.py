@@ -38,7 +38,7 @@ from superlearner.cluster.client.connection.origin import returned_by
 from superlearner.errors import ClusterClosed, NoConnection, NotSerializable, ProcessDied, SuperlearnerError
 from superlearner.pickling.classes import copies as class_copies
 from superlearner.pickling.classes.identity import Conflict
-from superlearner.sandbox.actors.server import PROCESS, Invoke, MethodResult
+from superlearner.sandbox.actors.server import PROCESS, MethodResult
 from superlearner.sandbox.calls.caller_reports import report_timeout
 from superlearner.sandbox.payloads import payload
 from superlearner.sandbox.payloads.changed_classes import own_error, own_reply, warn_once
@@ -91,8 +91,8 @@ class ActorCalls(Protocol):
     ) -> Coroutine[Any, Any, MethodResult]:
         """Send a request to an actor; a method call is retried only if it has an id."""
 
-    def submit_call(self, future: ActorFuture[Any], sandbox: str, request: Invoke, id: str | None) -> bool:
-        """Send a method call on a faster path than `call_actor`; return False if there is none."""
+    def submit_call(self, future: ActorFuture[Any], sandbox: str, request: Any, id: str | None) -> bool:
+        """Send a request on a faster path than `call_actor`; return False if there is none."""
 
     def command(self, sandbox: str, verb: str, argument: Any) -> Awaitable[Any]:
         """Send a command to an actor's sandbox, which handles it even while a method runs."""
@@ -134,6 +134,8 @@ class ActorFuture(InterruptibleFuture[T]):
 
     #: Whether `cancel` was called before the call finished.
     _cancel_requested = False
+    #: Whether the call is queued in the client without a task.
+    _waits_for_slot = False
 
     def __init__(self, way: ActorCalls, proxy: Any) -> None:
         super().__init__()
@@ -291,6 +293,9 @@ class ActorFuture(InterruptibleFuture[T]):
     async def _cancel(self) -> None:
         # Retries stop first: the actor may be stuck, or be killed, before it replies to the command.
         self._cancel_requested = True
+        if self._waits_for_slot:
+            self._withdraw()
+            return
         if self._task is not None:
             stop_sending(self._task)
         asking = asyncio.current_task()
@@ -333,7 +338,7 @@ class ActorFuture(InterruptibleFuture[T]):
     def _on_task_done(self, task: asyncio.Task[MethodResult]) -> None:
         self._task = None
         if task.cancelled():
-            self._fail(ClusterClosed("The connection to the actor was closed during the call."))
+            self._fail(closed_during_call())
         elif (error := task.exception()) is None:
             self._finish(task.result())
         elif self._cancel_requested:
@@ -410,6 +415,11 @@ class ActorFuture(InterruptibleFuture[T]):
 
 
 _acknowledging: set[asyncio.Task[Any]] = set()
+
+
+def closed_during_call() -> ClusterClosed:
+    """Return the error for a call that was unfinished when its connection was closed."""
+    return ClusterClosed("The connection to the actor was closed during the call.")
 
 
 def _noting_call(error: BaseException, call: str) -> BaseException:

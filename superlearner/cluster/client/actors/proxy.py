@@ -99,7 +99,7 @@ class FromSandbox:
         """Return the context in which a call waits for its arguments."""
         return self.process.kernel.gateway.deferring(sandbox)
 
-    def submit_call(self, future: ActorFuture[Any], sandbox: str, request: Invoke, id: str | None) -> bool:
+    def submit_call(self, future: ActorFuture[Any], sandbox: str, request: Any, id: str | None) -> bool:
         """Return False: there is no faster path."""
         return False
 
@@ -345,7 +345,7 @@ class Actor:
                 work = self._held.send(
                     future, prepare, lambda ready: calls.call_actor(self._sandbox, ready, id), waiting
                 )
-            elif type(request) is Invoke and calls.submit_call(future, self._sandbox, request, id):
+            elif calls.submit_call(future, self._sandbox, request, id):
                 return
             else:
                 work = calls.call_actor(self._sandbox, request, id)

@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, TypeVar, cast
 
 from superlearner.cluster.client.actors.call_pipeline import CallPipeline
+from superlearner.cluster.client.actors.call_slots import CallSlots
 from superlearner.cluster.client.actors.future import ActorFuture, blocking_calls, register_with_dask
 from superlearner.cluster.client.actors.owner import ActorOwner
 from superlearner.cluster.client.connection import call_reports, validation
@@ -24,10 +25,6 @@ from superlearner.sandbox.actors.server import PROCESS, Invoke, MethodResult
 from superlearner.sandbox.calls.actor_messages import INTERNAL
 
 T = TypeVar("T")
-
-#: The maximum calls in flight to one durable actor. It remembers the last 1,000, and a call that it has forgotten
-#: could not be retried after a crash.
-_MAX_DURABLE_CALLS = 250
 
 
 class SessionCalls:
@@ -42,16 +39,14 @@ class SessionCalls:
         self.in_flight: dict[ActorFuture[Any], object] = {}
         self.message_limit: Callable[[], int] | None = validation.message_limit
         self.owner = ActorOwner(session, self.in_flight)
-        self._durable_calls: defaultdict[str, asyncio.Semaphore] = defaultdict(
-            partial(asyncio.Semaphore, _MAX_DURABLE_CALLS)
-        )
+        self._slots: defaultdict[str, CallSlots] = defaultdict(CallSlots)
         self._pipeline: CallPipeline | None = None
         self._recordings = 0
         self._recordings_lock = threading.Lock()
         if session.real:
             register_with_dask()
             if type(self._transport) is ClusterTransport:
-                self._pipeline = CallPipeline(self._transport, self.loop)
+                self._pipeline = CallPipeline(self._transport, self.loop, self._slots)
         session.before_close.append(self._close)
 
     @classmethod
@@ -74,6 +69,8 @@ class SessionCalls:
     async def _close(self, release: bool) -> None:
         self._pipeline = None
         await self.owner.close(release=release)
+        for slots in self._slots.copy().values():
+            slots.cancel_waiters()  # a call without a task would wait forever once the event loop has stopped
 
     def call_actor(
         self, sandbox: str, request: Any, request_id: str | None
@@ -123,16 +120,16 @@ class SessionCalls:
             return work
         return call_reports.reported(work, self._transport, "call", f"{sandbox}/{PROCESS}", request)
 
-    def submit_call(self, future: ActorFuture[Any], sandbox: str, request: Invoke, id: str | None) -> bool:
-        """Send a method call through the pipeline; return False if there is none, or the call must wait its turn."""
+    def submit_call(self, future: ActorFuture[Any], sandbox: str, request: Any, id: str | None) -> bool:
+        """Send a request through the pipeline; return False if it needs `call_actor`."""
         if self._pipeline is None or self._runner.forked:
             return False
-        if id is not None and len(self.in_flight) > 1:  # see `_in_turn`
+        if id is None and type(request) is not Invoke:  # the pipeline would not retry it
             return False
         if future._caller is not None and future._caller.recordings:  # noqa: SLF001 - `call_actor` reports it
             return False
-        verb, message = ("call", request) if id is None else ("once", (None, id, request))
-        self._pipeline.submit(future, verb, sandbox, validation.serialized_message(message))
+        body = validation.serialized_message(request if id is None else (None, id, request))
+        self._pipeline.submit(future, sandbox, body, has_id=id is not None)
         return True
 
     async def command(self, sandbox: str, verb: str, argument: Any) -> Any:
@@ -143,7 +140,7 @@ class SessionCalls:
     async def _in_turn(self, sandbox: str, send: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Send a call of a durable actor once it has a slot."""
         cluster = self.cluster_id
-        slots = self._durable_calls[sandbox]
+        slots = self._slots[sandbox]
         with queued_in_client():
             await slots.acquire()
         try:
