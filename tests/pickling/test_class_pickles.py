@@ -23,6 +23,7 @@ NOTEBOOK = """
 import json
 
 RATE, SEEN, LIMITS = 1, [], {"daily": [10]}
+QUEUES = WAITING, DONE = [1], []
 
 def fee(amount, minimum=1, *, extra=0):
     return max(minimum, amount * RATE) + extra + getattr(fee, "bonus", 0)
@@ -56,6 +57,7 @@ class Shop(Base):
         shared = self.seen is SEEN, type(self.orders[0]) is Item
         known = {name: value for name, value in vars(Shop).items() if type(value) is int and name[0] != "_"}
         parts = [fee(2), SEEN, LIMITS, tick(0), Item.price, self.region, sorted(self.tags), known]
+        parts += QUEUES, fee.__doc__, fee.__name__, fee.__annotations__
         return json.dumps([*parts, shared, len(self.orders), self.hello()], sort_keys=True)
 
     def hello(self):
@@ -81,6 +83,11 @@ CHANGES = [
     "fee.__defaults__ = (fee.__defaults__[0] + 100,)",
     "fee.__kwdefaults__['extra'] += 1",
     "fee.bonus = getattr(fee, 'bonus', 0) + 1",
+    "fee.__doc__ = f'{fee.__doc__}!'",
+    "fee.__name__ += 'x'",
+    "fee.__annotations__ = {**fee.__annotations__, str(len(fee.__annotations__)): 'int'}",
+    "fee.__kwdefaults__ = {'extra': fee.__kwdefaults__['extra'] + 1}",
+    "DONE.append(WAITING.pop()) if WAITING else WAITING.append(DONE.pop())",
     "fee.__code__ = (lambda amount, minimum=1, *, extra=0: -amount).__code__",
 ]
 

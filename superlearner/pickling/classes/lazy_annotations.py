@@ -5,22 +5,17 @@ cloudpickle evaluates them, which then fails. Such annotations are sent as strin
 
 from __future__ import annotations
 
-import operator
 import sys
 from collections.abc import Callable
 from types import FunctionType
 from typing import Any
 
-from superlearner._util.interrupts import raise_if_interrupt
+from superlearner._util.interrupts import suppress_errors
 
 #: Additions to a pickler's dispatch table.
 REDUCERS: dict[type, Callable[[Any], Any]] = {}
 
 if sys.version_info < (3, 14):
-
-    def attributes_and_annotations(*names: str) -> Callable[[FunctionType], tuple[Any, ...]]:
-        """Return a getter for these attributes of a function, and its annotations."""
-        return operator.attrgetter(*names, "__annotations__")
 
     def evaluable(function: FunctionType) -> FunctionType:
         """Return the function: its annotations were evaluated when it was defined."""
@@ -29,23 +24,11 @@ if sys.version_info < (3, 14):
 else:
     import annotationlib
 
-    def attributes_and_annotations(*names: str) -> Callable[[FunctionType], tuple[Any, ...]]:
-        """Return a getter for these attributes of a function, and what determines its annotations."""
-        attributes = operator.attrgetter(*names)
-        return lambda function: (*attributes(function), _annotations_of(function))
-
-    def _annotations_of(function: FunctionType) -> Any:
-        """Return the annotations of a function or, if they cannot be evaluated, the function that computes them."""
-        try:
-            return function.__annotations__
-        except Exception as error:
-            raise_if_interrupt(error)
-            return function.__annotate__
-
     def evaluable(function: FunctionType) -> FunctionType:
         """Return the function or, if its annotations cannot be evaluated, a twin that has them as strings."""
-        if isinstance(_annotations_of(function), dict):
-            return function
+        with suppress_errors(Exception):
+            if isinstance(function.__annotations__, dict):
+                return function
         twin = FunctionType(function.__code__, function.__globals__, closure=function.__closure__)
         for name in ("__name__", "__qualname__", "__module__", "__doc__", "__defaults__", "__kwdefaults__"):
             setattr(twin, name, getattr(function, name))

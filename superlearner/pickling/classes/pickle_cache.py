@@ -8,15 +8,16 @@ class attributes, the globals of its methods, and the objects they share with th
 from __future__ import annotations
 
 import abc
+import gc
 import io
 import operator
 import pickle
 import sys
 import types
 import weakref
-from collections.abc import Callable, Iterable
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import partial
+from itertools import chain, repeat
 from typing import Any
 
 import cloudpickle
@@ -27,7 +28,6 @@ from superlearner.pickling.classes.class_state import global_slots
 from superlearner.pickling.classes.cloudpickle_compat import extract_code_globals
 from superlearner.pickling.classes.code_pickler import CodePickler, WithUpdates
 from superlearner.pickling.classes.fingerprints import fingerprint, is_single_dispatch
-from superlearner.pickling.classes.lazy_annotations import attributes_and_annotations
 
 #: Maximum bytes of a class that is reused; comparing a larger one would save little.
 _MAX_SIZE = 2**16
@@ -39,14 +39,12 @@ _IMMUTABLE = {
     str, bytes, tuple, frozenset, property, classmethod, staticmethod,
     types.CodeType, types.BuiltinFunctionType, WithUpdates,
 }  # fmt: skip
-_function_attributes = attributes_and_annotations(
-    "__code__", "__defaults__", "__kwdefaults__", "__dict__",
-    "__name__", "__qualname__", "__module__", "__doc__",
-)  # fmt: skip
 #: What `fingerprint` returns for a list that it cannot pickle.
 _UNHASHABLE = b"list"
-#: Separates the contents of two objects, and stands for a missing key.
-_END = object()
+#: Stands for a missing global, or an empty cell.
+_MISSING = object()
+_CODE = (type, types.FunctionType, types.ModuleType)
+_new_code_pickler = partial(CodePickler, protocol=5)
 
 NewPickler = Callable[..., Any]
 #: The latest pickle of each class, and how often in a row that was outdated.
@@ -65,12 +63,13 @@ class ClassPickle:
         self._memo = pickler.memo.copy()
         self._globals = pickler.globals_ref
         #: What is compared by the identity of its contents, and the other objects, which are compared by their hash.
-        self._mutable: list[Any] = []
+        self._mutable = _Contents()
         self._others: list[Any] = []
         for _, obj in self._memo.values():
             self._watch(obj, pickler)
         self._context = self._hashed()
-        self._contents = _contents(self._mutable)
+        self._sizes = self._mutable.sizes()
+        self._objects = self._mutable.objects()
 
         hash_of_others, *_ = self._context
         if hash_of_others == _UNHASHABLE:
@@ -79,20 +78,30 @@ class ClassPickle:
 
     def _watch(self, obj: Any, pickler: Any) -> None:
         kind = type(obj)
-        if kind in (list, dict, set, types.CellType, types.MappingProxyType):
-            self._mutable.append(obj)
+        mutable = self._mutable
+        if kind in (list, set):
+            mutable.containers.append(obj)
+        elif kind in (dict, types.MappingProxyType):
+            mutable.add_mapping(obj)
+        elif kind is types.CellType:
+            mutable.cells.append(obj)
         elif issubclass(kind, type):
             if any(obj is cls for cls, *_ in pickler.updates):  # by value
-                self._mutable += obj, vars(obj), identity.records[obj].versions
+                mutable.classes.append(obj)
+                mutable.add_mapping(vars(obj))
+                if (versions := identity.records[obj].versions) is not None:
+                    mutable.add_mapping(versions)
         elif kind is types.FunctionType:
             if not pickler.is_by_name(obj):
-                names = extract_code_globals(obj.__code__)
-                self._mutable += obj, vars(obj), *global_slots(obj.__globals__, names)
+                mutable.functions.append(obj)
+                mutable.add_mapping(vars(obj))
+                mutable.add_globals(obj.__globals__, extract_code_globals(obj.__code__))
                 if is_single_dispatch(obj):
-                    self._mutable.append(obj.registry)
+                    mutable.add_mapping(obj.registry)
         elif issubclass(kind, types.ModuleType):
             if not pickler.is_by_name(obj):
-                self._mutable += vars(obj), *global_slots(vars(obj), list(vars(obj)))
+                mutable.add_mapping(vars(obj))
+                mutable.add_globals(vars(obj), list(vars(obj)))
         elif kind not in _IMMUTABLE and kind.__module__ not in ("typing", "dataclasses"):
             if hasattr(kind, "__del__") or weakref.getweakrefcount(obj):
                 raise TypeError(kind)  # holding it would delay a finalizer, such as that of an actor's proxy
@@ -106,9 +115,10 @@ class ClassPickle:
 
     def is_current(self) -> bool:
         """Return whether pickling the class again would give the same result."""
-        now = _contents(self._mutable)
-        then = self._contents
-        return len(now) == len(then) and all(map(operator.is_, now, then)) and self._hashed() == self._context
+        now = self._mutable.objects()
+        if len(now) != len(self._objects) or not all(map(operator.is_, now, self._objects)):
+            return False
+        return self._mutable.sizes() == self._sizes and self._hashed() == self._context
 
     def prime(self, pickler: Any, file: io.BytesIO) -> None:
         """Put a new pickler and its file into the state that they would have after pickling the class."""
@@ -124,28 +134,39 @@ class _SmallFile(io.BytesIO):
         return super().write(data)
 
 
-def _contents(mutable: list[Any]) -> list[Any]:
-    """Return the objects that these hold directly."""
-    found: list[Any] = []
-    for obj in mutable:
-        kind = type(obj)
-        if kind is dict or kind is types.MappingProxyType:
-            found += obj
-            found += obj.values()
-        elif kind is tuple:  # a dict and one of its keys
-            scope, key = obj
-            found.append(scope.get(key, _END))
-        elif kind is types.FunctionType:
-            found += _function_attributes(obj)
-        elif kind is types.CellType:
-            with suppress(ValueError):  # it is empty
-                found.append(obj.cell_contents)
-        elif isinstance(obj, type):
-            found += (obj.__name__, obj.__bases__, identity.records[obj].versions)
-        else:
-            found += obj
-        found.append(_END)
-    return found
+class _Contents:
+    """Lists what some mutable objects hold directly. Each call of an actor needs that, so most of it runs in C."""
+
+    def __init__(self) -> None:
+        #: Lists, sets, and the live views of dictionaries.
+        self.containers: list[Collection[Any]] = []
+        self.functions: list[types.FunctionType] = []
+        self.cells: list[types.CellType] = []
+        self.classes: list[type] = []
+        self._scopes: list[dict[str, Any]] = []
+        self._names: list[str] = []
+
+    def add_mapping(self, mapping: Mapping[Any, Any]) -> None:
+        self.containers += mapping.keys(), mapping.values()
+
+    def add_globals(self, scope: dict[str, Any], names: Iterable[str]) -> None:
+        for holder, name in global_slots(scope, names):
+            self._scopes.append(holder)
+            self._names.append(name)
+
+    def sizes(self) -> list[int]:
+        """Return the lengths of the containers, which tell whose the `objects` are."""
+        return list(map(len, self.containers))
+
+    def objects(self) -> list[Any]:
+        found = gc.get_referents(*self.functions)  # their code, defaults, names and annotations
+        found += chain.from_iterable(self.containers)
+        found += map(dict.get, self._scopes, self._names, repeat(_MISSING))
+        for cell in self.cells:
+            found += gc.get_referents(cell) or [_MISSING]
+        for cls in self.classes:
+            found += cls.__name__, cls.__bases__, identity.records[cls].versions
+        return found
 
 
 def _current(cls: type, kind: type, new_pickler: NewPickler) -> ClassPickle | None:
@@ -178,16 +199,20 @@ class CodeWatch:
 
     def __init__(self) -> None:
         self._cache: _Cache = {}
+        #: What `watch` has last returned. If that has just returned True, it can serve for the next call too.
+        self.latest: Callable[[], bool] = lambda: False
 
     def watch(self, objects: Iterable[Any]) -> Callable[[], bool]:
         """Return a function that returns whether the code among these objects is certainly unchanged."""
-        pickles = {  # a set, as a shard names its class twice
-            _cached(self._cache, code, code, partial(CodePickler, protocol=5), misses=1)
-            for code in objects
-            if issubclass(type(code), type | types.FunctionType | types.ModuleType)
-            and not copied_modules.is_by_name(code)
-        }
-        return lambda: all(known is not None and known.is_current() for known in pickles)
+        pickles = [
+            _cached(self._cache, code, code, _new_code_pickler, misses=1)
+            for code in {
+                obj for obj in objects if issubclass(type(obj), _CODE)
+            }  # a shard names its class twice
+            if not copied_modules.is_by_name(code)
+        ]
+        self.latest = lambda: all(known is not None and known.is_current() for known in pickles)
+        return self.latest
 
     def skip(self) -> None:
         """Note a call that is not watched. It counts as a hit, or rare changes would seem to be consecutive."""
