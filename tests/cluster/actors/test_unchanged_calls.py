@@ -311,7 +311,7 @@ BATCHES = """
 class Log:
     flushes = 0
 
-    def __init__(self):
+    def __init__(self, key=None):
         self.n = 0
 
     def add(self):
@@ -321,7 +321,31 @@ class Log:
 
     def get(self):
         return self.n
+
+    def count(self, more):
+        Log.flushes += more
+        return Log.flushes
 """
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["actor", "entity"])
+def test_a_change_of_the_class_is_stored_after_reads_in_its_batch(tmp_path, kind):
+    cell = {"__name__": "__main__"}
+    exec(BATCHES, cell)
+    with sl.Cluster(nodes=1, state_dir=tmp_path / "state") as real:
+        if kind == "actor":
+            log = real.actor(cell["Log"], name="it")
+        else:
+            log = real.actors(cell["Log"], name="it", shards=1)[1]
+        (sandbox,) = real.sandboxes()
+        for expected in range(1, 4):
+            for _ in range(20):  # its method becomes known as quick
+                log.count(0).result()
+            calls = [log.count(more) for more in [0] * 30 + [1]]
+            assert calls[-1].result() == expected
+            real.chaos.kill_sandbox(sandbox.id)
+            assert log.count(0).result() == expected
 
 
 @pytest.mark.slow

@@ -168,8 +168,7 @@ class EntityTurn(Turn):
             elif self.repeats_change:
                 self._savepoints.code.skip()
             elif self._changes and self.has_caller:
-                code = self._shard.entity_class, *code_in(entities)
-                self.has_same_code = self._savepoints.code.watch(code)
+                self.has_same_code = self._watch_code()
             return
 
         self._is_new = True
@@ -185,6 +184,12 @@ class EntityTurn(Turn):
             self._shared = SharedContainers(made)
             self._as_made = self._savepoints.of_new(made)
             self._effects_as_made = self._effects()
+
+    def _watch_code(self) -> Callable[[], bool]:
+        code = self._savepoints.code
+        if self.follows_read:
+            return code.latest
+        return code.watch((self._shard.entity_class, *code_in(self._shard.entities)))
 
     def _effects(self) -> tuple[Any, ...]:
         return list(self.new_timers), len(self.stored), len(self.cancelled)

@@ -168,10 +168,11 @@ class ActorTurn(Turn):
             with suppress(BaseException):  # pickling a value may raise SystemExit
                 self.before = self._savepoints.take()
         self.has_savepoint = self.before is not None
+        code = self._savepoints.code
         if self.repeats_change:
-            self._savepoints.code.skip()
+            code.skip()
         elif self.before is not None and self.writes and self.has_caller:
-            self.has_same_code = self._savepoints.code.watch(self.before.references)
+            self.has_same_code = code.latest if self.follows_read else code.watch(self.before.references)
         attributes = _attributes_of(self._process.state).copy()
         self._bound = [name for name, value in attributes.items() if value is not None]
         if self._savepoints.has_loaders:  # otherwise the method can free a large value

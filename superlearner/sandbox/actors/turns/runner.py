@@ -80,7 +80,7 @@ class Turns:
             turn.earlier_work = self._earlier_work
         turn.sent_before = self._gateway.sent
         turn.name = name
-        turn.repeats_change = self._repeats_change(turn)
+        self._note_previous(turn)
         self.variables.begin(turn, others_are_open=bool(self.open))
         turn.begin()
         self._timers.turn = turn
@@ -94,16 +94,18 @@ class Turns:
             outcome = failure(error, self._process.state)
         return self._end(turn, outcome) if type(outcome) is tuple else self._finish(turn, outcome)
 
-    def _repeats_change(self, turn: Turn) -> bool:
-        """Return whether the batch's previous call has changed something with the same method.
+    def _note_previous(self, turn: Turn) -> None:
+        """Tell a turn what the batch's previous call has done.
 
-        Their shared checkpoint is due in any case, so it would gain little to find out that this one changes nothing.
+        If that has changed something with the same method, their shared checkpoint is due in any case. It would then
+        gain little to find out that this one changes nothing.
         """
         try:
             previous = self._ended[-1]
         except IndexError:  # not checked first, as the event loop may settle that turn at any time
-            return False
-        return previous.name == turn.name and not previous.changes_nothing
+            return
+        turn.follows_read = previous.changes_nothing
+        turn.repeats_change = previous.name == turn.name and not previous.changes_nothing
 
     async def _finish(self, turn: Turn, rest: Awaitable[MethodResult]) -> Any:
         turn.resume()
