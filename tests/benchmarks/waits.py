@@ -48,7 +48,7 @@ PARTS = {
         Row("A durable call", "call fsync", SQLITE, "sqlite fsync"),
         Row("A durable call, without `fsync`", "call", SQLITE, "sqlite"),
     ]),
-    "many_calls": Part(20_000, 10, 2, [
+    "many_calls": Part(20_000, 10, 5, [
         Row("100 calls in flight, without `fsync`", "counter", "`durable=False`", "plain"),
         Row("The same, to a `DurableDict` of 20,000 keys", "dict", "A small state", "counter"),
     ]),
@@ -56,7 +56,7 @@ PARTS = {
         Row("A call that changes nothing; 10 / 100 kB of state", "read", "A write", "write"),
         Row("The same call", "read", "A `read_only` call", "marked read"),
     ]),
-    "collections": Part(400, 8, 1, [
+    "collections": Part(400, 8, 7, [
         Row("Creating 400 / 4,000 entities", "create", "Writes to eight actors", "actor writes"),
         Row("Reading each of them", "report", "Reads of eight actors", "actor reads"),
     ]),
