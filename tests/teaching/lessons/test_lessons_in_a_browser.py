@@ -42,7 +42,7 @@ pytestmark = [
     pytest.mark.slow,
     pytest.mark.full,
     pytest.mark.filterwarnings(
-        "ignore:Exception ignored in. <_io.FileIO:pytest.PytestUnraisableExceptionWarning"
+        "ignore:Exception ignored (in.|while finalizing file) <_io.FileIO:pytest.PytestUnraisableExceptionWarning"
     ),
 ]
 
