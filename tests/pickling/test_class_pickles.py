@@ -65,6 +65,21 @@ class Shop(Base):
 
 shop = Shop()
 """
+PROXIED = """
+from collections import UserDict
+from types import MappingProxyType
+
+class Prices(UserDict):
+    def values(self):
+        return list(self.data.values())
+
+PRICES = Prices(tea=2)
+
+class Shop:
+    prices = MappingProxyType(PRICES)
+
+shop = Shop()
+"""
 CHANGES = [
     "shop.orders.append(Item())",
     "RATE += 1",
@@ -137,6 +152,14 @@ def test_every_checkpoint_restores_its_own_contents(changes):
     for change in changes:
         exec(change, names)
         assert load_elsewhere(_snapshot.dumps(names["shop"])).report == names["shop"].report
+
+
+def test_a_change_behind_a_mapping_proxy_reaches_the_next_checkpoint():
+    names = notebook(PROXIED)
+    for _ in range(3):
+        _snapshot.dumps(names["shop"])
+    names["PRICES"]["tea"] = 3
+    assert load_elsewhere(_snapshot.dumps(names["shop"])).prices["tea"] == 3
 
 
 def test_a_function_in_the_state_shares_its_globals_with_the_methods(primed):

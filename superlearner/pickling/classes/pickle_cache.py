@@ -15,7 +15,7 @@ import pickle
 import sys
 import types
 import weakref
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, MappingView
 from functools import partial
 from itertools import chain, repeat
 from typing import Any
@@ -147,7 +147,12 @@ class _Contents:
         self._names: list[str] = []
 
     def add_mapping(self, mapping: Mapping[Any, Any]) -> None:
-        self.containers += mapping.keys(), mapping.values()
+        views = mapping.keys(), mapping.values()
+        if not all(
+            isinstance(view, MappingView) for view in views
+        ):  # a proxy's own mapping may return copies
+            raise TypeError(mapping)
+        self.containers += views
 
     def add_globals(self, scope: dict[str, Any], names: Iterable[str]) -> None:
         for holder, name in global_slots(scope, names):
@@ -155,7 +160,7 @@ class _Contents:
             self._names.append(name)
 
     def sizes(self) -> list[int]:
-        """Return the lengths of the containers, which tell whose the `objects` are."""
+        """Return the lengths of the containers. `objects` does not show that an item has moved to the next one."""
         return list(map(len, self.containers))
 
     def objects(self) -> list[Any]:
@@ -199,16 +204,15 @@ class CodeWatch:
 
     def __init__(self) -> None:
         self._cache: _Cache = {}
-        #: What `watch` has last returned. If that has just returned True, it can serve for the next call too.
+        #: The latest check from `watch`. One that has just found no change can serve the next call too.
         self.latest: Callable[[], bool] = lambda: False
 
     def watch(self, objects: Iterable[Any]) -> Callable[[], bool]:
         """Return a function that returns whether the code among these objects is certainly unchanged."""
+        distinct = {obj for obj in objects if issubclass(type(obj), _CODE)}  # a shard names its class twice
         pickles = [
             _cached(self._cache, code, code, _new_code_pickler, misses=1)
-            for code in {
-                obj for obj in objects if issubclass(type(obj), _CODE)
-            }  # a shard names its class twice
+            for code in distinct
             if not copied_modules.is_by_name(code)
         ]
         self.latest = lambda: all(known is not None and known.is_current() for known in pickles)

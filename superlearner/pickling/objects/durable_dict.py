@@ -445,7 +445,7 @@ class _RecordPickler(pickle.Pickler):
         self._code = code
         #: None for those that are pickled by name.
         self._indexes: dict[Any, int | None] = {obj: index for index, obj in code.objects.items()}
-        self._indexes[_code] = None
+        self._indexes[_code] = None  # most records use this function, and `_new_index` is slow
         self._used: list[int] = []
         self._shared_functions: set[int] = set()
         self._functions: OwnFunctions | None = None

@@ -30,10 +30,11 @@ def test_a_new_call_does_not_overtake_one_that_has_just_got_its_slot(slots):
         granted = slots.wait()
         slots.release()
         slots.release()
+        await asyncio.sleep(0)  # the caller's thread can get a call in between two callbacks
         assert (granted.done(), slots.take()) == (True, False)
         second = slots.wait()
-        await asyncio.wait_for(second, scaled(5))
-        assert not slots.take()
+        slots.resume()
+        assert second.done()
 
     asyncio.run(scenario())
 

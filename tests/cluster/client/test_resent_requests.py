@@ -7,8 +7,8 @@ from unittest import mock
 import pytest
 
 from superlearner import __protocol_version__
-from superlearner.cluster.client.actors import proxy as actor
 from superlearner.cluster.client.actors import call_slots, session_calls
+from superlearner.cluster.client.actors import proxy as actor
 from superlearner.cluster.client.connection.session import Session
 from superlearner.cluster.client.connection.transport import ClusterTransport
 from superlearner.cluster.client.sandboxes.handle import SandboxHandle

@@ -39,9 +39,8 @@ class CallPipeline:
 
     def submit(self, future: ActorFuture[object], sandbox: str, body: Payload, *, has_id: bool) -> None:
         """Send a request, whose outcome completes `future`."""
-        slots = self._slots[sandbox] if has_id else None
         try:
-            self._queue.append(self._call_type(self._transport, future, sandbox, body, slots))
+            self._queue.append(self._call_type(self._transport, future, sandbox, body, has_id=has_id))
             if not self._scheduled:
                 self._scheduled = True
                 self._loop.call_soon_threadsafe(self._send_queued)
@@ -53,7 +52,7 @@ class CallPipeline:
     def _send_queued(self) -> None:
         self._scheduled = False
         for _ in range(len(self._queue)):
-            self._queue.popleft().begin()
+            self._queue.popleft().begin(self._slots)
 
 
 class _Call:
@@ -70,36 +69,39 @@ class _Call:
         future: ActorFuture[object],
         sandbox: str,
         body: Payload,
-        slots: CallSlots | None,
+        *,
+        has_id: bool,
     ) -> None:
         self._transport = transport
         self._future = future
-        self._verb = "call" if slots is None else "once"
+        self._verb = "once" if has_id else "call"
         self._sandbox = sandbox
         self._body = body
-        self._slots = slots
 
-    def begin(self) -> None:
+    def begin(self, slots: Mapping[str, CallSlots]) -> None:
+        self._slots = slots[self._sandbox] if self._verb == "once" else None
         if self._slots is None or self._slots.take():
             self._send()
             return
         self._cluster = self._transport.cluster_id
-        self._future._waits_for_slot = True  # noqa: SLF001 - internal to this package
-        self._slots.wait().add_done_callback(self._on_slot)
+        granted = self._future._slot = self._slots.wait()  # noqa: SLF001 - internal to this package
+        granted.add_done_callback(self._on_slot)
 
     def _on_slot(self, granted: asyncio.Future[None]) -> None:
         assert self._slots is not None
-        self._future._waits_for_slot = False  # noqa: SLF001
-        if granted.cancelled():
-            self._drop(closed_during_call())
-        elif self._future.cancelled():
-            self._slots.release()
+        self._slots.resume()
+        self._future._slot = None  # noqa: SLF001
+        if self._future.cancelled():
             self._drop(asyncio.CancelledError())
+        elif granted.cancelled():
+            self._drop(closed_during_call())
         elif self._transport.cluster_id != self._cluster:
-            self._slots.release()
             self._drop(cluster_replaced(self._sandbox))
         else:
             self._send()
+            return
+        if not granted.cancelled():
+            self._slots.release()
 
     def _drop(self, error: BaseException) -> None:
         """End the call without sending it, or sending it again; a cancelled future ignores the error."""
@@ -163,9 +165,9 @@ class _ReportedCall(_Call):
 
     __slots__ = ("_message",)
 
-    def begin(self) -> None:
+    def begin(self, slots: Mapping[str, CallSlots]) -> None:
         self._message = SentMessage(self._transport, "call", f"{self._sandbox}/{PROCESS}", self._request())
-        super().begin()
+        super().begin(slots)
 
     def _request(self) -> Any:
         if type(self._body) is not bytes:  # large arguments are not read
@@ -177,7 +179,7 @@ class _ReportedCall(_Call):
         self._hand_over(response)
 
     def _drop(self, error: BaseException) -> None:
-        self._message.report("failed", type(error).__name__)
+        self._message.fail(error)
         super()._drop(error)
 
     async def _remaining_work(self, attempt: Response | BaseException | None) -> Any:

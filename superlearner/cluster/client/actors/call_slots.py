@@ -26,12 +26,16 @@ class CallSlots:
         return True
 
     def wait(self) -> asyncio.Future[None]:
-        """Return a future that is done once the caller has a slot; use it if `take` has failed."""
+        """Return a future that is done once the caller has a slot, after `take` has failed; `resume` must follow."""
         granted = asyncio.get_running_loop().create_future()
-        granted.add_done_callback(self._on_resumed)
         self._waiting.append(granted)
         self._not_resumed += 1
         return granted
+
+    def resume(self) -> None:
+        """End a wait, even a cancelled one. Send the call in the same step, or a new one could get ahead of it."""
+        self._not_resumed -= 1
+        self._grant()
 
     async def acquire(self) -> None:
         """Wait for a slot."""
@@ -44,6 +48,8 @@ class CallSlots:
             if not granted.cancelled():
                 self.release()
             raise
+        finally:
+            self.resume()
 
     def release(self) -> None:
         """Give a slot back."""
@@ -54,10 +60,6 @@ class CallSlots:
         """Cancel the futures of the calls that have no slot."""
         while self._waiting:
             self._waiting.popleft().cancel()
-
-    def _on_resumed(self, _: object) -> None:
-        self._not_resumed -= 1
-        self._grant()
 
     def _grant(self) -> None:
         while self._free and self._waiting:

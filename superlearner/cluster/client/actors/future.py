@@ -134,8 +134,8 @@ class ActorFuture(InterruptibleFuture[T]):
 
     #: Whether `cancel` was called before the call finished.
     _cancel_requested = False
-    #: Whether the call is queued in the client without a task.
-    _waits_for_slot = False
+    #: While the call waits in the pipeline for one of its actor's `CallSlots`: what it waits for.
+    _slot: asyncio.Future[None] | None = None
 
     def __init__(self, way: ActorCalls, proxy: Any) -> None:
         super().__init__()
@@ -293,7 +293,7 @@ class ActorFuture(InterruptibleFuture[T]):
     async def _cancel(self) -> None:
         # Retries stop first: the actor may be stuck, or be killed, before it replies to the command.
         self._cancel_requested = True
-        if self._waits_for_slot:
+        if self._slot is not None:
             self._withdraw()
             return
         if self._task is not None:
@@ -332,8 +332,8 @@ class ActorFuture(InterruptibleFuture[T]):
         return self._task
 
     def _cancel_task(self) -> None:
-        if self._task is not None:
-            self._task.cancel()
+        if (work := self._task or self._slot) is not None:
+            work.cancel()
 
     def _on_task_done(self, task: asyncio.Task[MethodResult]) -> None:
         self._task = None

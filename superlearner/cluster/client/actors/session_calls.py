@@ -68,9 +68,12 @@ class SessionCalls:
 
     async def _close(self, release: bool) -> None:
         self._pipeline = None
-        await self.owner.close(release=release)
-        for slots in self._slots.copy().values():
-            slots.cancel_waiters()  # a call without a task would wait forever once the event loop has stopped
+        try:
+            await self.owner.close(release=release)
+        finally:
+            # A call without a task would wait forever once the event loop has stopped.
+            for slots in self._slots.values():
+                slots.cancel_waiters()
 
     def call_actor(
         self, sandbox: str, request: Any, request_id: str | None
@@ -122,14 +125,15 @@ class SessionCalls:
 
     def submit_call(self, future: ActorFuture[Any], sandbox: str, request: Any, id: str | None) -> bool:
         """Send a request through the pipeline; return False if it needs `call_actor`."""
-        if self._pipeline is None or self._runner.forked:
+        pipeline = self._pipeline  # another thread may close the session
+        if pipeline is None or self._runner.forked:
             return False
         if id is None and type(request) is not Invoke:  # the pipeline would not retry it
             return False
         if future._caller is not None and future._caller.recordings:  # noqa: SLF001 - `call_actor` reports it
             return False
         body = validation.serialized_message(request if id is None else (None, id, request))
-        self._pipeline.submit(future, sandbox, body, has_id=id is not None)
+        pipeline.submit(future, sandbox, body, has_id=id is not None)
         return True
 
     async def command(self, sandbox: str, verb: str, argument: Any) -> Any:

@@ -53,6 +53,11 @@ class SentMessage:
         """Publish an observation."""
         self._publish(self._common._replace(phase=phase, at=unix_time(), text=text, result=result))
 
+    def fail(self, error: BaseException) -> None:
+        """Report that the message has ended with an error."""
+        self._forget_timeout()
+        self.report("failed", type(error).__name__)
+
     def _publish(self, report: MessageReport) -> None:
         for listener, wanted in listeners.copy().items():
             if wanted is self._transport:
@@ -64,11 +69,11 @@ class SentMessage:
         try:
             value = await work
         except BaseException as error:
-            self.report("failed", type(error).__name__)
+            self.fail(error)
             raise
         finally:
             _current.set(None)
-            self._forget_timeout()
+        self._forget_timeout()
         if self._common.verb == "call":
             reply = reply_report("returned", self._common.id, self._type, value)
             self.report(reply.phase, reply.text, reply.result)

@@ -187,7 +187,7 @@ class EntityTurn(Turn):
 
     def _watch_code(self) -> Callable[[], bool]:
         code = self._savepoints.code
-        if self.follows_read:
+        if self.follows_unchanged:
             return code.latest
         return code.watch((self._shard.entity_class, *code_in(self._shard.entities)))
 

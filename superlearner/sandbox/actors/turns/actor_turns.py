@@ -172,7 +172,7 @@ class ActorTurn(Turn):
         if self.repeats_change:
             code.skip()
         elif self.before is not None and self.writes and self.has_caller:
-            self.has_same_code = code.latest if self.follows_read else code.watch(self.before.references)
+            self.has_same_code = code.latest if self.follows_unchanged else code.watch(self.before.references)
         attributes = _attributes_of(self._process.state).copy()
         self._bound = [name for name, value in attributes.items() if value is not None]
         if self._savepoints.has_loaders:  # otherwise the method can free a large value

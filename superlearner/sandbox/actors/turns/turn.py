@@ -46,7 +46,7 @@ class Turn(ABC):
         #: Whether it counts as a change whatever it does, so that it need not watch the code.
         self.repeats_change = False
         #: Whether the batch's previous call has changed nothing, so that its check of the code still holds.
-        self.follows_read = False
+        self.follows_unchanged = False
         #: Whether the actor was seen without threads and tasks after its method had returned.
         self.left_nothing_running = False
         #: Returns whether the variables of the state's classes are as they were when it began.
