@@ -80,6 +80,13 @@ def test_a_method_call_matches_the_plain_pickle_that_released_clients_sent():
     assert not is_same_request(stored, "actor", call(payload.dumps, HTTPStatus.GONE), b"")
 
 
+def test_a_proxys_call_is_known_by_its_ticket():
+    stored = request_digest("actor", Invoke("add", b"", ticket=7), b"")
+    assert is_same_request(stored, "actor", Invoke("add", b"", ticket=7), b"")
+    assert not is_same_request(stored, "actor", Invoke("add", b"", ticket=8), b"")
+    assert not is_same_request(stored, "actor", Invoke("add", b""), b"")
+
+
 def test_a_booking_for_other_dates_does_not_get_the_stored_reply():
     @dataclass
     class Booking:
