@@ -172,6 +172,8 @@ def _identity(kept: Any) -> Any:
 def _dumps(value: Any, constants: Constants) -> tuple[bytes, list[Any], list[DictSavepoint]]:
     file = io.BytesIO()
     pickler = _Pickler(file, value, constants)
+    file.write(_PREFIX)
+    pickler.memo = _PREFIX_MEMO
     cloudpickle.Pickler.dump(pickler, value)  # without the variables of classes
     pickler.reducers.check_cycles(value)
     return file.getvalue(), pickler.kept, pickler.dicts
@@ -261,3 +263,15 @@ def _mapping(index: int) -> Any:
 def _fill_mapping(mapping: DurableDict[Any, Any], state: tuple[int, Items]) -> None:
     index, inline = state
     _kept(index).fill(mapping, inline)
+
+
+def _pickled_functions() -> tuple[bytes, Any]:
+    """Return the start of a pickle that has this module's loaders in its memo, and that memo."""
+    file = io.BytesIO()
+    pickler = pickle.Pickler(file, 5)
+    pickler.dump((_kept, _emptied, _mapping, _fill_mapping))
+    return file.getvalue().removesuffix(pickle.STOP) + pickle.POP, pickler.memo
+
+
+#: Each savepoint continues from these, as looking up the functions by name is slower than pickling a small state.
+_PREFIX, _PREFIX_MEMO = _pickled_functions()
