@@ -59,6 +59,8 @@ class VariableSavepoint:
 
     def take(self) -> bool:
         """Record the variables; return False, and keep the previous record, if one cannot be pickled."""
+        if self._values == {} and not self.variables():  # there still are none
+            return True
         values = self._read()
         data = {key: value for key, value in values.items() if type(value) not in SCALARS}
         try:

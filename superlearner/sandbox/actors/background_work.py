@@ -82,6 +82,8 @@ def threads(cls: type) -> Iterator[str]:
         held_actors.sandbox is not None
     ):  # a host's main thread runs its event loop, in a module named ``__main__``
         frames.pop(threading.main_thread().ident or 0, None)
+    if not frames:  # the usual case, which each durable call checks
+        return
     for thread in threading.enumerate():
         if isinstance(thread, threading.Timer) and not thread.finished.is_set():
             yield f"timer {getattr(thread.function, '__name__', 'thread')}"

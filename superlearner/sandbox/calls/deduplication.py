@@ -186,7 +186,7 @@ class OnceCalls:
 
     def is_awaited(self, id: str) -> bool:
         """Return whether an attempt of a call is waiting for its response."""
-        return not all(waiting.done() for waiting in self._waiting.get(id, ()))
+        return not all(map(asyncio.Future.done, self._waiting.get(id, ())))
 
     def answered(
         self,

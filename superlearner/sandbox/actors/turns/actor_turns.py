@@ -79,7 +79,10 @@ class ActorSavepoints:
         return self._take()
 
     def end_turn(self, before: Savepoint | None) -> bool:
-        """Take the savepoint for the end of a turn; return whether the object is as the previous turn has left it."""
+        """Take the savepoint for the end of a turn; return whether the object is as the previous turn has left it.
+
+        Without `before`, it counts as changed.
+        """
         # First, since a thread may change the object after the savepoint, and exit before the checkpoint.
         has_threads = any(self._threads(type(self._process.state)))
         after = self.take()
@@ -181,8 +184,9 @@ class ActorTurn(Turn):
     def save(self) -> NotSerializable | None:
         """Take the next savepoint."""
         if self.writes or not self.has_caller:
+            compared = None if self.repeats_change else self.before
             try:
-                self.changes_nothing = self._savepoints.end_turn(self.before) and self.has_same_code()
+                self.changes_nothing = self._savepoints.end_turn(compared) and self.has_same_code()
             except BaseException as raised:
                 self._savepoints.forget()
                 if self.before and isinstance(raised, Exception) and self._is_at_fault(raised):

@@ -39,20 +39,21 @@ class ClassVariables:
             self._savepoint = VariableSavepoint(cls)
         return self._savepoint
 
-    def _take(self) -> bool:
-        is_taken = self._current().take()
+    def _take(self, savepoint: VariableSavepoint) -> bool:
+        is_taken = savepoint.take()
         self._is_behind &= not is_taken
         return is_taken
 
     def begin(self, turn: Turn, *, others_are_open: bool) -> None:
         """Take the savepoint, as a task or a message may have changed the variables since the last turn."""
-        self._only_suspect = id(turn) if turn.writes and self._take() else None
+        savepoint = self._current()
+        self._only_suspect = id(turn) if turn.writes and self._take(savepoint) else None
         self._alone = None if others_are_open else id(turn)
         if not turn.has_caller:
-            self._copies[id(turn)] = self._current().copies(copies_arrays=True)
-        elif turn.writes and not others_are_open and self._current().has_variables:
+            self._copies[id(turn)] = savepoint.copies(copies_arrays=True)
+        elif turn.writes and not others_are_open and savepoint.has_variables:
             # Only for a checkpoint during the method. Copying arrays would slow every direct call.
-            self._copies[id(turn)] = self._current().copies(copies_arrays=False)
+            self._copies[id(turn)] = savepoint.copies(copies_arrays=False)
 
     def before(self, open_turns: list[Turn]) -> VariableCopies | None:
         """Return the variables from before the running method, if no other has run since."""
@@ -65,7 +66,7 @@ class ClassVariables:
             return []
         if self._alone == id(turn) and not has_running_work:  # otherwise other code may have changed them
             names = copies.restore()
-            self._take()
+            self._take(self._current())
         else:
             names = copies.changed()
         return [f"any change to {name} stays" for name in names]
@@ -81,7 +82,7 @@ class ClassVariables:
     def end(self, turn: Turn, *, others_are_open: bool) -> NotSerializable | None:
         """Return the error to refuse a turn with, after putting back the variables that cannot be pickled."""
         suspect, self._only_suspect = self._only_suspect, None
-        if not turn.writes or self._take():
+        if not turn.writes or self._take(self._current()):
             return None
         if others_are_open and suspect != id(turn):  # the value may be in use by an entity that is waiting
             self._is_behind = True
