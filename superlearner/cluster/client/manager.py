@@ -179,8 +179,8 @@ class Manager(HasMode[Mode]):
     def __reduce__(self) -> NoReturn:
         name = type(self).__name__
         raise TypeError(
-            f"a {name} cannot be sent to another process: pass an actor's proxy instead, or, "
-            "in a sandbox, use call('sandbox/process', ...)"
+            f"a {name} cannot be sent to another process: pass an actor's proxy instead; to create actors there, "
+            "connect with sl.connect(get_client()); in a GenServer, use call('sandbox/process', ...)"
         )
 
     def __await__(self) -> Generator[Any, None, Self]:

@@ -348,7 +348,7 @@ def test_unpicklable_message_is_not_sent(answers, message):
 def test_pickled_handle_is_rejected_with_advice(cluster, fresh, answers, handle):
     held = {"cluster": cluster, "sandbox": answers}[handle]
     says = {
-        "cluster": "a Cluster cannot be sent to another process",
+        "cluster": r"a Cluster cannot be sent to another process.*sl\.connect\(get_client\(\)\)",
         "sandbox": r"send its id, 'answers'; .*call\('answers/",
     }
     with pytest.raises(NotSerializable, match=says[handle]) as caught:
