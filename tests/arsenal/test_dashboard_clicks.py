@@ -42,6 +42,12 @@ def test_failed_calls_are_settled_one_at_a_time_and_then_the_card_clears(page, w
     named(page, "Retry all 5").wait_for()
     assert "failed_calls()" not in " ".join(page.locator("header, .details").all_inner_texts())
     assert tab.bounding_box()["height"] > 200
+    # The last call is out of view, so its buttons have moved up as far as they can, but not over its name.
+    name, buttons, error = page.evaluate(
+        """['code', '.row', '.bad'].map(part =>
+            document.querySelector(`.failed-calls li:last-child ${part}`).getBoundingClientRect().toJSON())"""
+    )
+    assert name["bottom"] <= buttons["top"] < error["top"]
 
     click_twice(page, named(page, f"Retry {holder}.charge('plum')"), named(page, "Retry all 4"))
     confirm = named(page, f"Yes, discard {holder}.charge('pear')")

@@ -63,9 +63,14 @@ export class FailedTab {
       "li",
       {},
       html("code", {}, call.call),
-      html("div", { class: "soft" }, `from ${call.sender}, failed at ${clock(call.at)}${attempts}`),
-      html("div", { class: "bad" }, call.error),
-      mayOperate ? html("div", { class: "row" }, ...this.buttons(call)) : "",
+      // The sticky buttons stay within this element, so they never cover the name of their call.
+      html(
+        "div",
+        {},
+        html("div", { class: "soft" }, `from ${call.sender}, failed at ${clock(call.at)}${attempts}`),
+        html("div", { class: "bad" }, call.error),
+        mayOperate ? html("div", { class: "row" }, ...this.buttons(call)) : "",
+      ),
       call.traceback ? this.traceback(call) : "",
     );
   }
