@@ -177,7 +177,7 @@ class Tally:
 
 
 def scenario(cluster):
-    tally = cluster.actor(Tally, name="tally")
+    tally = cluster.actor(Tally, name="tally", durable=False)
     with cluster.chaos.explored():
         tally.add(2).result()
 
