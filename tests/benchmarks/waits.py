@@ -70,7 +70,7 @@ PARTS = {
         Row("`history`; 10,000 / 100,000 events", "history", "Parsing them", "parsing"),
         Row("`history --sandbox`, with 1 % of those", "history --sandbox", "Parsing them all", "parsing"),
     ]),
-    "simulator": Part(30, 10, 1, [
+    "simulator": Part(30, 10, 3, [
         Row("`skip` over 30 / 300 daily timers", "skip", "`sleep`, if a day took a second", "short days"),
         Row("`sleep` for 1 / 10 idle minutes", "idle", "An asyncio timer per second", "asyncio"),
         Row("`explore`; 3 / 30 runs", "explore", "Runs without faults", "plain runs"),
