@@ -32,9 +32,8 @@ _UNHASHABLE = b"tuple"
 
 def request_digest(target: Any, request: Any, received: Payload) -> bytes:
     """Return the digest of a request that was unpickled from `received`."""
-    if (
-        type(request) is Invoke and request.ticket
-    ):  # a proxy's call, which has its id and its ticket to itself
+    # A proxy gives each call a new id and a new ticket, so the arguments need not be read.
+    if type(request) is Invoke and request.ticket:
         return _hash(b"%d" % request.ticket)
     content = _content(target, request)
     if type(request) is Invoke:  # its arguments are still the received bytes
