@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import gc
 import subprocess
 import sys
@@ -17,9 +16,6 @@ from superlearner.testing import VirtualCluster
 class Sink:
     def fail(self, error=KeyError):
         raise error("id")
-
-    async def hang(self):
-        await asyncio.Event().wait()
 
 
 @pytest.fixture
@@ -49,16 +45,6 @@ def test_a_retrieved_exception_is_not_logged(simulated, caplog):
         sink.fail().result()
     assert not hasattr(sink, "missing")
     simulated.sleep(1)
-    assert logged(caplog) == []
-
-
-def test_calls_that_closing_has_cut_off_are_not_logged_one_by_one(caplog):
-    gc.collect()
-    with VirtualCluster(1) as cluster:
-        future = cluster.actor(Sink, name="sink").hang()
-    assert future.done()
-    del future
-    gc.collect()
     assert logged(caplog) == []
 
 

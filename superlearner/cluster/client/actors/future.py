@@ -84,7 +84,7 @@ class ActorCalls(Protocol):
 
     @property
     def is_quiet(self) -> bool:
-        """Whether calls are expected to fail, so that unread exceptions are not logged."""
+        """Whether calls are made to fail on purpose, so that unread exceptions are not logged."""
 
     def call_actor(
         self, sandbox: str, request: Any, request_id: str | None

@@ -63,8 +63,8 @@ class SessionCalls:
 
     @property
     def is_quiet(self) -> bool:
-        """Whether a check, a sweep or a search is using the session, or closing has reported the unfinished calls."""
-        return self.session.output.is_quiet or self.session.closed
+        """Whether a check, a sweep or a search is using the session."""
+        return self.session.output.is_quiet
 
     async def _close(self, release: bool) -> None:
         self._pipeline = None
