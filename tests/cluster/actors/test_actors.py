@@ -21,6 +21,7 @@ from superlearner import errors
 from superlearner._util.os_compat.signals import send_signal
 from superlearner._util.signal_numbers import SIGKILL
 from superlearner.cluster.client.actors import session_calls
+from superlearner.cluster.client.connection.send_order import OncePosition
 from tests.support.cluster.cluster_kit import awaiting, run
 from tests.support.cluster.power_cut import wait_for_reason
 
@@ -155,22 +156,19 @@ def test_any_exception_reaches_caller_and_keeps_state(cluster):
 
 def test_durable_actor_keeps_all_calls_in_flight(cluster, fresh, monkeypatch):
     counter = cluster.actor(Counter, name=fresh, durable=True)
-    limit, transport, under_way, most = sl.setting.get("request-ids.limit"), cluster._session.transport, 0, 0
-    send = transport.request
+    limit = sl.setting.get("request-ids.limit")
+    in_flight = []
+    take = OncePosition.take
 
-    async def request(*args, **options):
-        nonlocal under_way, most
-        under_way += 1
-        most = max(most, under_way)
-        try:
-            return await send(*args, **options)
-        finally:
-            under_way -= 1
+    def counted(position, place):
+        is_sent = take(position, place)
+        in_flight.append(position._lane.in_series)
+        return is_sent
 
-    monkeypatch.setattr(transport, "request", request)
+    monkeypatch.setattr(OncePosition, "take", counted)
     calls = [counter.increment() for _ in range(limit // 2)]
     assert [call.result() for call in calls] == [*range(1, limit // 2 + 1)]
-    assert 1 < most <= limit / 4
+    assert 1 < max(in_flight) <= limit / 4
 
 
 @pytest.mark.parametrize("durable", [True, False])
