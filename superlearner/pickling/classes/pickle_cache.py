@@ -148,9 +148,8 @@ class _Contents:
 
     def add_mapping(self, mapping: Mapping[Any, Any]) -> None:
         views = mapping.keys(), mapping.values()
-        if not all(
-            isinstance(view, MappingView) for view in views
-        ):  # a proxy's own mapping may return copies
+        # A `MappingProxyType` may wrap a mapping that returns copies, which would not show later changes.
+        if not all(isinstance(view, MappingView) for view in views):
             raise TypeError(mapping)
         self.containers += views
 
