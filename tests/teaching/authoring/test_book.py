@@ -123,7 +123,7 @@ def test_the_pause_of_a_migration_is_a_labelled_real_measurement():
 @pytest.mark.full
 def test_the_chart_of_retries_varies_the_jitter():
     page = recorded_page("05")
-    assert max(curve(page, "\n  jitter=1")) < min(curve(page, "\n  jitter=0")) == 12
+    assert max(curve(page, "\n  jitter = 1")) < min(curve(page, "\n  jitter = 0")) == 12
 
 
 @pytest.mark.slow
