@@ -463,6 +463,47 @@ def test_an_example_is_removed_with_what_only_it_uses(source):
     assert not run_source(f"from superlearner.teaching import Mistake\n{reduced}", "<check>")["ONE"].example
 
 
+SLIP = 'ONE = slip({LINE: "wrong"})\n'
+
+
+@pytest.mark.parametrize(
+    "modules",
+    [
+        {"stage.py": f'LINE = "right"\n{SLIP}'},
+        {"stage.py": 'LINE = "right"\n', "check.py": "from stage import LINE\nONE = Mistake(example=LINE)\n"},
+        {"stage.py": f'LINE = "right"\n{SLIP}', "check.py": "from stage import LINE as UNUSED\n"},
+    ],
+)
+def test_a_namesake_in_another_module_does_not_keep_a_line_of_the_solution(modules):
+    namesake = 'LINE = "a question"\nQUESTIONS = (LINE,)\n'
+    reduced = without_examples(modules | {"other.py": namesake}, [{"right": "wrong"}])
+    assert reduced.pop("other.py") == namesake
+    assert [source for source in reduced.values() if "right" in source or "LINE" in source] == []
+
+
+@pytest.mark.parametrize(
+    "reader",
+    [
+        "from stage import LINE\nprint(LINE)",
+        "from stage import LINE as MINE\nprint(MINE)",
+        "from between import PASSED_ON\nprint(PASSED_ON)",
+        "from stage import *\nprint(LINE)",
+        "import stage\nprint(stage.LINE)",
+        "def late():\n    from stage import LINE",
+    ],
+)
+@pytest.mark.parametrize("file", ["stage.py", "stage/__init__.py"])
+def test_a_constant_of_an_example_stays_if_another_module_needs_it(file, reader):
+    modules = {
+        file: f'LINE = "right"\n{SLIP}',
+        "between.py": "from stage import LINE as PASSED_ON\n",
+        "check.py": reader,
+    }
+    assert without_examples(modules, [{"right": "wrong"}]) == modules | {
+        file: 'LINE = "right"\nONE = slip({})\n'
+    }
+
+
 @pytest.mark.slow
 def test_an_example_that_cannot_be_removed_is_refused(own, tmp_path):
     with (own.folder / "check.py").open("a") as file:
