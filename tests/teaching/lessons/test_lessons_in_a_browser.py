@@ -100,7 +100,8 @@ def test_a_prediction_counts_after_the_simulated_clock_has_fallen_behind(play, m
     browser.connect()
     an_hour_later = SimpleNamespace(time=lambda: time.time() + 3600)
     monkeypatch.setattr("superlearner.teaching.questions.predictions.time", an_hour_later)
-    played = play(cells_of(COURSE[16], solution=True)[:3])
+    (lesson,) = (one for one in COURSE if one.name == "16_replicate_a_register")
+    played = play(cells_of(lesson, solution=True)[:3])
     assert verdicts(played) == [("clocks", "passed")]
 
 

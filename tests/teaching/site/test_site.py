@@ -451,7 +451,7 @@ Raft = q.load("21_replicate_a_log.ipynb", Raft)
 @in_a_browser
 @pytest.mark.full
 def test_lesson_22_loads_the_saved_raft_in_pyodide(built, served):
-    store = LESSONS[22]
+    store = Lesson(ROOT / "lessons" / "22_a_store_that_survives")
     opening = site.published_notebook(store, solution=True)
     cells = takewhile(lambda cell: "q.load(" not in "".join(cell["source"]), opening["cells"])
     opening["cells"] = [*cells, code_cell("load", LOAD_RAFT)]
