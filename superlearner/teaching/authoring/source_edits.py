@@ -5,20 +5,12 @@ from __future__ import annotations
 import ast
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import fields
-from pathlib import PurePath
-from typing import Any, NamedTuple
+from typing import Any
 
 from superlearner._util.garbage import parse
+from superlearner.teaching.authoring.module_names import Global, Imports, imported_by, module_of
 
 _FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.Lambda)
-
-
-class _Global(NamedTuple):
-    """A module's name for something. Another module may use the same name for something else."""
-
-    #: Only the last part of a dotted name, so that relative imports need no resolving.
-    module: str
-    name: str
 
 
 def constants_of(tree: ast.Module) -> dict[str, Any]:
@@ -57,70 +49,38 @@ def without_unused(
     sources: dict[str, str], *, before: Mapping[str, str], keep: Collection[str] = ()
 ) -> dict[str, str]:
     """Return modules without the definitions that were used `before` an edit and no longer are, except `keep`."""
-    imports = _imports(before)
-    used = _used(before, imports, keep)
+    imports = Imports(before)
+    used = imports.follow(_mentions(before, keep))
     while True:
-        unused = used - _used(sources, imports, keep)
-        unused |= {name for name in imports if _definition(name, imports) in unused}
-        reduced = {}
-        for file, source in sources.items():
-            names = {one.name for one in unused if one.module == _module_name(file)}
-            reduced[file] = _without_definitions(source, names)
+        needed = imports.follow(_mentions(sources, keep))
+        unused = used - needed
+        # An import that was never used would fail without its definition.
+        unused |= {name for name in imports.names - needed if imports.follow([name]) & unused}
+        reduced = {
+            file: _without_definitions(source, {one.name for one in unused if one.module == module_of(file)})
+            for file, source in sources.items()
+        }
         if reduced == sources:
             return sources
         sources = reduced
 
 
-def _module_name(file: str) -> str:
-    path = PurePath(file)
-    return path.parent.name if path.stem == "__init__" else path.stem
-
-
-def _imported_by(statement: ast.ImportFrom, file: str) -> dict[str, _Global]:
-    """Return what each name that a statement binds stands for."""
-    origin = statement.module.rpartition(".")[2] if statement.module else PurePath(file).parent.name
-    return {one.asname or one.name: _Global(origin, one.name) for one in statement.names}
-
-
-def _imports(modules: Mapping[str, str]) -> dict[_Global, _Global]:
-    """Return the origin of each name that a module imports at its top level."""
-    return {
-        _Global(_module_name(file), name): origin
-        for file, source in modules.items()
-        for statement in parse(source).body
-        if isinstance(statement, ast.ImportFrom)
-        for name, origin in _imported_by(statement, file).items()
-    }
-
-
-def _definition(name: _Global, imports: Mapping[_Global, _Global]) -> _Global:
-    """Follow a name through imports to the module that defines it."""
-    # A lesson's check.py may import from the package's check.py, which looks like a cycle.
-    remaining = dict(imports)
-    while name in remaining:
-        name = remaining.pop(name)
-    return name
-
-
-def _used(
-    modules: Mapping[str, str], imports: Mapping[_Global, _Global], keep: Collection[str]
-) -> set[_Global]:
-    """Return the definitions that are read, or imported in a way that `_without_definitions` would not remove."""
+def _mentions(modules: Mapping[str, str], keep: Collection[str]) -> set[Global]:
+    """Return the names that are read, or imported in a way that `_without_definitions` would not remove."""
     names = set()
     of_any_module = set(keep)
     for file, source in modules.items():
-        module = _module_name(file)
+        module = module_of(file)
         tree = parse(source)
         for node in ast.walk(tree):
             match node:
-                case ast.Name(name, ast.Load()) if _Global(module, "*") not in imports:
-                    names.add(_Global(module, name))
-                case ast.Name(name, ast.Load()) | ast.Attribute(attr=name):
+                case ast.Name(name, ast.Load()):
+                    names.add(Global(module, name))
+                case ast.Attribute(attr=name):
                     of_any_module.add(name)
                 case ast.ImportFrom() if node not in tree.body:
-                    names.update(_imported_by(node, file).values())
-    names |= {_Global(_module_name(file), name) for file in modules for name in of_any_module}
-    return {_definition(name, imports) for name in names}
+                    names.update(imported_by(node, file).values())
+    return names | {Global(module, name) for module in map(module_of, modules) for name in of_any_module}
 
 
 def _without_definitions(source: str, names: Collection[str]) -> str:

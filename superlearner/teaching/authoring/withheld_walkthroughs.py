@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Mapping
 
 from superlearner._util.garbage import parse
 from superlearner._util.source_replacements import with_replacements
+from superlearner.teaching.authoring.module_names import Global, Imports, module_of
 from superlearner.teaching.authoring.source_edits import without_unused
 
 
@@ -22,24 +23,30 @@ def without_walkthroughs(
     {'check.py': 'WALKTHROUGHS = (B,)\n'}
     """
     trees = {name: parse(source, name) for name, source in modules.items()}
+    imports = Imports(modules)
     constants = set()
-    for statement in (one for tree in trees.values() for one in tree.body):
-        match statement:
-            case ast.Assign([ast.Name(name)], value) if _id_of(value) in ids:
-                constants.add(name)
+    for file, tree in trees.items():
+        for statement in tree.body:
+            match statement:
+                case ast.Assign([ast.Name(name)], value) if _id_of(value) in ids:
+                    constants.add(Global(module_of(file), name))
 
-    def is_withheld(node: ast.expr) -> bool:
-        return _id_of(node) in ids or (isinstance(node, ast.Name) and node.id in constants)
+    def is_withheld(node: ast.expr, file: str) -> bool:
+        if isinstance(node, ast.Name):
+            return not constants.isdisjoint(imports.follow([Global(module_of(file), node.id)]))
+        return _id_of(node) in ids
 
-    def shortened(node: ast.AST) -> Iterator[tuple[ast.expr, str]]:
-        if isinstance(node, ast.Tuple) and any(map(is_withheld, node.elts)):
-            node.elts = [one for one in node.elts if not is_withheld(one)]
+    def shortened(node: ast.AST, file: str) -> Iterator[tuple[ast.expr, str]]:
+        if isinstance(node, ast.Tuple) and any(is_withheld(one, file) for one in node.elts):
+            node.elts = [one for one in node.elts if not is_withheld(one, file)]
             yield node, ast.unparse(node)
         elif not isinstance(node, ast.FunctionDef | ast.ClassDef):
             for child in ast.iter_child_nodes(node):
-                yield from shortened(child)
+                yield from shortened(child, file)
 
-    sources = {name: with_replacements(modules[name], dict(shortened(tree))) for name, tree in trees.items()}
+    sources = {
+        file: with_replacements(modules[file], dict(shortened(tree, file))) for file, tree in trees.items()
+    }
     return without_unused(sources, before=modules, keep=keep)
 
 

@@ -28,6 +28,7 @@ from superlearner.teaching.authoring.assignment import without_solutions, withou
 from superlearner.teaching.authoring.mistake_examples import mistakes_with_examples, without_examples
 from superlearner.teaching.authoring.new_lesson import create_lesson
 from superlearner.teaching.authoring.spoilers import answers, give_aways, reveals, solution_lines
+from superlearner.teaching.authoring.withheld_walkthroughs import without_walkthroughs
 from superlearner.teaching.definition.course import REAL_ONLY, added_folder
 from superlearner.teaching.definition.exercise_script import run_source, standalone, worked_solution
 from superlearner.teaching.definition.lesson import (
@@ -472,6 +473,11 @@ SLIP = 'ONE = slip({LINE: "wrong"})\n'
         {"stage.py": f'LINE = "right"\n{SLIP}'},
         {"stage.py": 'LINE = "right"\n', "check.py": "from stage import LINE\nONE = Mistake(example=LINE)\n"},
         {"stage.py": f'LINE = "right"\n{SLIP}', "check.py": "from stage import LINE as UNUSED\n"},
+        {
+            "stages/cart.py": 'LINE = "right"\n',
+            "stages/__init__.py": "from .cart import *\n",
+            "check.py": "from stages import LINE\nONE = Mistake(example=LINE)\n",
+        },
     ],
 )
 def test_a_namesake_in_another_module_does_not_keep_a_line_of_the_solution(modules):
@@ -488,6 +494,8 @@ def test_a_namesake_in_another_module_does_not_keep_a_line_of_the_solution(modul
         "from stage import LINE as MINE\nprint(MINE)",
         "from between import PASSED_ON\nprint(PASSED_ON)",
         "from stage import *\nprint(LINE)",
+        "from everything import LINE\nprint(LINE)",
+        "from stage import LINE\nprint(LINE)\nfrom other import LINE",
         "import stage\nprint(stage.LINE)",
         "def late():\n    from stage import LINE",
     ],
@@ -497,11 +505,31 @@ def test_a_constant_of_an_example_stays_if_another_module_needs_it(file, reader)
     modules = {
         file: f'LINE = "right"\n{SLIP}',
         "between.py": "from stage import LINE as PASSED_ON\n",
+        "everything.py": "from stage import *\n",
         "check.py": reader,
     }
     assert without_examples(modules, [{"right": "wrong"}]) == modules | {
         file: 'LINE = "right"\nONE = slip({})\n'
     }
+
+
+def test_a_constant_of_an_example_stays_if_a_subpackage_needs_it():
+    modules = {
+        "stages/__init__.py": f'LINE = "right"\n{SLIP}',
+        "stages/late/cart.py": "from .. import LINE\nprint(LINE)",
+    }
+    assert 'LINE = "right"' in without_examples(modules, [{"right": "wrong"}])["stages/__init__.py"]
+
+
+def test_a_withheld_walkthrough_does_not_take_a_namesake_with_it():
+    questions = "CART = Exercise('cart')\nQUESTIONS = (CART,)\n"
+    modules = {
+        "stories.py": "CART = Walkthrough('cart')\n",
+        "listing.py": "from stories import CART\nWALKTHROUGHS = (CART,)\n",
+        "check.py": questions,
+    }
+    reduced = without_walkthroughs(modules, {"cart"}, keep=())
+    assert reduced == {"stories.py": "", "listing.py": "WALKTHROUGHS = ()\n", "check.py": questions}
 
 
 @pytest.mark.slow
