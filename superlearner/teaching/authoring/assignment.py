@@ -120,10 +120,20 @@ def _walkthroughs_in(lesson: Lesson) -> set[str]:
     return set(re.findall(r"""q\.walkthrough\(\s*["']([^"']+)""", lesson.text()))
 
 
+def _code_of(lesson: Lesson) -> str:
+    code = "\n".join(cell.source for cell in lesson.cells() if cell.kind == "code")
+    return re.sub(r"(?m)^\s*#.*", "", code)
+
+
 def _names_in_cells(lesson: Lesson) -> set[str]:
     """Return the words of the code cells, which may use a definition that the modules no longer do."""
-    code = "\n".join(cell.source for cell in lesson.cells() if cell.kind == "code")
-    return set(re.findall(r"\w+", re.sub(r"(?m)^\s*#.*", "", code)))
+    return set(re.findall(r"\w+", _code_of(lesson)))
+
+
+def _imported_in_cells(lesson: Lesson) -> set[str]:
+    """Return the names that the code cells import. Any other word would keep a line of a solution by chance."""
+    imports = re.findall(r"(?m)^\s*from \S+ import (\([^)]*\)|.*)", _code_of(lesson))
+    return set(re.findall(r"\w+", " ".join(imports)))
 
 
 def _reduce_modules(lesson: Lesson, copy: Lesson, withheld: set[str]) -> None:
@@ -135,7 +145,7 @@ def _reduce_modules(lesson: Lesson, copy: Lesson, withheld: set[str]) -> None:
                 modules[name] = file.read()
     examples = [mistake.example for mistake in mistakes_with_examples(lesson)]
     try:
-        reduced = without_examples(modules, examples)
+        reduced = without_examples(modules, examples, keep=_imported_in_cells(copy))
     except SyntaxError as error:
         raise InvalidLesson(
             f"{lesson.name}/{error.filename}:{error.lineno}: this file is not valid Python, so it cannot be "

@@ -521,6 +521,18 @@ def test_a_constant_of_an_example_stays_if_a_subpackage_needs_it():
     assert 'LINE = "right"' in without_examples(modules, [{"right": "wrong"}])["stages/__init__.py"]
 
 
+@pytest.mark.slow
+def test_a_constant_of_an_example_stays_only_if_a_cell_imports_it(own, tmp_path):
+    (own.folder / "slips.py").write_text(
+        "from superlearner.teaching import Mistake\nSHOWN = 'shown'\nHIDDEN = 'hidden'\n"
+        "SLIP = Mistake('slip', len, 'message', 'hint', {SHOWN: HIDDEN})\n"
+    )
+    append(own, "```{code-cell} ipython3\nfrom slips import SHOWN\n\nHIDDEN = len(SHOWN)\n```")
+    left = (without_solutions(own, tmp_path / "copies").folder / "slips.py").read_text()
+    assert "SHOWN = 'shown'" in left
+    assert "hidden" not in left
+
+
 def test_a_withheld_walkthrough_does_not_take_a_namesake_with_it():
     questions = "CART = Exercise('cart')\nQUESTIONS = (CART,)\n"
     modules = {
