@@ -36,6 +36,7 @@ from types import ModuleType
 from typing import Any
 
 from superlearner.errors import SuperlearnerError
+from superlearner.sandbox.payloads.local_modules import local_modules
 from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import Exercise, Prediction, Question
 from superlearner.teaching.definition.course import (
@@ -262,6 +263,7 @@ class Lesson:
         module = importlib.util.module_from_spec(spec)
         vars(module)[NOT_IN_CODE_VIEW] = True
         sys.modules[module_name] = module
+        local_modules.add(module_name)  # no sandbox could import it by this name
         try:
             with self.importing():
                 spec.loader.exec_module(module)

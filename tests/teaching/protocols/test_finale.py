@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
+
 import pytest
 
 import superlearner as sl
+from superlearner.sandbox.payloads.payload import dumps
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.learner.progress import Progress
 from superlearner.teaching.questions import Questions
@@ -100,6 +104,12 @@ def test_a_finale_is_not_simulated(lesson):
         shown = q.finale("price", q.use("price"))
         assert (shown.outcome, cluster.sandboxes()) == (None, [])
     assert "the cluster here is simulated" in shown.text
+
+
+def test_the_classes_of_the_checks_reach_a_process_without_the_lesson(lesson):
+    client = lesson.questions()["price"].network.__globals__["Client"]
+    load = "import pickle, sys; print(pickle.load(sys.stdin.buffer)('ann', ()).name)"
+    assert subprocess.check_output([sys.executable, "-c", load], input=dumps(client)).strip() == b"ann"
 
 
 @pytest.mark.slow
