@@ -33,7 +33,7 @@ from tests.support.teaching.judge_solution import (
 from tests.support.teaching.lesson_kit import refresh_advice
 from tests.support.teaching.mutants import equivalent, mutants, mutants_of
 
-#: On a slow machine, the clock that keeps a whole causal history needs the default timeout's two minutes.
+#: On a slow machine, lesson 19's correct_causal_history.py takes about as long as the default timeout.
 pytestmark = [pytest.mark.slow, pytest.mark.corpus, pytest.mark.timeout(300)]
 
 COURSE = {lesson.name: lesson for lesson in find_lessons(LESSONS)}
