@@ -61,6 +61,15 @@ def test_a_run_passes_only_with_a_recorded_pass_of_its_stage(project, stage, cod
     assert done.stdout.endswith(" s: javascript\n" if code else " s.\n")
 
 
+@pytest.mark.slow
+@pytest.mark.skipif(not (shutil.which("chromium") and shutil.which("npm")), reason="needs Chromium and npm")
+def test_a_failed_run_ends_with_the_whole_message_of_its_failure(project, monkeypatch):
+    monkeypatch.delenv("SUPERLEARNER_CI_CACHE", raising=False)
+    report = "E   AssertionError: first line\nE     second line\nFAILED test_a.py::test - first line\n"
+    (project / ".ci/javascript").write_text(f"{STAGE}sys.exit({report!r})")
+    assert report in run([".ci/run", "javascript"], project).stdout.partition("== Summary")[2]
+
+
 @pytest.mark.full
 @pytest.mark.skipif(not shutil.which("npm"), reason="needs npm")
 @pytest.mark.parametrize(

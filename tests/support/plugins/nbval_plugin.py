@@ -27,13 +27,17 @@ VARYING = {
 VERDICT = re.compile(r"^\[[a-z ]+\] .*", re.MULTILINE)
 
 
+def displayed(outputs) -> str:
+    """Return the text of what a cell displayed."""
+    return "\n".join(output["data"].get("text/plain", "") for output in outputs if "data" in output)
+
+
 def transcript(outputs) -> str:
     """Return what a cell printed, warnings included, and the headline of each verdict that it displayed."""
     printed = [
         output["text"] for name in ("stdout", "stderr") for output in outputs if output.get("name") == name
     ]
-    displayed = "\n".join(output["data"].get("text/plain", "") for output in outputs if "data" in output)
-    text = "".join([*printed, *(f"{verdict}\n" for verdict in VERDICT.findall(displayed))])
+    text = "".join([*printed, *(f"{verdict}\n" for verdict in VERDICT.findall(displayed(outputs)))])
     for pattern, placeholder in VARYING.items():
         text = re.sub(pattern, placeholder, text)
     return text
@@ -73,8 +77,16 @@ def runs_notebooks(config: pytest.Config) -> bool:
 
 def pytest_itemcollected(item: pytest.Item) -> None:
     """Have nbval compare the transcript of a cell: its widgets, HTML and SVG differ on every run."""
-    if compare := getattr(item, "compare_outputs", None):
-        item.compare_outputs = lambda *sides: compare(*(as_outputs(transcript(side)) for side in sides))
+    compare = getattr(item, "compare_outputs", None)
+
+    def compare_transcripts(actual, expected) -> bool:
+        is_same = compare(as_outputs(transcript(actual)), as_outputs(transcript(expected)))
+        # For the report of a failure: a verdict's headline does not say what went wrong.
+        item.comparison_traceback.append(displayed(actual))
+        return is_same
+
+    if compare:
+        item.compare_outputs = compare_transcripts
 
 
 @pytest.hookimpl(wrapper=True)

@@ -43,4 +43,5 @@ def test_nbval_fails_on_a_wrong_verdict_and_on_a_changed_result(tmp_path):
     done = validate(notebook, tmp_path)
     assert done.returncode == pytest.ExitCode.TESTS_FAILED, done.stdout
     assert "- [wrong] " in done.stdout
+    assert "Required: Every order gets a seat of its own" in done.stdout  # the verdict in full
     assert "- Fay has no seat 4" in done.stdout
