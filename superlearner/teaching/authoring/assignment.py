@@ -11,6 +11,7 @@ from pathlib import Path
 
 from superlearner.teaching.authoring.lint import place_in_checks
 from superlearner.teaching.authoring.mistake_examples import mistakes_with_examples, without_examples
+from superlearner.teaching.authoring.module_names import module_of
 from superlearner.teaching.authoring.withheld_predictions import WITHHELD, predictions_of, without_answers
 from superlearner.teaching.authoring.withheld_walkthroughs import without_walkthroughs
 from superlearner.teaching.authoring.written_solutions import written_solutions
@@ -131,9 +132,12 @@ def _names_in_cells(lesson: Lesson) -> set[str]:
 
 
 def _imported_in_cells(lesson: Lesson) -> set[str]:
-    """Return the names that the code cells import. Any other word would keep a line of a solution by chance."""
-    imports = re.findall(r"(?m)^\s*from \S+ import (\([^)]*\)|.*)", _code_of(lesson))
-    return set(re.findall(r"\w+", " ".join(imports)))
+    """Return the names that the code cells take from modules. Any other word would keep a solution's line by chance."""
+    code = _code_of(lesson)
+    imports = re.findall(r"(?m)^\s*from \S+ import (\([^)]*\)|.*)", code)
+    modules = {module_of(file) for file in files_in(lesson.folder) if file.endswith(".py")}
+    attributes = {name for owner, name in re.findall(r"(\w+)\.(?=(\w+))", code) if owner in modules}
+    return attributes.union(re.findall(r"\w+", " ".join(imports)))
 
 
 def _reduce_modules(lesson: Lesson, copy: Lesson, withheld: set[str]) -> None:

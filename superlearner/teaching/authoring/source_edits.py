@@ -8,6 +8,7 @@ from dataclasses import fields
 from typing import Any
 
 from superlearner._util.garbage import parse
+from superlearner._util.global_reads import global_reads
 from superlearner.teaching.authoring.module_names import Global, Imports, imported_by, module_of
 
 _FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.Lambda)
@@ -67,20 +68,29 @@ def without_unused(
 
 def _mentions(modules: Mapping[str, str], keep: Collection[str]) -> set[Global]:
     """Return the names that are read, or imported in a way that `_without_definitions` would not remove."""
-    names = set()
-    of_any_module = set(keep)
+    names = {Global(module_of(file), name) for file in modules for name in keep}
+    attributes = set()
+    imported = set()
     for file, source in modules.items():
-        module = module_of(file)
         tree = parse(source)
+        names.update(Global(module_of(file), name) for name in _globals_read(tree, file))
         for node in ast.walk(tree):
             match node:
-                case ast.Name(name, ast.Load()):
-                    names.add(Global(module, name))
                 case ast.Attribute(attr=name):
-                    of_any_module.add(name)
+                    attributes.add(name)
+                case ast.alias(name):
+                    imported.update(name.split("."))
                 case ast.ImportFrom() if node not in tree.body:
                     names.update(imported_by(node, file).values())
-    return names | {Global(module, name) for module in map(module_of, modules) for name in of_any_module}
+    # A module that is named as a whole can be passed around, so any attribute may be one of its own.
+    whole = (imported | attributes).intersection(map(module_of, modules))
+    return names | {Global(module, name) for module in whole for name in attributes}
+
+
+def _globals_read(tree: ast.Module, file: str) -> Iterator[str]:
+    # With ``from __future__ import annotations``, the names in annotations would be compiled to text.
+    body = [one for one in tree.body if not (isinstance(one, ast.ImportFrom) and one.module == "__future__")]
+    return global_reads(compile(ast.Module(body, []), file, "exec", dont_inherit=True, optimize=0))
 
 
 def _without_definitions(source: str, names: Collection[str]) -> str:

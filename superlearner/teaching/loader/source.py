@@ -15,6 +15,7 @@ from pathlib import Path
 from types import CodeType
 
 from superlearner._util.garbage import parse
+from superlearner._util.global_reads import global_reads
 from superlearner.teaching.grading.kernel_history import bound_by
 from superlearner.teaching.grading.learner_traceback import first_line
 from superlearner.teaching.learner.current_copy import passes_in
@@ -167,7 +168,7 @@ def _compile(text: str, cell: int, line: int, flags: int) -> list[Statement]:
             first = first_line(node)
             binds = frozenset(op.argval for op in dis.get_instructions(code) if op.opname in _STORES)
             source = "".join(lines[first - 1 : node.end_lineno]).rstrip()
-            found.append(Statement(source, cell, first, code, binds, frozenset(_reads(code)), node))
+            found.append(Statement(source, cell, first, code, binds, frozenset(global_reads(code)), node))
     except SyntaxError as error:
         if "\N{REPLACEMENT CHARACTER}" in error.msg:
             error.msg = "this line has a letter that is not in UTF-8. Save the file as UTF-8"
@@ -179,14 +180,6 @@ def _compile(text: str, cell: int, line: int, flags: int) -> list[Statement]:
 
 
 _STORES = ("STORE_NAME", "STORE_GLOBAL")
-
-
-def _reads(code: CodeType) -> Iterator[str]:
-    for op in dis.get_instructions(code):
-        if op.opname in ("LOAD_NAME", "LOAD_GLOBAL", "LOAD_FROM_DICT_OR_GLOBALS"):
-            yield op.argval
-        elif isinstance(op.argval, CodeType):
-            yield from _reads(op.argval)
 
 
 def needed_by(names: Iterable[str], program: Sequence[Statement]) -> set[str]:

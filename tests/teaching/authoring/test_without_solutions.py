@@ -488,6 +488,20 @@ def test_a_namesake_in_another_module_does_not_keep_a_line_of_the_solution(modul
 
 
 @pytest.mark.parametrize(
+    "namesake",
+    [
+        "def first(LINE):\n    return LINE\n",
+        "def first(text):\n    LINE = text[0]\n    return lambda: LINE\n",
+        "ALL = [LINE for LINE in 'ab']\n",
+        "def first(seen):\n    return seen.LINE\n",
+    ],
+)
+def test_a_local_name_or_an_attribute_does_not_keep_a_line_of_the_solution(namesake):
+    reduced = without_examples({"check.py": f'LINE = "right"\n{SLIP}{namesake}'}, [{"right": "wrong"}])
+    assert reduced == {"check.py": f"ONE = slip({{}})\n{namesake}"}
+
+
+@pytest.mark.parametrize(
     "reader",
     [
         "from stage import LINE\nprint(LINE)",
@@ -497,7 +511,13 @@ def test_a_namesake_in_another_module_does_not_keep_a_line_of_the_solution(modul
         "from everything import LINE\nprint(LINE)",
         "from stage import LINE\nprint(LINE)\nfrom other import LINE",
         "import stage\nprint(stage.LINE)",
+        "import stage as first\nprint([module.LINE for module in (first,)])",
+        "from . import stage\nprint(stage.LINE)",
+        "import package\nprint(package.stage.LINE)",
         "def late():\n    from stage import LINE",
+        "from stage import LINE\ndef show(LINE=LINE): ...",
+        "from stage import LINE\nclass Shown:\n    LINE = LINE",
+        "from __future__ import annotations\nfrom stage import LINE\nclass Shown:\n    line: LINE",
     ],
 )
 @pytest.mark.parametrize("file", ["stage.py", "stage/__init__.py"])
@@ -522,12 +542,13 @@ def test_a_constant_of_an_example_stays_if_a_subpackage_needs_it():
 
 
 @pytest.mark.slow
-def test_a_constant_of_an_example_stays_only_if_a_cell_imports_it(own, tmp_path):
+@pytest.mark.parametrize("reader", ["from slips import SHOWN", "import slips\n\nSHOWN = slips.SHOWN"])
+def test_a_constant_of_an_example_stays_only_if_a_cell_imports_it(own, reader, tmp_path):
     (own.folder / "slips.py").write_text(
         "from superlearner.teaching import Mistake\nSHOWN = 'shown'\nHIDDEN = 'hidden'\n"
         "SLIP = Mistake('slip', len, 'message', 'hint', {SHOWN: HIDDEN})\n"
     )
-    append(own, "```{code-cell} ipython3\nfrom slips import SHOWN\n\nHIDDEN = len(SHOWN)\n```")
+    append(own, f"```{{code-cell}} ipython3\n{reader}\n\nHIDDEN = len(SHOWN)\n```")
     left = (without_solutions(own, tmp_path / "copies").folder / "slips.py").read_text()
     assert "SHOWN = 'shown'" in left
     assert "hidden" not in left
