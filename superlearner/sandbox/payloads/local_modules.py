@@ -26,8 +26,8 @@ class LocalModules:
 
     def __init__(self) -> None:
         self._enabled = True
-        #: The modules, each with a trailing dot, that are local wherever their files are.
-        self._added: set[str] = set()
+        #: The modules, each with a trailing dot, whose import has sent an application.
+        self._senders: set[str] = set()
         #: The size of `sys.modules` at the last search; 0 forces another.
         self._module_count = 0
         self._names: frozenset[str] = frozenset()
@@ -65,12 +65,6 @@ class LocalModules:
         self._enabled = False
         self._module_count = 0
 
-    def add(self, name: str) -> None:
-        """From now on, count a module and its submodules as local, wherever their files are."""
-        if f"{name}." not in self._added:
-            self._added.add(f"{name}.")
-            self._module_count = 0
-
     def add_importers(self) -> None:
         """From now on, count the modules that this thread is importing as local, even if they are installed.
 
@@ -79,12 +73,13 @@ class LocalModules:
         for frame, _ in traceback.walk_stack(sys._getframe()):  # noqa: SLF001 - documented
             name = frame.f_globals.get("__name__", "")
             is_module = getattr(sys.modules.get(name), "__dict__", None) is frame.f_globals
-            if frame.f_code.co_name == "<module>" and is_module:
-                self.add(name)
+            if frame.f_code.co_name == "<module>" and is_module and f"{name}." not in self._senders:
+                self._senders.add(f"{name}.")
+                self._module_count = 0
 
     def _search(self) -> None:
         modules = dict(sys.modules)
-        self._names = _local_names(modules, tuple(self._added)) if self._enabled else frozenset()
+        self._names = _local_names(modules, tuple(self._senders)) if self._enabled else frozenset()
         self._pattern = _pattern_of(*_SCRIPT, *self._names)
         self._with_generators = _pattern_of(*_SCRIPT, *self._names, *GENERATOR_NAMES)
         self._module_count = len(modules)
@@ -109,7 +104,7 @@ def is_in_environment(file: str) -> bool:
     return file.startswith(_prefixes(_INSTALLED))
 
 
-def _local_names(modules: Mapping[str, ModuleType], added: tuple[str, ...]) -> frozenset[str]:
+def _local_names(modules: Mapping[str, ModuleType], senders: tuple[str, ...]) -> frozenset[str]:
     folders = _local_folders()
     # If the notebook itself is inside an environment, the environment's prefix does not mark modules as installed.
     roots = (root for root in _PREFIXES if not any(_is_below(here, (root,)) for here in folders))
@@ -123,7 +118,7 @@ def _local_names(modules: Mapping[str, ModuleType], added: tuple[str, ...]) -> f
         if not isinstance(file, str) or name.partition(".")[0] in ("superlearner", *_SCRIPT):
             continue
         is_beside = file.startswith(local) and not file.startswith(installed)
-        if is_beside or f"{name}.".startswith(added):
+        if is_beside or f"{name}.".startswith(senders):
             found.append(name)
     return frozenset(found)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import json
 import re
 import shutil
@@ -11,7 +12,7 @@ from pathlib import Path
 
 from superlearner.teaching.authoring.lint import place_in_checks
 from superlearner.teaching.authoring.mistake_examples import mistakes_with_examples, without_examples
-from superlearner.teaching.authoring.module_names import module_of
+from superlearner.teaching.authoring.source_edits import is_future_import
 from superlearner.teaching.authoring.withheld_predictions import WITHHELD, predictions_of, without_answers
 from superlearner.teaching.authoring.withheld_walkthroughs import without_walkthroughs
 from superlearner.teaching.authoring.written_solutions import written_solutions
@@ -20,7 +21,9 @@ from superlearner.teaching.definition.lesson_files import RECORDINGS, files_in, 
 from superlearner.teaching.definition.lesson_text import Cell
 from superlearner.teaching.definition.notebook import PROOF
 from superlearner.teaching.definition.walkthroughs import walkthroughs_of
+from superlearner.teaching.loader.source import statements
 
+_CELLS = "<cells>"
 _IMAGES = (".gif", ".jpeg", ".jpg", ".png", ".svg", ".webp")
 #: A prediction with a choice, in code, a comment or the text.
 _ANSWERED = re.compile(r"""\bq\.predict\((\s*[^\s,()=]+\s*,|[^()]*\bchoice\s*=)\s*["']\w[^"'\n]*["']""")
@@ -121,44 +124,32 @@ def _walkthroughs_in(lesson: Lesson) -> set[str]:
     return set(re.findall(r"""q\.walkthrough\(\s*["']([^"']+)""", lesson.text()))
 
 
-def _code_of(lesson: Lesson) -> str:
-    code = "\n".join(cell.source for cell in lesson.cells() if cell.kind == "code")
-    return re.sub(r"(?m)^\s*#.*", "", code)
-
-
-def _names_in_cells(lesson: Lesson) -> set[str]:
-    """Return the words of the code cells, which may use a definition that the modules no longer do."""
-    return set(re.findall(r"\w+", _code_of(lesson)))
-
-
-def _imported_in_cells(lesson: Lesson) -> set[str]:
-    """Return the names that the code cells take from modules. Any other word would keep a solution's line by chance."""
-    code = _code_of(lesson)
-    imports = re.findall(r"(?m)^\s*from \S+ import (\([^)]*\)|.*)", code)
-    modules = {module_of(file) for file in files_in(lesson.folder) if file.endswith(".py")}
-    attributes = {name for owner, name in re.findall(r"(\w+)\.(?=(\w+))", code) if owner in modules}
-    return attributes.union(re.findall(r"\w+", " ".join(imports)))
+def _cells_as_module(lesson: Lesson) -> str:
+    """Return the code cells as one module. It is a single ``if``, so that no import in it is removed as unused."""
+    cells = {number: cell.source for number, cell in enumerate(lesson.cells(), 1) if cell.kind == "code"}
+    body = [one.node for one in statements(cells) if one.node and not is_future_import(one.node)]
+    return ast.unparse(ast.If(ast.Constant(1), [*body, ast.Pass()], []))
 
 
 def _reduce_modules(lesson: Lesson, copy: Lesson, withheld: set[str]) -> None:
     """Remove the mistakes' examples, the predictions' answers and the `withheld` walkthroughs from `copy`."""
-    modules = {}
+    modules = {_CELLS: _cells_as_module(copy)}  # they may use a definition that the modules no longer do
     for name, path in files_in(copy.folder).items():
         if path.suffix == ".py":
             with tokenize.open(path) as file:
                 modules[name] = file.read()
     examples = [mistake.example for mistake in mistakes_with_examples(lesson)]
     try:
-        reduced = without_examples(modules, examples, keep=_imported_in_cells(copy))
+        reduced = without_examples(modules, examples)
     except SyntaxError as error:
         raise InvalidLesson(
             f"{lesson.name}/{error.filename}:{error.lineno}: this file is not valid Python, so it cannot be "
             "searched for examples. Fix it, or move it out of the lesson's folder."
         ) from None
-    reduced = without_walkthroughs(reduced, withheld, keep=_names_in_cells(copy))
-    reduced = without_answers(reduced, predictions_of(lesson), keep=_names_in_cells(copy))
+    reduced = without_walkthroughs(reduced, withheld)
+    reduced = without_answers(reduced, predictions_of(lesson))
     for name, source in reduced.items():
-        if source != modules[name]:
+        if name != _CELLS and source != modules[name]:
             (copy.folder / name).write_text(source, "utf-8")
     for mistake in mistakes_with_examples(copy):
         raise InvalidLesson(

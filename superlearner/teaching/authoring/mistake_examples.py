@@ -24,20 +24,17 @@ def mistakes_with_examples(lesson: Lesson) -> list[Mistake]:
     return [mistake for exercise in exercises for mistake in exercise.mistakes if mistake.example]
 
 
-def without_examples(
-    modules: Mapping[str, str], examples: Collection[object], *, keep: Collection[str] = ()
-) -> dict[str, str]:
+def without_examples(modules: Mapping[str, str], examples: Collection[object]) -> dict[str, str]:
     r"""Return the sources of `modules` without `examples`, and without the definitions that only those used.
 
     An example is found by its value, wherever it is built from constants, or else as an argument of `Mistake`.
-    The definitions named in `keep` stay.
 
     >>> source = "RIGHT = 'n + 1'\nSLIP = slip('off', {RIGHT: 'n'})\n"
     >>> without_examples({"check.py": source}, [{"n + 1": "n"}])
     {'check.py': "SLIP = slip('off', {})\n"}
     """
     sources = {name: _emptied(name, source, examples) for name, source in modules.items()}
-    return without_unused(sources, before=modules, keep=keep)
+    return without_unused(sources, before=modules)
 
 
 def _emptied(filename: str, source: str, examples: Collection[object]) -> str:

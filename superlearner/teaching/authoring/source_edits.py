@@ -46,14 +46,12 @@ def arguments_of(node: ast.AST, cls: Any, option: str) -> Iterator[ast.expr]:
                 yield from arguments_of(child, cls, option)
 
 
-def without_unused(
-    sources: dict[str, str], *, before: Mapping[str, str], keep: Collection[str] = ()
-) -> dict[str, str]:
-    """Return modules without the definitions that were used `before` an edit and no longer are, except `keep`."""
+def without_unused(sources: dict[str, str], *, before: Mapping[str, str]) -> dict[str, str]:
+    """Return modules without the definitions that were used `before` an edit and no longer are."""
     imports = Imports(before)
-    used = imports.follow(_mentions(before, keep))
+    used = imports.follow(_mentions(before))
     while True:
-        needed = imports.follow(_mentions(sources, keep))
+        needed = imports.follow(_mentions(sources))
         unused = used - needed
         # An import that was never used would fail without its definition.
         unused |= {name for name in imports.names - needed if imports.follow([name]) & unused}
@@ -66,11 +64,11 @@ def without_unused(
         sources = reduced
 
 
-def _mentions(modules: Mapping[str, str], keep: Collection[str]) -> set[Global]:
+def _mentions(modules: Mapping[str, str]) -> set[Global]:
     """Return the names that are read, or imported in a way that `_without_definitions` would not remove."""
-    names = {Global(module_of(file), name) for file in modules for name in keep}
+    names = set[Global]()
     attributes = set()
-    imported = set()
+    words = set()
     for file, source in modules.items():
         tree = parse(source)
         names.update(Global(module_of(file), name) for name in _globals_read(tree, file))
@@ -78,19 +76,26 @@ def _mentions(modules: Mapping[str, str], keep: Collection[str]) -> set[Global]:
             match node:
                 case ast.Attribute(attr=name):
                     attributes.add(name)
-                case ast.alias(name):
-                    imported.update(name.split("."))
+                case ast.alias(name) | ast.Name(name) | ast.Constant(str(name)):
+                    words.update(name.split("."))
                 case ast.ImportFrom() if node not in tree.body:
                     names.update(imported_by(node, file).values())
     # A module that is named as a whole can be passed around, so any attribute may be one of its own.
-    whole = (imported | attributes).intersection(map(module_of, modules))
+    whole = words.intersection(map(module_of, modules))
+    whole |= attributes.intersection(module_of(file) for file in modules if "/" in file)  # package.module
     return names | {Global(module, name) for module in whole for name in attributes}
 
 
 def _globals_read(tree: ast.Module, file: str) -> Iterator[str]:
     # With ``from __future__ import annotations``, the names in annotations would be compiled to text.
-    body = [one for one in tree.body if not (isinstance(one, ast.ImportFrom) and one.module == "__future__")]
-    return global_reads(compile(ast.Module(body, []), file, "exec", dont_inherit=True, optimize=0))
+    body = [one for one in tree.body if not is_future_import(one)]
+    flags = ast.PyCF_ALLOW_TOP_LEVEL_AWAIT
+    return global_reads(compile(ast.Module(body, []), file, "exec", flags, dont_inherit=True, optimize=0))
+
+
+def is_future_import(statement: ast.stmt) -> bool:
+    """Return whether a statement imports from ``__future__``, which only the top of a module may."""
+    return isinstance(statement, ast.ImportFrom) and statement.module == "__future__"
 
 
 def _without_definitions(source: str, names: Collection[str]) -> str:

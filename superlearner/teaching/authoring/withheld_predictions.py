@@ -32,13 +32,10 @@ def predictions_of(lesson: Lesson) -> list[Prediction]:
     return [one for one in lesson.questions().values() if isinstance(one, Prediction)]
 
 
-def without_answers(
-    modules: Mapping[str, str], predictions: Collection[Prediction], *, keep: Collection[str]
-) -> dict[str, str]:
+def without_answers(modules: Mapping[str, str], predictions: Collection[Prediction]) -> dict[str, str]:
     """Return the sources of `modules` without the `WITHHELD` options, and the definitions that only those used.
 
-    An option is found as an argument of `Prediction`, or else by its value, as an argument of a helper. The
-    definitions named in `keep` stay.
+    An option is found as an argument of `Prediction`, or else by its value, as an argument of a helper.
     """
     trees = {name: parse(source, name) for name, source in modules.items()}
     constants = {name: constants_of(tree) for name, tree in trees.items()}
@@ -55,7 +52,7 @@ def without_answers(
                 if constant_value(argument, constants[name]) in left:
                     replacements[name][argument] = empty
     sources = {name: with_replacements(source, replacements[name]) for name, source in modules.items()}
-    return without_unused(sources, before=modules, keep=keep)
+    return without_unused(sources, before=modules)
 
 
 def _arguments(tree: ast.AST) -> Iterator[ast.expr]:

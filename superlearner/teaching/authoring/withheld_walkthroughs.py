@@ -11,15 +11,13 @@ from superlearner.teaching.authoring.module_names import Global, Imports, module
 from superlearner.teaching.authoring.source_edits import without_unused
 
 
-def without_walkthroughs(
-    modules: Mapping[str, str], ids: Collection[str], *, keep: Collection[str]
-) -> dict[str, str]:
+def without_walkthroughs(modules: Mapping[str, str], ids: Collection[str]) -> dict[str, str]:
     r"""Return the sources of `modules` without these walkthroughs and the definitions that only they used.
 
-    A walkthrough is taken out of each tuple that lists it. The definitions named in `keep` stay.
+    A walkthrough is taken out of each tuple that lists it.
 
     >>> source = "def tell(run): ...\nA = Walkthrough('a', script=tell)\nWALKTHROUGHS = (A, B)\n"
-    >>> without_walkthroughs({"check.py": source}, {"a"}, keep=())
+    >>> without_walkthroughs({"check.py": source}, {"a"})
     {'check.py': 'WALKTHROUGHS = (B,)\n'}
     """
     trees = {name: parse(source, name) for name, source in modules.items()}
@@ -47,7 +45,7 @@ def without_walkthroughs(
     sources = {
         file: with_replacements(modules[file], dict(shortened(tree, file))) for file, tree in trees.items()
     }
-    return without_unused(sources, before=modules, keep=keep)
+    return without_unused(sources, before=modules)
 
 
 def _id_of(node: ast.expr) -> str:

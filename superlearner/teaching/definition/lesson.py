@@ -36,7 +36,6 @@ from types import ModuleType
 from typing import Any
 
 from superlearner.errors import SuperlearnerError
-from superlearner.sandbox.payloads.local_modules import local_modules
 from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.check import Exercise, Prediction, Question
 from superlearner.teaching.definition.course import (
@@ -263,13 +262,15 @@ class Lesson:
         module = importlib.util.module_from_spec(spec)
         vars(module)[NOT_IN_CODE_VIEW] = True
         sys.modules[module_name] = module
-        local_modules.add(module_name)  # no sandbox could import it by this name
         try:
             with self.importing():
                 spec.loader.exec_module(module)
         except Exception as error:
             place = self.locate(error) or f"{self.name}/check.py:1"
             raise InvalidLesson(f"{place}: {type(error).__name__}: {error}") from error
+        finally:
+            # Its classes are then sent by value, and a reply keeps its class if this file runs again.
+            sys.modules.pop(module_name, None)
         return module
 
 

@@ -493,7 +493,7 @@ def test_a_namesake_in_another_module_does_not_keep_a_line_of_the_solution(modul
         "def first(LINE):\n    return LINE\n",
         "def first(text):\n    LINE = text[0]\n    return lambda: LINE\n",
         "ALL = [LINE for LINE in 'ab']\n",
-        "def first(seen):\n    return seen.LINE\n",
+        "def first(seen):\n    return seen.LINE, seen.check()\n",
     ],
 )
 def test_a_local_name_or_an_attribute_does_not_keep_a_line_of_the_solution(namesake):
@@ -513,7 +513,8 @@ def test_a_local_name_or_an_attribute_does_not_keep_a_line_of_the_solution(names
         "import stage\nprint(stage.LINE)",
         "import stage as first\nprint([module.LINE for module in (first,)])",
         "from . import stage\nprint(stage.LINE)",
-        "import package\nprint(package.stage.LINE)",
+        "from package import *\nprint(stage.LINE)",
+        "print(import_module('package.stage').LINE)",
         "def late():\n    from stage import LINE",
         "from stage import LINE\ndef show(LINE=LINE): ...",
         "from stage import LINE\nclass Shown:\n    LINE = LINE",
@@ -533,6 +534,14 @@ def test_a_constant_of_an_example_stays_if_another_module_needs_it(file, reader)
     }
 
 
+def test_a_constant_of_an_example_stays_if_it_is_read_through_its_package():
+    modules = {
+        "stages/cart.py": f'LINE = "right"\n{SLIP}',
+        "check.py": "import stages\nprint(stages.cart.LINE)",
+    }
+    assert 'LINE = "right"' in without_examples(modules, [{"right": "wrong"}])["stages/cart.py"]
+
+
 def test_a_constant_of_an_example_stays_if_a_subpackage_needs_it():
     modules = {
         "stages/__init__.py": f'LINE = "right"\n{SLIP}',
@@ -542,13 +551,22 @@ def test_a_constant_of_an_example_stays_if_a_subpackage_needs_it():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("reader", ["from slips import SHOWN", "import slips\n\nSHOWN = slips.SHOWN"])
+@pytest.mark.parametrize(
+    "reader",
+    [
+        "from slips import SHOWN  # and not HIDDEN",
+        "from slips import SHOWN\nfrom os import sep as HIDDEN",
+        "import slips as mine\n%time SHOWN = mine.SHOWN",
+        "from __future__ import annotations\nfrom slips import *\nawait show(SHOWN)",
+    ],
+)
 def test_a_constant_of_an_example_stays_only_if_a_cell_imports_it(own, reader, tmp_path):
     (own.folder / "slips.py").write_text(
         "from superlearner.teaching import Mistake\nSHOWN = 'shown'\nHIDDEN = 'hidden'\n"
         "SLIP = Mistake('slip', len, 'message', 'hint', {SHOWN: HIDDEN})\n"
     )
     append(own, f"```{{code-cell}} ipython3\n{reader}\n\nHIDDEN = len(SHOWN)\n```")
+    (own.folder / "demo.py").write_text("import asyncio\n\nawait asyncio.sleep(1)\n")
     left = (without_solutions(own, tmp_path / "copies").folder / "slips.py").read_text()
     assert "SHOWN = 'shown'" in left
     assert "hidden" not in left
@@ -561,7 +579,7 @@ def test_a_withheld_walkthrough_does_not_take_a_namesake_with_it():
         "listing.py": "from stories import CART\nWALKTHROUGHS = (CART,)\n",
         "check.py": questions,
     }
-    reduced = without_walkthroughs(modules, {"cart"}, keep=())
+    reduced = without_walkthroughs(modules, {"cart"})
     assert reduced == {"stories.py": "", "listing.py": "WALKTHROUGHS = ()\n", "check.py": questions}
 
 

@@ -14,6 +14,7 @@ from superlearner.cli.app import main
 from superlearner.teaching.authoring.new_lesson import create_lesson
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.definition.lesson_files import LESSONS_VARIABLE
+from superlearner.testing import VirtualCluster
 
 MESSAGES = """
 from dataclasses import dataclass
@@ -86,6 +87,22 @@ def test_the_checks_share_a_module_with_cells_that_import_it_later(lesson, tmp_p
 
     assert network.__globals__["Write"] is replica_messages.Write
     assert Path(replica_messages.__file__).parent == tmp_path / "notebooks"
+
+
+def test_a_value_of_the_checks_returns_with_its_class_after_they_were_loaded_again(lesson):
+    with (lesson / "check.py").open("a") as file:
+        file.write(MESSAGES.replace("Write", "Order"))
+    order = Lesson(lesson).declared("Order")(1)
+
+    class Echo:
+        def echo(self, value):
+            return value
+
+    with VirtualCluster() as cluster:
+        actor = cluster.actor(Echo)
+        assert actor.echo(order).result() == order
+        Lesson(lesson).questions()
+        assert actor.echo(order).result() == order
 
 
 def test_a_learners_file_does_not_replace_a_module_of_the_checks(lesson, tmp_path, monkeypatch):
