@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+import socket
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -126,6 +128,29 @@ def test_a_design_problem_shows_its_starter_failing(name):
     assert "data-sl-run=" in shown
     assert ">wrong</span>" in shown
     assert "q.hint()" not in shown
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("conflicts", "is_recorded"), [(1, True), (3, False)])
+def test_a_kernel_whose_port_was_taken_is_started_again(tmp_path, monkeypatch, conflicts, is_recorded):
+    from jupyter_client import LocalProvisioner
+
+    launch = LocalProvisioner.launch_kernel
+    taken = []
+
+    async def launch_too_late(self, *arguments, **options):
+        if len(taken) < conflicts:
+            address = ("127.0.0.1", self.connection_info["shell_port"])
+            taken.append(sockets.enter_context(socket.create_server(address)))
+        return await launch(self, *arguments, **options)
+
+    monkeypatch.setattr(LocalProvisioner, "launch_kernel", launch_too_late)
+    lesson = new_lesson(tmp_path)
+    with ExitStack() as sockets:
+        recorded = record_all([lesson], print)[lesson.name]
+    assert len(taken) == conflicts
+    assert ["Kernel died" in warning for warning in recorded.warnings] == ([] if is_recorded else [True])
+    assert any(recorded.outputs.values()) == is_recorded
 
 
 def test_the_page_of_the_tour_shows_its_recording():

@@ -25,6 +25,8 @@ _EXTENSION = f"%load_ext {__package__}.kernel"
 #: The bytes that are set aside for each kernel.
 _KERNEL_MEMORY = 512 * 2**20
 _MAX_KERNELS = 8
+#: Jupyter chooses a kernel's ports before it starts, and the kernel dies if another program takes one meanwhile.
+_KERNEL_STARTS = 3
 #: Lesson 18 needs HTTP only for its checks, which a page does not run.
 _NOT_SIMULATED = REAL_ONLY.keys() - {"18_on_call"}
 
@@ -72,7 +74,9 @@ def _runnable(lesson: Lesson) -> list[Code]:
     return [part for part in parts if isinstance(part, Code) and not needs_real(part, questions)]
 
 
-def _record(lesson: Lesson, codes: list[Code], stopping: threading.Event) -> Recorded:
+def _record(
+    lesson: Lesson, codes: list[Code], stopping: threading.Event, starts: int = _KERNEL_STARTS
+) -> Recorded:
     from jupyter_client.kernelspec import KernelSpecManager
     from jupyter_client.manager import AsyncKernelManager
     from nbclient import NotebookClient
@@ -83,7 +87,7 @@ def _record(lesson: Lesson, codes: list[Code], stopping: threading.Event) -> Rec
     if not codes:
         return recorded
     cells = [new_code_cell(source) for source in (_EXTENSION, *(code.source for code in codes))]
-    reached = codes[0]
+    reached: Code | None = None
 
     def on_cell_start(cell_index: int, **_: Any) -> None:
         nonlocal reached
@@ -112,10 +116,15 @@ def _record(lesson: Lesson, codes: list[Code], stopping: threading.Event) -> Rec
         try:
             # ZeroMQ warns about the event loop that is the default on Windows.
             with asyncio.Runner(loop_factory=asyncio.SelectorEventLoop) as runner:
-                runner.run(client.async_execute(cwd=str(work), env=environment, cleanup_kc=True, **silent))
+                # Started first: if that fails within `async_execute`, a traceback is printed at exit.
+                runner.run(client.async_start_new_kernel(cwd=str(work), env=environment, **silent))
+                runner.run(client.async_start_new_kernel_client())
+                runner.run(client.async_execute(cleanup_kc=True))
         except (CellTimeoutError, RuntimeError) as error:  # the latter: the kernel has died
+            if reached is None and starts > 1 and not stopping.is_set():
+                return _record(lesson, codes, stopping, starts - 1)
             reason = f"it took more than {STEP_LIMIT:g} s" if isinstance(error, CellTimeoutError) else error
-            place = f"{lesson.name}/lesson.md:{reached.cell.line}"
+            place = f"{lesson.name}/lesson.md:{(reached or codes[0]).cell.line}"
             recorded.warnings.append(f"{place}: the page has no outputs from this cell on: {reason}.")
     if failures := [output for output in cells[0].outputs if output["output_type"] == "error"]:
         return Recorded(warnings=[f"{lesson.name}: the page has no outputs: {failures[0]['evalue']}"])
