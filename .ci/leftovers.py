@@ -32,7 +32,7 @@ def leftovers(marker: bytes) -> Iterator[str]:
             command = (folder / "cmdline").read_bytes()
             environment = (folder / "environ").read_bytes()
             parent = parent_of(pid)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             continue
         if pid not in own and parent not in own and command and marker in command + environment:
             yield f"{pid}: {command.replace(bytes(1), b' ').decode(errors='replace').strip()}"

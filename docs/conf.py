@@ -97,7 +97,7 @@ def _source_of(name: str) -> Path | None:
     """Return the file that defines a module, class or function; None for anything else."""
     try:
         return Path(inspect.getfile(inspect.unwrap(pkgutil.resolve_name(name))))
-    except (AttributeError, ImportError, TypeError):
+    except AttributeError, ImportError, TypeError:
         return None
 
 

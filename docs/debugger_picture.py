@@ -3,8 +3,6 @@
 It solves a puzzle by clicking in JupyterLab, and takes a frame with the mouse on each button.
 """
 
-from __future__ import annotations
-
 import io
 from pathlib import Path
 

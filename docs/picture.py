@@ -1,7 +1,5 @@
 """What the scripts that record pictures share: `superlearner lab` on a private cluster, in headless Chromium."""
 
-from __future__ import annotations
-
 import base64
 import io
 import json

@@ -3,8 +3,6 @@
 It drives the worked Raft in JupyterLab, on a private three-node cluster, and plays in real time.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from picture import Frame, frames_of, notebook, save_webp, screencast

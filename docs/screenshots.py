@@ -3,8 +3,6 @@
 Each picture but `course` numbers some parts of a view. The page that shows it explains those numbers.
 """
 
-from __future__ import annotations
-
 import io
 import subprocess
 import sys

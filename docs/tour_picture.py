@@ -4,8 +4,6 @@ It plays two shows in JupyterLab on a private three-node cluster, and kills the 
 animation that plays in real time, and a still of the first result. They are in the package, which builds the site.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

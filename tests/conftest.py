@@ -1,7 +1,5 @@
 """Shared test setup: an isolated runtime directory, scaled timeouts, and a leak check after each module."""
 
-from __future__ import annotations
-
 import atexit
 import gc
 import os
@@ -221,7 +219,7 @@ def our_processes(before: set[int]) -> list[psutil.Process]:
         try:
             if marker in Path(f"/proc/{pid}/environ").read_bytes():
                 below[pid] = psutil.Process(pid)
-        except (OSError, psutil.NoSuchProcess):
+        except OSError, psutil.NoSuchProcess:
             continue  # another user's process, or it has exited
     for daemon in map(psutil.Process, _lasting_daemons):
         for process in (daemon, *daemon.children(recursive=True)):

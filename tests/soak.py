@@ -11,8 +11,6 @@ limits, so that they are full before the third minute, and the checkpoints on a 
 several minutes counts, because a checkpoint in flight briefly takes memory.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import random

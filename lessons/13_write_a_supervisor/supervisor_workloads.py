@@ -69,7 +69,7 @@ def random_tests(number, strategy="one_for_one", limits=((),)):
         types = rng.sample(["permanent", "permanent", "transient", "transient", "temporary"], 5)
         # No sum of these times falls on the start of a step, where the order of events would be ambiguous.
         cleanups = rng.sample([0, 0.013, 0.031, 0.133, 60 if case["stuck"] else 0.047], 5)
-        workers = tuple(map(Worker, NAMES, types, cleanups, rng.choices((0.171, 0.263), k=5)))
+        workers = tuple(map(Worker, NAMES, types, cleanups, rng.choices((0.171, 0.263), k=5), strict=False))
         steps = []
         for _ in range(6):
             first, second = rng.sample(NAMES, 2)

@@ -1,7 +1,5 @@
 """A failure detector: it suspects exactly the peers that it cannot reach."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import permutations

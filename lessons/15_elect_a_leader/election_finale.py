@@ -1,7 +1,5 @@
 """How an election is judged on the cluster, where only the voters' reports are known."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The things to try in the live panel."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.teaching import Goal

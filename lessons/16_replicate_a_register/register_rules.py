@@ -1,7 +1,5 @@
 """The networks of lesson 16, with the requirements of its exercises."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -244,7 +244,7 @@ class Job:
                 kill_worker(self.cluster, worker_holding(self.cluster, futures[0]))
                 self.trial.run(client.gather, futures, timeout=PATIENCE)
                 totals = self.totals()
-            except (NoConnection, ProcessDied):  # the actor is not durable, and was on that worker
+            except NoConnection, ProcessDied:  # the actor is not durable, and was on that worker
                 return
         self.note("✕", "A worker is killed, and Dask reruns its tasks")
         if sum(totals.values()) > sum(expected.values()):

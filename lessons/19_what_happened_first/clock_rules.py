@@ -49,8 +49,8 @@ class Event(NamedTuple):
     #: How many events of each kiosk have led to this one, which is included.
     past: dict[str, int]
     #: The previous event of its kiosk and, for a receive, the send.
-    previous: "Event | None"
-    send: "Event | None"
+    previous: Event | None
+    send: Event | None
     #: What happened, such as "sale" or "from beta".
     kind: str
 

@@ -1,7 +1,5 @@
 """The finale: customers order seats from the learner's log, on the real cluster."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The things to try in the live panel."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """The picture of a replicated log. It needs only "status"; the rest appears if the code uses the starter's names."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from math import inf
 from typing import Any

@@ -1,7 +1,5 @@
 """What must hold of a replicated log. The rules see only each node's "status", and which messages it sends."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable
@@ -125,7 +123,7 @@ def _status_of(run: World, name: str) -> Status:
         known = leader is None or leader in run.network.classes
         if known and type(term) is type(commit) is int and all(number > 0 for number, _ in log):
             return Status(term, leader, log, commit)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         pass
     raise AssertionError(
         f'{name} replied {text_of(reply)} to "status". Expected (term, leader, log, commit), where the log is a list '

@@ -1,7 +1,5 @@
 """Directed runs of a replicated log. They choose who can talk and whose timer fires, so they fit any message format."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from itertools import count

@@ -1,7 +1,5 @@
 """Captioned runs of the worked solutions. Each asserts its captions, and the answer to the question that follows it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

@@ -72,7 +72,7 @@ def require_interface(own):
     for name, arguments in REQUIRED.items():
         try:
             inspect.signature(getattr(own, name)).bind("self", *arguments.split())
-        except (AttributeError, TypeError):
+        except AttributeError, TypeError:
             raise TypeError(f"The store needs the starter's method {name}({arguments}).") from None
 
 

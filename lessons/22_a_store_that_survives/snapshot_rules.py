@@ -1,7 +1,5 @@
 """Two requirements of stage four that fail in the step of the mistake, long before a kiosk would notice it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.teaching.protocols import content_of, text_of

@@ -1,7 +1,5 @@
 """The picture of the store. It needs only "status" and "snapshot"; the data appears if it has the starter's name."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The network of lesson 22: three members, the kiosks that use their store, and the requirements of each stage."""
 
-from __future__ import annotations
-
 import asyncio
 import operator
 import random
@@ -65,7 +63,7 @@ class Kiosk:
             following = self.members[self.members.index(self.contact) - 1]
             try:
                 kind, value = await call(self.contact, (self.name, self.number, operation), timeout=TIMEOUT)
-            except (CallTimeout, NoConnection, NoProcess, ProcessDied):
+            except CallTimeout, NoConnection, NoProcess, ProcessDied:
                 self.contact = following
                 if not self.retries:
                     raise
@@ -217,7 +215,7 @@ def status_of(run: World | NetworkRun, name: str) -> Status:
     try:
         term, leader, log, commit = reply
         return Status(operator.index(term), leader, list(log), operator.index(commit))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         message = f'{name} replied {text_of(reply)} to "status", and not (term, leader, log, commit).'
     raise AssertionError(message)
 

@@ -1,7 +1,5 @@
 """The things to try in the live panel, with two-phase commit."""
 
-from __future__ import annotations
-
 from itertools import combinations
 from typing import Any
 

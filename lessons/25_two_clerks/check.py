@@ -1,7 +1,5 @@
 """The questions of lesson 25. The network's model and rules decide each verdict; the mistakes only choose the hint."""
 
-from __future__ import annotations
-
 import clerk_skew
 import clerk_walkthroughs as scripts
 from clerk_goals import FINALE

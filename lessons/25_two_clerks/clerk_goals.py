@@ -1,7 +1,5 @@
 """The finale of lesson 25, and the things to try in its live panel."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace

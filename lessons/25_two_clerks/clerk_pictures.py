@@ -1,7 +1,5 @@
 """The picture of lesson 25: each key's versions, and each open transaction's snapshot."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The networks of lesson 25. The model `Transactions` judges what was read; the rules here judge replies and aborts."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any

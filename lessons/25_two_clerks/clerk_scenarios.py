@@ -1,7 +1,5 @@
 """Directed runs of lesson 25: each anomaly, at each point at which one transaction can interrupt another."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The exercise in which the learner causes write skew, and the store on which it is played."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Captioned runs of lesson 25. Each asserts its captions, and the answer to the question that follows it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from clerk_pictures import OUTCOME, READS, WRITES

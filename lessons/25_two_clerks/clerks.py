@@ -1,7 +1,5 @@
 """The clerks of lesson 25, and the transactions that they run."""
 
-from __future__ import annotations
-
 import asyncio
 from random import Random
 from typing import Any

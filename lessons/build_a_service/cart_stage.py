@@ -1,7 +1,5 @@
 """Stage 2: holds that expire."""
 
-from __future__ import annotations
-
 from service_partners import Seats
 from service_trial import (
     FEW_SHARDS,

@@ -1,7 +1,5 @@
 """The questions of "Build a service". Each stage has a module of its own."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Stage 1: the hall."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from service_trial import REOPENS, Rule, Shop, Story, broke, misnamed, refuses_to_reopen, stage

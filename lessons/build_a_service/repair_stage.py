@@ -1,7 +1,5 @@
 """Stage 4: the repair of a running till."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from service_partners import Account, FridayTill, Seats

@@ -1,7 +1,5 @@
 """The actors with which the checks surround the learner's own."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import superlearner as sl

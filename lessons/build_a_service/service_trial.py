@@ -1,7 +1,5 @@
 """Plays a story with the learner's actors on a simulated cluster, and records the first rule that they break."""
 
-from __future__ import annotations
-
 import re
 import zlib
 from collections.abc import Callable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Stage 3: a payment that arrives exactly once."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 

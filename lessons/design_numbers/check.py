@@ -1,7 +1,5 @@
 """The exercises of the ticket numbers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from number_rules import network

@@ -1,7 +1,5 @@
 """The directed runs. None of them assumes which messages the kiosks send, or when they save."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from number_rules import CUSTOMERS, KIOSKS

@@ -1,7 +1,5 @@
 """The two worked designs at work."""
 
-from __future__ import annotations
-
 from number_rules import network
 
 from superlearner.teaching import Walkthrough

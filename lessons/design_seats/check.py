@@ -1,7 +1,5 @@
 """The exercises of the seats."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from seat_rules import network

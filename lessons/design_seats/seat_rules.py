@@ -1,7 +1,5 @@
 """The customers, and the requirements. These read only the customers' history and the simulator's counts."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from contextlib import suppress

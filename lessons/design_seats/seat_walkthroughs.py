@@ -1,7 +1,5 @@
 """The two worked designs at work."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from seat_rules import KIOSKS, network

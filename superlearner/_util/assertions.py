@@ -1,7 +1,5 @@
 """Guards the code whose verdicts come from ``assert`` statements."""
 
-from __future__ import annotations
-
 import sys
 
 from superlearner.errors import Unsupported

@@ -1,7 +1,5 @@
 """The scripts and style sheets that are built from ``superlearner/frontend``."""
 
-from __future__ import annotations
-
 from functools import cache
 from importlib.resources import files
 

@@ -4,16 +4,12 @@ Such a class derives from ``HasMode[Mode]`` and declares each method once, with 
 decorator `awaitable_if_async`. The decorators change only the type: at run time they return the function unchanged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from typing import (
-    TYPE_CHECKING,
     Any,
     Concatenate,
     Generic,
     Literal,
-    ParamSpec,
     Protocol,
     TypeVar,
     cast,
@@ -23,37 +19,31 @@ from typing import (
 Blocking = Literal[False]
 Async = Literal[True]
 
-if TYPE_CHECKING:
-    import typing_extensions
 
-    #: The value of ``asynchronous=``. The literal bound makes type checkers infer ``Literal[True]``, not ``bool``.
-    Mode = typing_extensions.TypeVar("Mode", bound=Literal[True, False], default=Blocking, covariant=True)  # noqa: PLC0105
-else:  # typing.TypeVar accepts a default only from Python 3.13
-    Mode = TypeVar("Mode")
-
-P = ParamSpec("P")
-T = TypeVar("T")
-Result_co = TypeVar("Result_co", covariant=True)
-AsyncResult_co = TypeVar("AsyncResult_co", covariant=True)
+#: The value of ``asynchronous=``. The literal bound makes type checkers infer ``Literal[True]``, not ``bool``.
+#: Its variance cannot be inferred from a class without methods, so it is not a type parameter of the new syntax.
+Mode = TypeVar("Mode", bound=Literal[True, False], default=Blocking, covariant=True)  # noqa: PLC0105
 
 
 class HasMode(Generic[Mode]):
     """Tells type checkers the mode of an object; it has no behaviour."""
 
 
-class ModalMethod(Protocol[P, Result_co, AsyncResult_co]):
+class ModalMethod[**P, Result, AsyncResult](Protocol):
     """A method whose return type depends on its object's mode; `Any` if the mode is not known statically."""
 
     @overload
     def __get__(self, instance: None, owner: type, /) -> Callable[..., Any]: ...
     @overload
-    def __get__(self, instance: HasMode[Blocking], owner: type, /) -> Callable[P, Result_co]: ...
+    def __get__(self, instance: HasMode[Blocking], owner: type, /) -> Callable[P, Result]: ...
     @overload
-    def __get__(self, instance: HasMode[Async], owner: type, /) -> Callable[P, AsyncResult_co]: ...
+    def __get__(self, instance: HasMode[Async], owner: type, /) -> Callable[P, AsyncResult]: ...
     @overload
     def __get__(self, instance: HasMode[bool], owner: type, /) -> Callable[P, Any]: ...
 
 
-def awaitable_if_async(method: Callable[Concatenate[Any, P], T]) -> ModalMethod[P, T, Coroutine[Any, Any, T]]:
+def awaitable_if_async[**P, T](
+    method: Callable[Concatenate[Any, P], T],
+) -> ModalMethod[P, T, Coroutine[Any, Any, T]]:
     """Declare that on an asynchronous object the method returns a coroutine of its result."""
     return cast("ModalMethod[P, T, Coroutine[Any, Any, T]]", method)

@@ -1,7 +1,5 @@
 """Prepares a text for a response of the REST API."""
 
-from __future__ import annotations
-
 import re
 
 #: Absolute file paths in a text; ``'/word'`` alone is none.

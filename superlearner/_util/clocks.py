@@ -1,7 +1,5 @@
 """The time according to the running event loop, which is virtual in a simulation."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

@@ -3,8 +3,6 @@
 Several modules walk a class's code in this way. Each decides for itself which functions to enter, and in which order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from types import CellType, FunctionType
 from typing import Any

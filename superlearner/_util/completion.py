@@ -1,7 +1,5 @@
 """Recognises an attribute lookup by a Tab completer, or for its tooltip."""
 
-from __future__ import annotations
-
 from types import FrameType
 
 #: They evaluate attributes to learn their types, and an object has no way to opt out.

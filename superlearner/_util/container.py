@@ -1,7 +1,5 @@
 """The container in which this process runs: its memory, from cgroup v2, and whether it is Binder's."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 
@@ -18,7 +16,7 @@ def container_memory(group: Path = CGROUP) -> int | None:
     try:
         current = int((group / "memory.current").read_text())
         counts = dict(line.split() for line in (group / "memory.stat").read_text().splitlines())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return current - int(counts.get("inactive_file", 0))
 
@@ -27,5 +25,5 @@ def container_limit(group: Path = CGROUP) -> int | None:
     """Return the memory use in bytes at which this container's processes are killed; None if unlimited or unknown."""
     try:
         return int((group / "memory.max").read_text())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None

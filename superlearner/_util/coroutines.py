@@ -1,7 +1,5 @@
 """Closes coroutines that will never be awaited, so that Python does not warn about them."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Iterable
 

@@ -3,8 +3,6 @@
 pip enforces those versions, but conda, ``--no-deps`` and a later installation of another package do not.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import NamedTuple

@@ -62,7 +62,7 @@ def in_seconds(value: Any, option: str, otherwise: str = "nothing was done") -> 
         seconds = _read(value)
     except _Ambiguous as error:
         advice = str(error)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         pass
     else:
         if not math.isnan(seconds):
@@ -114,7 +114,7 @@ def as_seconds(value: Any) -> Any:
         return value
     try:
         return _read(value)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return value
 
 

@@ -1,18 +1,14 @@
 """Faster pickling and copying for frozen dataclasses with slots that are sent in bulk."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import MISSING, fields
 from functools import cache
 from operator import attrgetter
 from types import MemberDescriptorType
-from typing import Any, TypeVar, cast
-
-T = TypeVar("T")
+from typing import Any, cast
 
 
-def quick_to_send(of: type[T]) -> type[T]:
+def quick_to_send[T](of: type[T]) -> type[T]:
     """Speed up pickling of a frozen, slotted dataclass.
 
     The default looks up the fields for each instance. The pickle format is the same.
@@ -29,7 +25,7 @@ def quick_to_send(of: type[T]) -> type[T]:
     return of
 
 
-def changed(value: T, /, **changes: Any) -> T:
+def changed[T](value: T, /, **changes: Any) -> T:
     """Like `dataclasses.replace`, but without calling ``__init__``.
 
     >>> from superlearner.core.info import LeaseInfo
@@ -39,7 +35,7 @@ def changed(value: T, /, **changes: Any) -> T:
     return copy_as(type(value), value, **changes)
 
 
-def copy_as(of: type[T], value: object, /, **changes: Any) -> T:
+def copy_as[T](of: type[T], value: object, /, **changes: Any) -> T:
     """Copy `value` into the class `of`, which has all its fields; `changes` supplies the rest."""
     made = object.__new__(of)
     read, setters = _access(cast("Any", type(value)))

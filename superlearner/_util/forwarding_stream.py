@@ -1,7 +1,5 @@
 """A text stream that forwards writes to a callback."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Callable
 

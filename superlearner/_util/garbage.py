@@ -1,7 +1,5 @@
 """Code that the garbage collector must not interrupt."""
 
-from __future__ import annotations
-
 import ast
 import gc
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Finds the global names that compiled code reads."""
 
-from __future__ import annotations
-
 import dis
 from collections.abc import Iterator
 from types import CodeType

@@ -7,22 +7,18 @@ That relies on two private names, behind `DATACLASS_OPTIONS` and `factory_placeh
 if either has changed, `immutable` uses the standard decorator, which is slower to import and otherwise the same.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import MISSING, FrozenInstanceError, dataclass, field, fields
 from operator import attrgetter
 from reprlib import recursive_repr
-from typing import Any, TypeVar, dataclass_transform
+from typing import Any, dataclass_transform
 
 from superlearner._util.cpython_compat.stdlib import DATACLASS_FIELDS, DATACLASS_OPTIONS, factory_placeholder
 from superlearner._util.fast_dataclass import fill, values_of
 
-_T = TypeVar("_T")
-
 
 @dataclass_transform(frozen_default=True, field_specifiers=(field,))
-def immutable(cls: type[_T]) -> type[_T]:
+def immutable[T](cls: type[T]) -> type[T]:
     """Equivalent to ``dataclass(frozen=True, slots=True)``.
 
     >>> @immutable
@@ -41,12 +37,12 @@ def immutable(cls: type[_T]) -> type[_T]:
 
 
 @dataclass_transform(frozen_default=True, kw_only_default=True, field_specifiers=(field,))
-def immutable_kw_only(cls: type[_T]) -> type[_T]:
+def immutable_kw_only[T](cls: type[T]) -> type[T]:
     """Equivalent to ``dataclass(frozen=True, slots=True, kw_only=True)``."""
     return _shared_methods(cls, kw_only=True) if OPTIMISED else _standard(cls, kw_only=True)
 
 
-def _standard(cls: type[_T], *, kw_only: bool = False) -> type[_T]:
+def _standard[T](cls: type[T], *, kw_only: bool = False) -> type[T]:
     """Use the standard decorator, but keep our pickled form and let subclasses add attributes."""
     ours = {name: method for name, method in _SHARED.items() if name not in vars(cls)}
     made = dataclass(frozen=True, slots=True, kw_only=kw_only)(cls)
@@ -55,7 +51,7 @@ def _standard(cls: type[_T], *, kw_only: bool = False) -> type[_T]:
     return made
 
 
-def _shared_methods(cls: type[_T], *, kw_only: bool = False) -> type[_T]:
+def _shared_methods[T](cls: type[T], *, kw_only: bool = False) -> type[T]:
     """Let `dataclass` collect the fields and create the slots, then add the methods without compiling them."""
     # `dataclass` rejects a non-frozen subclass of a frozen base, and this class is only frozen afterwards.
     known = (vars(base).get(DATACLASS_OPTIONS) for base in cls.__mro__[1:])
@@ -176,7 +172,7 @@ def _optimisation_works() -> bool:
             type("Sub", (base,), {"__doc__": "Probe.", "__annotations__": {"b": int}})
         )
         return bool(getattr(made, DATACLASS_OPTIONS).frozen) and _getstate(made(1, 2)) == [1, 2]
-    except (AttributeError, TypeError):
+    except AttributeError, TypeError:
         return False
 
 

@@ -3,8 +3,6 @@
 Imports are lazy because every CLI command loads this module.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from typing import Any
@@ -48,5 +46,5 @@ def _origin() -> dict[str, Any]:
 
     try:
         return json.loads(distribution("superlearner").read_text("direct_url.json") or "{}")  # type: ignore[no-any-return]
-    except (PackageNotFoundError, ValueError):
+    except PackageNotFoundError, ValueError:
         return {}

@@ -42,7 +42,7 @@ from contextlib import contextmanager
 from itertools import pairwise
 from socket import socket
 from types import FrameType
-from typing import TYPE_CHECKING, Any, TypeVar, TypeVarTuple
+from typing import TYPE_CHECKING, Any
 
 from superlearner._util.cpython_compat.stdlib import (
     CANCELLED_STATES,
@@ -60,14 +60,13 @@ from superlearner._util.cpython_compat.stdlib import (
 if TYPE_CHECKING:
     import asyncio
 
-T = TypeVar("T")
-Arguments = TypeVarTuple("Arguments")
-
 
 # -- Repairing
 
 
-def guarded(lock: threading.RLock, work: Callable[[*Arguments], T], *arguments: *Arguments) -> T:
+def guarded[*Arguments, T](
+    lock: threading.RLock, work: Callable[[*Arguments], T], *arguments: *Arguments
+) -> T:
     """Call `work`, which acquires and releases `lock`; if it raises, make sure that it has released it.
 
     Even a plain ``with lock:`` needs this, since Python 3.14 can be interrupted just before it enters the block. The
@@ -83,7 +82,7 @@ def guarded(lock: threading.RLock, work: Callable[[*Arguments], T], *arguments: 
         raise
 
 
-def locked(lock: threading.RLock, work: Callable[[], T]) -> T:
+def locked[T](lock: threading.RLock, work: Callable[[], T]) -> T:
     """Call `work` while holding a lock, which no interrupt can leave held. The caller must not hold it."""
 
     def hold() -> T:
@@ -98,7 +97,7 @@ def cancel(future: Future[Any]) -> bool:
     return guarded(lock_of(future), future.cancel)
 
 
-class InterruptibleFuture(Future[T]):
+class InterruptibleFuture[T](Future[T]):
     """A base class for futures that users poll. A subclass must wait with `wait_until_done`."""
 
     # The state is set after the outcome, in one step, so reading it needs no lock.
@@ -138,7 +137,7 @@ def _wait_on_condition(future: Future[Any], timeout: float | None) -> bool:
     return state_of(future) in DONE_STATES
 
 
-def wait_for_result(future: Future[T]) -> T:
+def wait_for_result[T](future: Future[T]) -> T:
     """Return a future's result, or raise its exception, as ``future.result()`` does."""
     __tracebackhide__ = True  # IPython omits this frame from tracebacks
     wait_until_done(future)
@@ -203,7 +202,9 @@ def is_interrupt(error: BaseException) -> bool:
     >>> _ = signal.signal(signal.SIGINT, before)
     """
     frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
-    return isinstance(error, KeyboardInterrupt) or any(map(_is_signal_handler, frames[1:], frames))
+    return isinstance(error, KeyboardInterrupt) or any(
+        map(_is_signal_handler, frames[1:], frames, strict=False)
+    )
 
 
 def _is_signal_handler(frame: FrameType, caller: FrameType) -> bool:

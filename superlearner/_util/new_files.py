@@ -1,7 +1,5 @@
 """Atomic file creation and replacement. A file gets the permissions of the file `like`, if one is given."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import secrets
@@ -57,7 +55,7 @@ def _publish(temporary: Path, path: Path) -> bool:
             path.hardlink_to(temporary)  # a rename would replace what is there
         except FileExistsError:
             raise
-        except (OSError, NotImplementedError):  # a file system, or a platform, without hard links
+        except OSError, NotImplementedError:  # a file system, or a platform, without hard links
             path.touch(exist_ok=False)
             when_free(temporary.replace, path)
     except FileExistsError:

@@ -1,7 +1,5 @@
 """The private directories of superlearner, and how files are written to them."""
 
-from __future__ import annotations
-
 import errno
 import os
 import re

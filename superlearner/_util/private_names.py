@@ -1,7 +1,5 @@
 """Checks that the private names of other projects exist. It sees names, not behaviour: the tests cover that."""
 
-from __future__ import annotations
-
 import inspect
 import logging
 from collections.abc import Iterable, Iterator
@@ -72,7 +70,7 @@ def _exists(name: str) -> bool:
     path, _, member = name.partition("#")
     try:
         found = resolve_name(path)
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return False
     if not member:
         return True

@@ -4,8 +4,6 @@ ipykernel picks the cell for a piece of output by a context variable. A task kee
 so without this, all that a connection reports would appear below the cell that opened it.
 """
 
-from __future__ import annotations
-
 import contextvars
 import logging
 import sys
@@ -13,12 +11,10 @@ import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import Any, ParamSpec
+from typing import Any
 
 from superlearner._util.cpython_compat.stdlib import lock_of
 from superlearner._util.interrupts import guarded
-
-P = ParamSpec("P")
 
 
 def kernel_shell() -> Any:
@@ -95,7 +91,7 @@ class Cells:
 cells = Cells()
 
 
-def in_running_cell(write: Callable[P, object], *args: P.args, **kwargs: P.kwargs) -> None:
+def in_running_cell[**P](write: Callable[P, object], *args: P.args, **kwargs: P.kwargs) -> None:
     """Call a function so that, in a notebook, its output appears below the latest cell."""
     if (cell := cells.latest) is None:
         write(*args, **kwargs)

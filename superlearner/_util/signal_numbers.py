@@ -1,7 +1,5 @@
 """The POSIX signals in a cluster's protocol. Where the OS lacks them, a simulated cluster uses Linux's numbers."""
 
-from __future__ import annotations
-
 import signal
 
 SIGKILL: int = getattr(signal, "SIGKILL", 9)

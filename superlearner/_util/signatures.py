@@ -3,27 +3,16 @@
 The function itself still rejects unknown options.
 """
 
-from __future__ import annotations
-
 import inspect
-import sys
+from annotationlib import Format
 from collections.abc import Callable, Mapping
 from dataclasses import MISSING, fields
-from typing import Any, ParamSpec, TypeVar
-
-P = ParamSpec("P")
-T = TypeVar("T")
-F = TypeVar("F", bound=Callable[..., Any])
+from typing import Any
 
 
 def signature_of(function: Callable[..., Any], *, follow_wrapped: bool = True) -> inspect.Signature:
-    """Return the signature of a user's code, whose annotations may use undefined names from Python 3.14 on."""
-    if sys.version_info >= (3, 14):
-        import annotationlib
-
-        unevaluated = annotationlib.Format.FORWARDREF
-        return inspect.signature(function, follow_wrapped=follow_wrapped, annotation_format=unevaluated)
-    return inspect.signature(function, follow_wrapped=follow_wrapped)
+    """Return the signature of a user's code, whose annotations may use undefined names."""
+    return inspect.signature(function, follow_wrapped=follow_wrapped, annotation_format=Format.FORWARDREF)
 
 
 class Written:
@@ -56,15 +45,17 @@ def options_of(spec: type, *, without: tuple[str, ...] = ()) -> dict[str, Any]:
 
 
 def _readable(parameter: inspect.Parameter) -> inspect.Parameter:
-    return parameter.replace(annotation=parameter.empty) if parameter.annotation == "Any" else parameter
+    return (
+        parameter.replace(annotation=parameter.empty) if parameter.annotation in ("Any", Any) else parameter
+    )
 
 
-def typed_as(model: Callable[P, Any]) -> Callable[[Callable[..., T]], Callable[P, T]]:
+def typed_as[**P, T](model: Callable[P, Any]) -> Callable[[Callable[..., T]], Callable[P, T]]:
     """Tell type checkers that a function has the parameters of `model`."""
     return lambda function: function
 
 
-def shows(options: Mapping[str, Any], *, keeps: bool = False) -> Callable[[F], F]:
+def shows[F: Callable[..., Any]](options: Mapping[str, Any], *, keeps: bool = False) -> Callable[[F], F]:
     """Show these options in place of ``**keywords``, or with `keeps` in addition to it.
 
     >>> @shows({"node": "auto"})

@@ -1,7 +1,5 @@
 """Simulated mode, in which `superlearner.connect` returns a simulated cluster."""
 
-from __future__ import annotations
-
 import os
 import sys
 

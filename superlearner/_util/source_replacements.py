@@ -1,7 +1,5 @@
 """Replaces expressions in Python source, keeping its comments and layout."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Mapping
 from itertools import accumulate

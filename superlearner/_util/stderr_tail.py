@@ -1,7 +1,5 @@
 """The last stderr output of a process that has exited."""
 
-from __future__ import annotations
-
 #: One of these precedes Python's thread dump after a crash, such as a segmentation fault.
 FATAL_ERRORS = ("Fatal Python error: ", "Windows fatal exception: ")
 

@@ -4,16 +4,11 @@ A pickle names the module of each class and function, and a request's digest cov
 neither what loads nor what is written. To move such a module, add a row to `STORED_NAMES`, and call `stored_as` in it.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from importlib import import_module
 from importlib.machinery import ModuleSpec
 from types import ModuleType
-from typing import TypeVar
-
-T = TypeVar("T")
 
 #: A name in checkpoints, specs or lesson packages -> the module that has its definitions, both below ``superlearner``.
 STORED_NAMES = {
@@ -111,7 +106,7 @@ def stored_as(name: str) -> str:
     return stored
 
 
-def stored_in(module: str) -> Callable[[T], T]:
+def stored_in[T](module: str) -> Callable[[T], T]:
     """Keep the stored name of a definition that was split off from `module`, which must still import it."""
 
     def decorate(definition: T) -> T:

@@ -1,7 +1,5 @@
 """Makes an application's text safe to print on a terminal."""
 
-from __future__ import annotations
-
 import logging
 import re
 import warnings

@@ -1,9 +1,6 @@
 """Raises an exception in another thread, to stop code that never returns."""
 
-from __future__ import annotations
-
 import ctypes
-import sys
 import threading
 from contextlib import suppress
 
@@ -15,9 +12,8 @@ class _Reset(BaseException):
 def raise_in_thread(thread: int, exception: type[BaseException]) -> None:
     """Raise `exception` in the thread with this identifier, as soon as it runs Python code."""
     set_exception = ctypes.pythonapi.PyThreadState_SetAsyncExc
-    if sys.version_info >= (3, 12):
-        set_exception(ctypes.c_ulong(thread), ctypes.py_object(exception))
-        return
+    set_exception(ctypes.c_ulong(thread), ctypes.py_object(exception))
+    return
     # Python 3.11 has one flag for the pending exceptions of all threads. While it is set, a thread under a debugger,
     # profiler or coverage.py spins in its next function call; forever, if the target is blocked in native code.
     # So clear the flag before any such call. The target sets it again when it next takes the GIL.

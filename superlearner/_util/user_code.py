@@ -4,8 +4,6 @@ Only whole folder names are compared, so a project in ``my-packages`` or beside 
 Lessons count as the user's code, also where a wheel has installed them inside the package.
 """
 
-from __future__ import annotations
-
 import functools
 import itertools
 import os

@@ -4,8 +4,6 @@ No code of the application runs: no property, ``__repr__``, ``__len__``, ``__ite
 are read through the methods of their built-in base, and `isinstance`, which reads ``__class__``, is avoided.
 """
 
-from __future__ import annotations
-
 import enum
 import sys
 from collections import OrderedDict, deque

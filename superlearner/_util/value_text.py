@@ -4,8 +4,6 @@ This is the formatter for everything that observes a live process. The debugger'
 in `superlearner.testing.repr_text`. Both omit parts, so equal texts never show that two values are equal.
 """
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from collections.abc import Callable, Iterable

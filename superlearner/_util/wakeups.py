@@ -1,16 +1,12 @@
 """Wakes an event loop from any thread."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
-from typing import Any, TypeVar
+from typing import Any
 
 from superlearner._util.cpython_compat.event_loops import running_loop
-
-T = TypeVar("T")
 
 
 def call_on(loop: asyncio.AbstractEventLoop, callback: Callable[[], object]) -> None:
@@ -22,7 +18,7 @@ def call_on(loop: asyncio.AbstractEventLoop, callback: Callable[[], object]) -> 
             loop.call_soon_threadsafe(callback)
 
 
-def submit(work: Coroutine[Any, Any, T], loop: asyncio.AbstractEventLoop) -> Future[T]:
+def submit[T](work: Coroutine[Any, Any, T], loop: asyncio.AbstractEventLoop) -> Future[T]:
     """Run a coroutine as `asyncio.run_coroutine_threadsafe` does, but free its task in the loop's thread.
 
     Before Python 3.14, freeing a task runs a finalizer, in which Python would discard an interrupt of the caller.

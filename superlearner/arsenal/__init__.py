@@ -3,8 +3,6 @@
 >>> from superlearner.arsenal import Params, Result, operation
 """
 
-from __future__ import annotations
-
 from superlearner.arsenal.access import Access, Caller
 from superlearner.arsenal.audit import Hidden
 from superlearner.arsenal.operation import AwaitedCluster, Field, Operation, Params, Result, operation

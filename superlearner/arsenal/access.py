@@ -1,17 +1,14 @@
 """Access levels, tokens, and rate limits. Pure."""
 
-from __future__ import annotations
-
 import hmac
 from collections import OrderedDict
 from collections.abc import Hashable, Iterable
 from contextvars import ContextVar
-from typing import Literal, TypeVar, get_args
+from typing import Literal, get_args
 
 from superlearner._util.immutable import immutable
 from superlearner.core.redaction import for_reader
 
-T = TypeVar("T")
 Access = Literal["read", "operate", "admin"]
 #: From the lowest to the highest; each includes the lower ones.
 LEVELS: tuple[Access, ...] = get_args(Access)
@@ -48,7 +45,7 @@ def sees_attributes(held: Access) -> bool:
     return allows(held, "operate")
 
 
-def visible_to(held: Access, data: T) -> T:
+def visible_to[T](held: Access, data: T) -> T:
     """Return the cluster's records as an access level may see them."""
     return data if sees_attributes(held) else for_reader(data)
 

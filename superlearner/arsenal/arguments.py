@@ -1,7 +1,5 @@
 """Converts the parameters of a request (text in path and query, JSON in the body) to a valid model. Pure."""
 
-from __future__ import annotations
-
 import copy
 import functools
 import json

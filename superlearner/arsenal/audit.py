@@ -1,7 +1,5 @@
 """The events that record calls of operations: caller, parameters without secrets, duration, outcome. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections import OrderedDict
 from collections.abc import Mapping

@@ -3,8 +3,6 @@
 Tracebacks, file paths and secrets are removed from all texts.
 """
 
-from __future__ import annotations
-
 import logging
 import secrets
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Errors raised by the arsenal itself, before or instead of the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Converts results to JSON: models, snapshots, and exit reasons, which may be any object."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pydantic_core

@@ -1,7 +1,5 @@
 """How requests spell user values in JSON; `superlearner.sandbox.host.reports.json_values` does the reverse."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.sandbox.host.reports.json_values import TUPLE

@@ -1,7 +1,5 @@
 """The key of an entity as a parameter."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any
 
 from pydantic import BeforeValidator

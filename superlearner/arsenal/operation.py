@@ -12,8 +12,6 @@
 ('greet', 'Say good day.', True)
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Awaitable, Callable, Iterable, Mapping

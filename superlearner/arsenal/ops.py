@@ -1,12 +1,10 @@
 """The operations as Python methods: ``cluster.ops.NAME(...)``."""
 
-from __future__ import annotations
-
 import getpass
 import inspect
 from collections.abc import Callable, Coroutine, Iterator
 from functools import partial
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from superlearner._util.call_mode import HasMode, Mode, awaitable_if_async
 from superlearner.arsenal import registry as registries
@@ -16,8 +14,6 @@ from superlearner.arsenal.operation import AwaitedCluster, Operation
 from superlearner.arsenal.pipeline import run_operation
 from superlearner.arsenal.remote_operations import OperationTable, answer, to_offer
 from superlearner.core.sandbox_references import referent
-
-T = TypeVar("T")
 
 
 class OperationRunner(Protocol):
@@ -30,7 +26,7 @@ class OperationRunner(Protocol):
     def awaited(self) -> AwaitedCluster:
         """Return the asynchronous manager that operations receive."""
 
-    def run(self, work: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Run `work` on the manager's event loop; an asynchronous manager returns it to be awaited."""
 
 
@@ -38,7 +34,7 @@ def user() -> str:
     """Return the name of the user who runs this process."""
     try:
         return getpass.getuser()
-    except (KeyError, OSError):  # a container's user may have no name
+    except KeyError, OSError:  # a container's user may have no name
         return "somebody"
 
 

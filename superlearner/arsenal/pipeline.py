@@ -4,8 +4,6 @@ The steps are: access, parameters, confirmation, timeout, the operation itself, 
 the call.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

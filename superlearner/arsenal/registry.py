@@ -1,7 +1,5 @@
 """The registry of operations: those of superlearner, of other packages, and of notebook cells in this process."""
 
-from __future__ import annotations
-
 import importlib
 import logging
 import pkgutil

@@ -5,8 +5,6 @@ whose models have the schemas of the original ones, and which sends the request 
 validate the parameters there.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging
@@ -248,5 +246,5 @@ def _readable(offers: list[Offer]) -> Iterator[Operation]:
     for offer in offers:
         try:
             yield remote_operation(offer)
-        except (ValueError, TypeError, KeyError):
+        except ValueError, TypeError, KeyError:
             logger.exception("superlearner: the declaration of %s cannot be read; it is skipped", offer.name)

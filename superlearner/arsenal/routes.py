@@ -1,15 +1,11 @@
 """Routes: paths with ``{parameters}``, and finding the one for a request. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
-from typing import Generic, TypeVar
 from urllib.parse import quote, unquote_to_bytes
 
 from superlearner._util.immutable import immutable
 
-T = TypeVar("T")
 _PART = re.compile(r"[a-z][a-z0-9_.-]*|\{[a-z][a-z0-9_]*\}")
 #: Stands for any parameter in the shape of a route.
 _ANY = "{}"
@@ -106,7 +102,7 @@ def split(path: str) -> tuple[str, ...] | None:
 
 
 @immutable
-class Match(Generic[T]):
+class Match[T]:
     """The target of a request with the values in its path; without a target, the methods allowed for the path."""
 
     target: T | None
@@ -114,7 +110,7 @@ class Match(Generic[T]):
     allowed: tuple[str, ...] = ()
 
 
-def find(routes: Iterable[tuple[str, Route, T]], method: str, parts: tuple[str, ...]) -> Match[T]:
+def find[T](routes: Iterable[tuple[str, Route, T]], method: str, parts: tuple[str, ...]) -> Match[T]:
     """Find the target of a request among ``(method, route, target)``; fixed parts have priority over parameters.
 
     >>> routes = [("GET", Route.parse("/a/{id}"), 1), ("GET", Route.parse("/a/all"), 2)]

@@ -1,7 +1,5 @@
 """The command group and its error reporting."""
 
-from __future__ import annotations
-
 import importlib
 import os
 from typing import Any
@@ -117,7 +115,7 @@ class Commands(click.Group):
                 print_json(failure(error))
             error.message = printable(error.message)  # type: ignore[misc]  # click prints it
             raise
-        except (click.exceptions.Exit, click.Abort, BrokenPipeError):
+        except click.exceptions.Exit, click.Abort, BrokenPipeError:
             raise  # click exits quietly on a closed pipe, as after `| head -1`
         except Exception as error:
             raise_if_pipe_closed(error)

@@ -1,7 +1,5 @@
 """A group of subcommands whose overview can be read in full."""
 
-from __future__ import annotations
-
 import sys
 
 import click

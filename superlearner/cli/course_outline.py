@@ -4,8 +4,6 @@ Reading a lesson's questions runs its ``check.py``, which takes seconds for the 
 so that a teacher's code neither runs in the Jupyter server nor stays in its memory, and the result is cached.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

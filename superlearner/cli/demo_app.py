@@ -1,7 +1,5 @@
 """The demo application (a counter and a greeter), and a ledger used in the examples of operations."""
 
-from __future__ import annotations
-
 import os
 from typing import Any
 

@@ -1,7 +1,5 @@
 """``doctor``: check this machine, or a Dask cluster, for missing requirements and suggest fixes."""
 
-from __future__ import annotations
-
 import importlib.metadata
 import importlib.util
 import os

@@ -1,7 +1,5 @@
 """One finding of ``doctor``."""
 
-from __future__ import annotations
-
 from superlearner._util.immutable import immutable
 
 

@@ -1,7 +1,5 @@
 """The checks of ``doctor`` on dependencies that are newer than superlearner: an untested Dask, and missing names."""
 
-from __future__ import annotations
-
 import signal
 import sys
 from collections.abc import Iterator

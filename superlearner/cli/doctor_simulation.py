@@ -1,7 +1,5 @@
 """The simulation that ``doctor`` runs."""
 
-from __future__ import annotations
-
 from superlearner.testing.virtual.cluster import VirtualCluster
 from superlearner.testing.virtual.runaway_handlers import time_limit
 

@@ -1,7 +1,5 @@
 """``help``: another way to write ``--help``."""
 
-from __future__ import annotations
-
 import click
 
 

@@ -1,7 +1,5 @@
 """``lab``: run JupyterLab on copies of the lessons, backed by a local cluster."""
 
-from __future__ import annotations
-
 import importlib.util
 import json
 import os

@@ -1,7 +1,5 @@
 """The part of ``lessons grade`` that marks a class. It is imported only then."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext

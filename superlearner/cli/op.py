@@ -1,7 +1,5 @@
 """``op`` and ``openapi``: every operation as a command, generated from its declaration."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import textwrap

@@ -1,7 +1,5 @@
 """``op new NAME``: generate a module and a test for a new operation."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click
@@ -11,7 +9,6 @@ from superlearner.errors import SuperlearnerError
 
 _MODULE = '''"""The custom operation {name}."""
 
-from __future__ import annotations
 
 from superlearner.arsenal import AwaitedCluster, Field, Params, Result, operation
 
@@ -37,7 +34,6 @@ async def {name}(cluster: AwaitedCluster, params: {title}Params) -> {title}Resul
 
 _TEST = '''"""Test {name} on a real cluster."""
 
-from __future__ import annotations
 
 import pytest
 import {module} as module

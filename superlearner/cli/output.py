@@ -1,7 +1,5 @@
 """Terminal, JSON and file output for commands. Human-readable text comes from the views."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 from collections.abc import Callable

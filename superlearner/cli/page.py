@@ -5,7 +5,7 @@ from __future__ import annotations
 import tempfile
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -14,10 +14,8 @@ from superlearner.cli.output import write_file
 if TYPE_CHECKING:
     from superlearner.views.stage.playback_payloads import RunRecord
 
-F = TypeVar("F", bound=Callable[..., Any])
 
-
-def page_options(command: F) -> F:
+def page_options[F: Callable[..., Any]](command: F) -> F:
     """Add ``--open`` and ``--save`` to a command; it gets `show` and `save`."""
     file = click.Path(dir_okay=False, writable=True, path_type=Path)
     save = click.option(

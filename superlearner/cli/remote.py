@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import click
 
@@ -15,8 +15,6 @@ if TYPE_CHECKING:
     from superlearner.cluster.local.cluster import Cluster
     from superlearner.cluster.storage.connection_file import SchedulerAddress
 
-T = TypeVar("T")
-CommandT = TypeVar("CommandT", bound=click.Command)
 #: Where the values are kept in the context, which a group shares with its subcommands.
 _GIVEN = "superlearner.remote"
 _FILE = click.Path(exists=True, dir_okay=False)
@@ -34,7 +32,7 @@ def _remember(ctx: click.Context, param: click.Parameter, value: str | None) -> 
         ctx.meta.setdefault(_GIVEN, {})[param.name] = value
 
 
-def remote_options(command: CommandT) -> CommandT:
+def remote_options[CommandT: click.Command](command: CommandT) -> CommandT:
     """Add the options to a command, except those whose names it uses itself; `remote` returns their result."""
     taken = {name for param in command.params for name in param.opts}
     command.params += (
@@ -67,7 +65,7 @@ def remote() -> SchedulerAddress | None:
 def _read_address(file: str) -> str:
     try:
         return str(json.loads(Path(file).read_bytes())["address"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         raise click.UsageError(f"{file} is not a Dask scheduler file: it has no address.") from None
 
 
@@ -96,7 +94,7 @@ def _with_keys(address: str, tls: dict[str, str]) -> SchedulerAddress:
     return SchedulerAddress(check_address(address, security), security)
 
 
-def ask(scheduler: SchedulerAddress | None, request: Callable[[Cluster[Async]], Awaitable[T]]) -> T:
+def ask[T](scheduler: SchedulerAddress | None, request: Callable[[Cluster[Async]], Awaitable[T]]) -> T:
     """Connect to a cluster (None: the local one) without starting or installing anything, and run `request`."""
     import asyncio
 

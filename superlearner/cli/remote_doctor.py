@@ -1,7 +1,5 @@
 """The checks of ``doctor --address``: reachability, versions and the state directory of a Dask cluster."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from dataclasses import replace

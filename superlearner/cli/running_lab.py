@@ -1,7 +1,5 @@
 """One ``lab`` for each folder. With two servers, a notebook would have two kernels and two competing tabs."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os
@@ -101,7 +99,7 @@ def open_in_browser(root: Path, url: str) -> None:
 def _announced(root: Path, holder: int | None) -> RunningLab | None:
     try:
         lab = RunningLab(**json.loads(_file(root, "json").read_bytes()))
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         return None
     # For a moment after a killed lab's successor has taken the lock, both files still name the killed one.
     return lab if lab.pid == holder and psutil.pid_exists(lab.pid) else None

@@ -1,7 +1,5 @@
 """Whether a real cluster works on this machine. The result is kept for each installation, in the state directory."""
 
-from __future__ import annotations
-
 import hashlib
 import importlib.metadata
 import os

@@ -1,7 +1,5 @@
 """The steps of `self_test`. Each prints its name first; the last line on stderr says why it has failed."""
 
-from __future__ import annotations
-
 import sys
 import time
 

@@ -1,7 +1,5 @@
 """``serve``: the operations and the dashboard over HTTP, without JupyterLab."""
 
-from __future__ import annotations
-
 import asyncio
 import importlib
 import shlex

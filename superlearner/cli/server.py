@@ -1,7 +1,5 @@
 """The JupyterLab child process of ``superlearner lab``; it stops whenever the command exits."""
 
-from __future__ import annotations
-
 import os
 import socket
 import sys

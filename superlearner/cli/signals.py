@@ -1,7 +1,5 @@
 """Handle Ctrl-C, SIGTERM and a closed terminal alike: clean up, then exit."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from collections.abc import Iterator

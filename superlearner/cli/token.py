@@ -1,7 +1,5 @@
 """``token``: manage the access tokens for ``superlearner serve``."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

@@ -8,8 +8,6 @@ and the judged code, which are outside its root.
 on the event loop: two threads that import it concurrently may see its modules half initialised.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from dataclasses import asdict

@@ -7,8 +7,6 @@ It enables two independent features:
   restores the sandboxes stored in that directory. If another scheduler has it, as in a rolling update, this one waits.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 

@@ -6,13 +6,11 @@ Traceback (most recent call last):
 superlearner.errors.InvalidSpec: restart='permanant' is not valid. Did you mean 'permanent'? ...
 """
 
-from __future__ import annotations
-
 import functools
 import math
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import field, fields
-from typing import Any, Literal, TypeAlias, TypeVar, get_args
+from typing import Any, Literal, TypeAlias, get_args
 
 from superlearner._util.durations import Seconds, as_seconds, convert_fields, is_wait
 from superlearner._util.immutable import immutable
@@ -32,10 +30,7 @@ def _invalid(problem: str, word: Any, known: Iterable[str], advice: str) -> Inva
     return InvalidSpec(" ".join(filter(None, (problem, did_you_mean(word, known), advice))))
 
 
-T = TypeVar("T")
-
-
-def refusing_unknown(cls: type[T]) -> type[T]:
+def refusing_unknown[T](cls: type[T]) -> type[T]:
     """Make a dataclass reject unknown options and suggest the closest valid one."""
     names = [f.name for f in fields(cls)]  # type: ignore[arg-type]
     original = cls.__init__

@@ -1,7 +1,5 @@
 """Event kinds and log filters. An unknown kind is rejected, because it would never match."""
 
-from __future__ import annotations
-
 from collections.abc import Container
 from typing import Any
 

@@ -4,8 +4,6 @@
 their own names into them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from inspect import Parameter, Signature
 from math import inf

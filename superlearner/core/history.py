@@ -1,7 +1,5 @@
 """Events: what happened, when, where and why. Logs, views and checks all read this one record."""
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import field, fields, replace

@@ -12,8 +12,6 @@ The control machine knows nothing of this: to it, a held message is a slow one. 
 because it could then arrive after a rollback, and nothing would resume the sandbox.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TypeAlias
 

@@ -1,7 +1,5 @@
 """Immutable descriptions of a running system, sent between processes and rendered by the views."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import field, fields
 from typing import Any, Literal, NamedTuple

@@ -3,8 +3,6 @@
 Everything here is text and numbers, so a client needs none of the application's classes to show it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import replace

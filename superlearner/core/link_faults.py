@@ -5,8 +5,6 @@ An endpoint is a node, the ``"scheduler"``, or ``"client"``, which is every clie
 faults on one link add up. Nothing here waits or sends: see `superlearner.cluster.wire.link_faults`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import permutations, product

@@ -3,8 +3,6 @@
 Reports are pushed to connected clients. They are never logged or stored, since messages may contain secrets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Sequence
 from typing import Any, Literal, NamedTuple
 

@@ -3,8 +3,6 @@
 Each class has a ``kind``, which begins the `Event.cause` of whatever the report leads to.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, ClassVar, NamedTuple, TypeAlias
 

@@ -4,8 +4,6 @@ The control plane only forwards bytes. The handler runs in the client process th
 with that client.
 """
 
-from __future__ import annotations
-
 from superlearner._util.immutable import immutable
 from superlearner.errors import SuperlearnerError, did_you_mean, with_fields
 

@@ -4,20 +4,17 @@ Fields with their default values are omitted. Fields that another version has ad
 their defaults.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import MISSING, fields, is_dataclass
 from functools import cache, partial
 from types import NoneType, UnionType
-from typing import Any, TypeVar, Union, get_args, get_origin, get_type_hints
+from typing import Any, Union, get_args, get_origin, get_type_hints
 
 _PLAIN = (str, int, float, bool, NoneType)
 Read = Callable[[Any], Any]
-T = TypeVar("T")
 
 
-def from_plain(dataclass: type[T], plain: Mapping[str, Any]) -> T:
+def from_plain[T](dataclass: type[T], plain: Mapping[str, Any]) -> T:
     """Rebuild a dataclass from the output of `to_plain`."""
     readers = _field_readers(dataclass)  # type: ignore[arg-type]
     return dataclass(**{name: readers[name](item) for name, item in plain.items() if name in readers})

@@ -1,7 +1,5 @@
 """Codes for the reasons that programs act on. A reason's text is for people, and may be reworded; its code may not."""
 
-from __future__ import annotations
-
 from typing import Literal, TypeAlias
 
 #: Why a node was lost: its lease expired, its worker shut down gracefully, or Dask retired the worker.

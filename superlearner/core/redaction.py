@@ -5,12 +5,10 @@ leaves for a reader passes through `for_reader`, which puts the second in place 
 releases have no counterpart, so their summaries become empty, and their exit reasons are withheld.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
 from functools import cache
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from superlearner._util.fast_dataclass import changed
 from superlearner.core.durability.shards import without_keys
@@ -20,7 +18,6 @@ from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.table import Table
 from superlearner.core.snapshot.trees import Tree
 
-T = TypeVar("T")
 #: The kinds of events and the rules of alerts that name calls, and so the keys of their entities.
 _NAME_CALLS = frozenset(
     {"state_lost", "stored_calls_diverged", "slow_call", "long_method", "deadlocked", "checkpoint_incomplete"}
@@ -45,7 +42,7 @@ def with_private_reason(event: Mapping[str, Any]) -> Mapping[str, Any]:
     return {**event, "detail": {"public_reason": _WITHHELD, **event.get("detail", {})}}
 
 
-def for_reader(data: T) -> T:
+def for_reader[T](data: T) -> T:
     """Return a record, such as an event or a process tree, or a collection of records, as a reader may see it.
 
     >>> from superlearner.core.info import ProcessInfo

@@ -1,7 +1,5 @@
 """The retry policy of a client: one table, for real and simulated links."""
 
-from __future__ import annotations
-
 from typing import Literal, assert_never
 
 from superlearner.errors import NoConnection, SuperlearnerError

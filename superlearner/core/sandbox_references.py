@@ -1,7 +1,5 @@
 """Lets a handle or an actor's proxy stand for the id of its sandbox, also in the layers that cannot import them."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple, Protocol, TypeAlias, cast
 
 

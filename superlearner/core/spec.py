@@ -1,7 +1,5 @@
 """Sandbox and group specs, validated once at construction."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping, Sequence

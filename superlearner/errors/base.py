@@ -4,7 +4,7 @@ import dataclasses
 import string
 from collections.abc import Iterable
 from difflib import get_close_matches
-from typing import Any, TypeVar, dataclass_transform
+from typing import Any, dataclass_transform
 
 from superlearner._util.node_names import GREEK
 from superlearner._util.user_code import is_runtime_file
@@ -158,11 +158,8 @@ def note_passage(error: BaseException | None, code: str) -> None:
         vars(error).update(definite=False, __notes__=[*getattr(error, "__notes__", ()), note])
 
 
-_Error = TypeVar("_Error", bound=SuperlearnerError)
-
-
 @dataclass_transform(eq_default=False)
-def with_fields(error: type[_Error]) -> type[_Error]:
+def with_fields[Error: SuperlearnerError](error: type[Error]) -> type[Error]:
     """Class decorator that lets an error declare its parameters as dataclass fields.
 
     Unlike a plain dataclass, the result compares, hashes and prints like an exception.

@@ -30,8 +30,6 @@ shop runs on a cluster, in a test and in a lesson. `on` returns such a function 
 A test compares these modules with the worked solutions of the lessons: they are the same code.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any

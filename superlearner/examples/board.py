@@ -13,8 +13,6 @@ only increases and needs no clock; the receiver must compare it with the highest
 '91 free'
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.examples import Start

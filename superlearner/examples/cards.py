@@ -16,8 +16,6 @@ backoff, a cap and jitter. If it connected in `init`, it would crash repeatedly 
 'open'
 """
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

@@ -6,8 +6,6 @@
 (['counter'], ['counter-2'], ['north-hall', 'north'])
 """
 
-from __future__ import annotations
-
 import importlib
 import itertools
 from contextlib import suppress

@@ -11,8 +11,6 @@
 ('seat 1', 'seat 2')
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.examples import Start

@@ -13,8 +13,6 @@ The hall monitors each customer's process. A link would not work: the hall would
 'yours'
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.examples import Start

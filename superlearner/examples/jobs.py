@@ -21,8 +21,6 @@ finished
 ['till']
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.examples import Start

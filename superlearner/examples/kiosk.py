@@ -14,8 +14,6 @@ True
 'seat 2'
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import superlearner as sl

@@ -17,8 +17,6 @@ still have reached the hall, so the kiosk says that its outcome is unknown. Stag
 'seat 1'
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import superlearner as sl

@@ -15,8 +15,6 @@ True
 ('seat 2', 'seat 3')
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -17,8 +17,6 @@ the kiosk and the cluster can all safely retry an order after any failure.
 ('seat 3', 'seat 4', 'receipt 5')
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import superlearner as sl

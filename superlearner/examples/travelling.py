@@ -15,8 +15,6 @@ Its state is plain data. An open file cannot be migrated, so the hall keeps the 
 ('seat 1', 'seat 2', True, 'seat 1\nseat 2\n')
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.examples import Start

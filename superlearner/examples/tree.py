@@ -16,8 +16,6 @@ The till reads the prices once, when it starts. So it must restart when the pric
 (('seat 1', 30), 1)
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

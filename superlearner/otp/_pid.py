@@ -1,7 +1,5 @@
 """Pids and references: values that can be kept in a state, sent, compared and pickled."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Generator
 from typing import Any, Self

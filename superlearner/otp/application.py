@@ -1,7 +1,5 @@
 """Applications: converts whatever can be run to the spec of a root supervisor."""
 
-from __future__ import annotations
-
 import importlib
 import os
 import pickle

@@ -1,19 +1,15 @@
 """GenServer: a process with a state that handles calls, casts and messages, one at a time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import Any, ClassVar, TypeVarTuple
+from typing import Any, ClassVar
 
 from superlearner.otp._processes.brief import head
 from superlearner.otp._processes.callback_check import missing_handler
 from superlearner.otp._processes.process import Sender, current
 from superlearner.otp.messages import NoReply
 
-_Arguments = TypeVarTuple("_Arguments")
 
-
-def _called_by_position(callback: Callable[[*_Arguments], Any]) -> Callable[[*_Arguments], Any]:
+def _called_by_position[*Arguments](callback: Callable[[*Arguments], Any]) -> Callable[[*Arguments], Any]:
     """Tell type checkers that a subclass may rename the parameters."""
     return callback
 

@@ -4,8 +4,6 @@ The results of handlers are not frozen: one is created per message, and creating
 long.
 """
 
-from __future__ import annotations
-
 import os
 import pickle
 import traceback as tracebacks

@@ -1,7 +1,5 @@
 """Runs one application in this OS process, in a dedicated thread or on the running event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import threading

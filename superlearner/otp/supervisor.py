@@ -1,7 +1,5 @@
 """Specs of supervisors and children: `child`, `supervisor` and the module-based `Supervisor`."""
 
-from __future__ import annotations
-
 import inspect
 import logging
 import math

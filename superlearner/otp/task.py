@@ -1,7 +1,5 @@
 """Task, a child that runs a function once; and the process that runs any function."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -4,8 +4,6 @@ Each process has a counter. Sending a message increments it, and the message car
 own counter above that. So a cause always has a smaller number than its effect, whatever the wall clocks say.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import field

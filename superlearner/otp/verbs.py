@@ -4,8 +4,6 @@
 immediately; awaiting them is harmless.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from contextlib import suppress

@@ -5,8 +5,6 @@ This way no event loop handles a large state in one piece, and nodes need no mem
 The pickling modules are imported lazily: ``superlearner stop`` only deletes such files.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import mmap

@@ -75,7 +75,7 @@ class DashboardSocket(BaseHandler, WebSocketHandler):
             self.authorize()
             if self._page is not None:
                 self._page.receive(json.loads(message))
-        except (SuperlearnerError, ValueError, RecursionError):
+        except SuperlearnerError, ValueError, RecursionError:
             self.close()
 
     def on_close(self) -> None:

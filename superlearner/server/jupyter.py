@@ -3,8 +3,6 @@
 Users of the server can run any code in a kernel, so they have full access here.
 """
 
-from __future__ import annotations
-
 from typing import Any
 from urllib.parse import urlsplit
 

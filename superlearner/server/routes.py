@@ -1,7 +1,5 @@
 """The routes that both servers have; they differ only in how they authenticate."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.arsenal import errors as r

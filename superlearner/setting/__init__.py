@@ -5,8 +5,6 @@ Never read from ``core``: decisions get their settings as arguments. Where Dask 
 Dask is imported when the first setting is read: a program that starts a cluster does that first.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 import warnings

@@ -1,7 +1,5 @@
 """Validate settings against the subset of JSON Schema that their schema uses, with readable messages."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A simulated network: ordered connections with delays, which stall while a link is cut, and may break."""
 
-from __future__ import annotations
-
 import random
 import zlib
 from collections import Counter, deque

@@ -1,7 +1,5 @@
 """Says where the two sides of a failed ``assert a == b`` differ, which their shortened texts may hide."""
 
-from __future__ import annotations
-
 import ast
 import dataclasses
 import inspect

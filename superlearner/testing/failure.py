@@ -1,7 +1,5 @@
 """Describes why a run of a scenario has failed, without keeping its frames or its cluster alive."""
 
-from __future__ import annotations
-
 import re
 import traceback
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Tells a failure of a simulator from a failure of the code that it runs."""
 
-from __future__ import annotations
-
 import inspect
 import os
 import sys
@@ -10,12 +8,10 @@ from collections.abc import Callable
 from itertools import pairwise
 from pathlib import PurePath
 from types import CodeType, FrameType
-from typing import TypeVar
 
 from superlearner._util.user_code import is_runtime_file
 from superlearner.errors import SuperlearnerError
 
-_Function = TypeVar("_Function", bound=Callable[..., object])
 _TESTING_FOLDER = f"{PurePath(__file__).parent}{os.sep}"
 _OTP_FOLDER = f"{PurePath(__file__).parents[1] / 'otp'}{os.sep}"
 #: These are raised on purpose, or wherever the user's code has used up the stack or the memory.
@@ -35,7 +31,7 @@ class SimulatorFailed(BaseException):
         return [*"".join(cause).splitlines(), "", f"SimulatorFailed: {self}"]
 
 
-def acts_for_user(function: _Function) -> _Function:
+def acts_for_user[Function: Callable[..., object]](function: Function) -> Function:
     """Declare that a function's exceptions are not the simulator's: they come from the user's code or input."""
     _acting_for_user.add(function.__code__)
     return function

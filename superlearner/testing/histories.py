@@ -1,7 +1,5 @@
 """`check_history`: judges a history of operations by a model, wherever the history comes from."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from heapq import nsmallest

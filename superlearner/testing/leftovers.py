@@ -3,8 +3,6 @@
 This complements the cluster's own ``inventory``, which cannot contain what the cluster has lost track of.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

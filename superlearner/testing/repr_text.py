@@ -4,8 +4,6 @@ Unlike `superlearner._util.value_text`, it uses a class's own ``repr``. It round
 show that two values are equal.
 """
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 import enum

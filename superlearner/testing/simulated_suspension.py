@@ -1,7 +1,5 @@
 """Suspends the simulated hosts of a node while its lease is expired, as its fork server does."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 
 from superlearner.sandbox.spawn.shared_lease import SharedLease

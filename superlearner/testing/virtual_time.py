@@ -1,7 +1,5 @@
 """Virtual time: simulated processes with clocks of their own, timers, and coroutines."""
 
-from __future__ import annotations
-
 import heapq
 from collections import deque
 from collections.abc import Callable, Coroutine, Generator

@@ -1,7 +1,5 @@
 """What a cluster, a sandbox or a recorded run shows as the last line of a notebook's cell."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner._util.install_command import install_command

@@ -1,7 +1,5 @@
 """The notebook's kernel and its running cell, as the views need them."""
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import Any

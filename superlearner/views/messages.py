@@ -1,7 +1,5 @@
 """Recognises a message from the browser by its declaration, so that mypy checks the keys that are then read."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cache
 from typing import (
@@ -10,16 +8,13 @@ from typing import (
     NotRequired,
     Required,
     TypeGuard,
-    TypeVar,
     get_args,
     get_origin,
     get_type_hints,
 )
 
-Message = TypeVar("Message", bound=Mapping[str, object])
 
-
-def is_message(content: object, kind: type[Message]) -> TypeGuard[Message]:
+def is_message[Message: Mapping[str, object]](content: object, kind: type[Message]) -> TypeGuard[Message]:
     """Return whether `content` has the fields of a ``TypedDict``; further ones are ignored.
 
     A field may be a plain class, a ``Literal`` or a list, and may be optional. A whole number counts as a ``float``.

@@ -1,16 +1,12 @@
 """What the views need of the things that they show. The client's classes provide it, but no view names them."""
 # ruff: noqa: D102
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Protocol, TypeVar, runtime_checkable
+from typing import Any, Protocol, runtime_checkable
 
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
-
-Cluster_co = TypeVar("Cluster_co", covariant=True)
 
 
 class LiveState(Protocol):
@@ -42,7 +38,7 @@ class LiveCluster(Protocol):
 
 
 @runtime_checkable
-class SandboxOf(Protocol[Cluster_co]):
+class SandboxOf[Cluster_co](Protocol):
     """A handle to one sandbox of a cluster."""
 
     @property

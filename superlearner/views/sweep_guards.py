@@ -1,7 +1,5 @@
 """Lets a lesson keep a sweep from opening. It is apart from `sweep`, which loads the widgets."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 #: `sweep` first calls each of these, which may raise.

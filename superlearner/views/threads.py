@@ -6,8 +6,6 @@
 - The **healer** executes urgent actions, since the worker may be blocked by the very fault that they revert.
 """
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import queue

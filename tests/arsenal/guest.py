@@ -3,8 +3,6 @@
 Each line is the new path of `greet`; ``-`` unregisters it. The process exits at the end of the input.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 

@@ -1,7 +1,5 @@
 """Routes, tokens, access levels and rate limits."""
 
-from __future__ import annotations
-
 import string
 from typing import Annotated, Any
 from urllib.parse import quote

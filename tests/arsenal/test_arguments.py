@@ -1,7 +1,5 @@
 """Request parameters are converted for the model, or rejected with the location of the error."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from typing import Any, Literal

@@ -1,7 +1,5 @@
 """No route or HTTP method serves an unauthenticated or cross-origin request. See also test_jupyter.py."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Operations on the cluster and on faults: pages, plans, refusals, and a cluster with failures."""
 
-from __future__ import annotations
-
 import queue
 from contextlib import contextmanager
 

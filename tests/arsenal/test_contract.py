@@ -3,8 +3,6 @@
 Each module of operations needs an ``examples_<group>.py`` next to this file, with an `Example` for each operation.
 """
 
-from __future__ import annotations
-
 import importlib
 from pathlib import Path
 

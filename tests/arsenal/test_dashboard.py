@@ -1,7 +1,5 @@
 """The served dashboard, tested over the WebSocket that its page uses."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

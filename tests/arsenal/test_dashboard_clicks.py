@@ -1,7 +1,5 @@
 """On the served dashboard, a double click acts once, and the page keeps its place, at 1366 by 650 pixels."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.arsenal.examples_health import one_given_up

@@ -1,7 +1,5 @@
 """Invalid declarations are rejected with the reason; valid operations are routed immediately."""
 
-from __future__ import annotations
-
 import inspect
 import types
 

@@ -1,7 +1,5 @@
 """Conversion of user values to JSON and back."""
 
-from __future__ import annotations
-
 import datetime as dt
 import json
 import logging

@@ -1,7 +1,5 @@
 """Operations in a Jupyter server: its base URL, its token, and stricter checks than its own."""
 
-from __future__ import annotations
-
 import http.cookiejar
 import json
 import urllib.request

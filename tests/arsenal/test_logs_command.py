@@ -1,7 +1,5 @@
 """``superlearner logs``, and the reader behind ``--follow``."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

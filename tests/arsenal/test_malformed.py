@@ -1,7 +1,5 @@
 """The server survives ten thousand malformed requests, with bounded memory and file descriptors."""
 
-from __future__ import annotations
-
 import asyncio
 import collections
 import re

@@ -1,7 +1,5 @@
 """Bottlenecks and anomalies, on a dedicated cluster that samples twenty times as often as usual."""
 
-from __future__ import annotations
-
 import asyncio
 import queue
 from collections.abc import Callable, Iterator

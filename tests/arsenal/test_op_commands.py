@@ -1,7 +1,5 @@
 """The commands ``op`` and ``openapi``."""
 
-from __future__ import annotations
-
 import importlib
 import json
 import subprocess

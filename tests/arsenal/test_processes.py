@@ -1,7 +1,5 @@
 """Operations on processes: lists with unresponsive nodes, termination, messages, states."""
 
-from __future__ import annotations
-
 import json
 import os
 import queue

@@ -1,7 +1,5 @@
 """The reference page: it is complete and correct, and its three examples are equivalent."""
 
-from __future__ import annotations
-
 import ast
 import functools
 import json

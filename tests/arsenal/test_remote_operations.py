@@ -1,7 +1,5 @@
 """Operations registered by another process: all interfaces offer them, and they run in that process."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Operations on sandboxes in case of errors."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

@@ -1,7 +1,5 @@
 """Both servers conform to their OpenAPI document, under valid and invalid requests from schemathesis."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

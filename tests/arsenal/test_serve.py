@@ -1,7 +1,5 @@
 """The command ``superlearner serve``, from start to end."""
 
-from __future__ import annotations
-
 import gc
 import json
 import os

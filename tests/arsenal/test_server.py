@@ -1,7 +1,5 @@
 """The server: refusals, failures with a common body, and clean-up."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import contextlib

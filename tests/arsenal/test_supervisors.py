@@ -1,7 +1,5 @@
 """Operations on supervisors: options, pausing, restart history, injected failures and children."""
 
-from __future__ import annotations
-
 import pytest
 
 import superlearner as sl

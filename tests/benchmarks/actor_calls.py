@@ -5,8 +5,6 @@ workers directly and without TLS, and Ray's results are read-only.
 ``python tests/benchmarks/actor_calls.py`` compares a read-only call of a durable actor with a plain call.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import statistics

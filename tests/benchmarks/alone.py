@@ -3,8 +3,6 @@
 The process gets a network namespace with nothing but loopback. Where that is impossible, only our own measurements run.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os
@@ -89,9 +87,7 @@ def _of(directory: str) -> list[psutil.Process]:
     return found
 
 
-def _values(
-    function: Callable[..., Generator[Any, None, None]], arguments: Sequence[Any], runs: int
-) -> list[Any]:
+def _values(function: Callable[..., Generator[Any]], arguments: Sequence[Any], runs: int) -> list[Any]:
     values: list[Any] = []
     while len(values) < runs:
         before = len(values)

@@ -1,7 +1,5 @@
 """Benchmarks of messages between sandboxes. Each function yields one value per measurement."""
 
-from __future__ import annotations
-
 import statistics
 import time
 from collections.abc import Iterator

@@ -5,8 +5,6 @@ time is that of the command and all its children. The memory is sampled five tim
 command alone, and its sum with that of the children.
 """
 
-from __future__ import annotations
-
 import csv
 import json
 import os

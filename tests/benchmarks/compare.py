@@ -4,8 +4,6 @@ Each version has its own Dask cluster of three workers. They take turns in short
 noise, and the ratio is the median over all pairs of rounds. Compare with HEAD to see how much noise remains.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import logging

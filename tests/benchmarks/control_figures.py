@@ -1,7 +1,5 @@
 """The cost of an event in the control plane's pure machine, by the number of existing sandboxes."""
 
-from __future__ import annotations
-
 import itertools
 import time
 from collections.abc import Iterator

@@ -6,8 +6,6 @@ Only the turns of the scheduler's event loop count, not those of the simulated n
 and the journal are not simulated. ``--against`` repeats each size with the superlearner of another interpreter.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import gc

@@ -1,7 +1,5 @@
 """Curves on logarithmic scales as a plain SVG picture, readable on light and dark pages."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ Each time is from the click to the next painted frame that shows that part. The 
 panel, the timeline and the events, is 200 ms. The other parts need the kernel.
 """
 
-from __future__ import annotations
-
 import statistics
 import tempfile
 from pathlib import Path

@@ -5,8 +5,6 @@
 It counts the whole messages of a real kernel, with their headers, and prints a line for each minute.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import time

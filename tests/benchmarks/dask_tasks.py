@@ -1,7 +1,5 @@
 """Throughput of ordinary Dask tasks on one cluster, alternately with 30 idle actors and without superlearner."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

@@ -6,8 +6,6 @@ The run has a picture of the logs, and shows its code.
 Each time is from the key press to the next painted frame that shows the result. The target is 100 ms.
 """
 
-from __future__ import annotations
-
 import statistics
 import tempfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The durable workloads on superlearner: three nodes with a state directory, and the default replicas."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Iterator
 

@@ -4,8 +4,6 @@ It books random distinct seats until three new bases are written. A durable acto
 with it, so that other work on the machine slows down both. Bytes are those that reach the state directory.
 """
 
-from __future__ import annotations
-
 import random
 import statistics
 import sys

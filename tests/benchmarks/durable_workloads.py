@@ -3,8 +3,6 @@
 Every product runs twice: with ``fsync`` before each reply, so that its data survives a power cut, and without.
 """
 
-from __future__ import annotations
-
 import itertools
 import statistics
 import time

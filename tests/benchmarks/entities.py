@@ -4,8 +4,6 @@ A million first calls would take minutes, so the entities are constructed inside
 stored, and called, like any others.
 """
 
-from __future__ import annotations
-
 import random
 import tempfile
 from collections import deque

@@ -3,8 +3,6 @@
 Both sell three seats through a kiosk, with one of the same five faults during the second order.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time

@@ -3,8 +3,6 @@
 A function may be called again for more values, and its generator may be closed early.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import queue

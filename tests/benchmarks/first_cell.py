@@ -9,8 +9,6 @@ that were loaded, compressed with gzip; each with its ratio to Pyodide alone.
 `--keep` builds both sites into a folder, or uses those that are there.
 """
 
-from __future__ import annotations
-
 import argparse
 import gzip
 import json

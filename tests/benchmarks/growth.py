@@ -9,8 +9,6 @@ measured in separate runs, whenever the machine is idle. All stored results are 
 A measurement stops early if it would leave too little memory free.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import datetime as dt

@@ -4,8 +4,6 @@ Prints the CPU time that each process on the path of a call spends on it, in mic
 socket of the machine, for calls over TLS, and for the echo of Dask's RPC over TLS.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import pickle

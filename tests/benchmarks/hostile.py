@@ -4,8 +4,6 @@ The baseline is a plain ``while True`` process of the same priority outside the 
 processes share the CPUs, and a busy sandbox should cost its neighbour no more than that process does.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import AsyncIterator, Iterator

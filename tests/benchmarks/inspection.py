@@ -5,8 +5,6 @@ those, so that other work on the machine slows down both. The sandbox's CPU time
 whenever the call arrives. Checkpoints are off, as they would pickle the state meanwhile.
 """
 
-from __future__ import annotations
-
 import asyncio
 import statistics
 import sys

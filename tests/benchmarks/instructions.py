@@ -5,8 +5,6 @@ busy it is. What extension modules and the operating system do is not in them. T
 each has its own.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

@@ -4,8 +4,6 @@ The peers are other projects' programs, some of which report their use or look f
 refuse to run anywhere else. This needs Linux, ``unshare`` and ``ip``, and either root or unprivileged user namespaces.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 import socket

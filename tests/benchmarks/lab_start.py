@@ -1,7 +1,5 @@
 """How long JupyterLab takes until a notebook can run a cell: with a cluster behind it, and alone."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

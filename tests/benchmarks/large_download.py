@@ -4,8 +4,6 @@ The download has solved notebooks of lesson 21, each padded with 0.85 MB of outp
 The command runs in this process, and every check is replaced by a pass.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -3,8 +3,6 @@
 Both sides of a ratio are measured in turn, so that other work on the machine slows down both.
 """
 
-from __future__ import annotations
-
 import contextlib
 import multiprocessing
 import os

@@ -11,8 +11,6 @@ seconds, instead of all at the same moment.
 The browsers, which run on the learners' own machines, are not part of it.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -3,8 +3,6 @@
 Run ``python -m tests.benchmarks.live_panel`` on an idle Linux machine. It takes about a minute and a half.
 """
 
-from __future__ import annotations
-
 import os
 import tempfile
 import time

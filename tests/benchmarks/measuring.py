@@ -1,7 +1,5 @@
 """Measurement helpers shared by our benchmarks and the peers', so that both use the same method."""
 
-from __future__ import annotations
-
 import asyncio
 import resource
 import statistics

@@ -3,8 +3,6 @@
 Run this file on an idle machine. Copy the line into ``lesson.md``, and name the machine there.
 """
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 from superlearner.teaching.definition.exercise_script import run_source, standalone

@@ -1,7 +1,5 @@
 """A small durable call whose state is in a real S3 server on loopback, and a bare PUT to the same server."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import statistics

@@ -6,8 +6,6 @@ JupyterLab shows the dashboard of three nodes in a headless Chromium. Every six 
 frozen, or a link is cut. Each round of half a minute prints a line; the exit code is 0 if both kept their size.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

@@ -4,8 +4,6 @@ The tables are in ``docs/performance.md``, and the README repeats the headlines.
 With names, only those rows are measured again. Run this on an idle machine, with all peers installed.
 """
 
-from __future__ import annotations
-
 import datetime as dt
 import json
 import os

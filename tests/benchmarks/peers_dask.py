@@ -1,7 +1,5 @@
 """Raw Dask as a peer: its actors and its messages, without superlearner."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import pickle

@@ -4,8 +4,6 @@ It is called directly and without TLS. Nothing restarts it, and a retried increm
 one local transaction, with an id.
 """
 
-from __future__ import annotations
-
 import logging
 import tempfile
 import uuid

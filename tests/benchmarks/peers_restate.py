@@ -6,8 +6,6 @@ call has an idempotency key, as each of ours has a request id. A transfer is a m
 
 # ruff: noqa: E402 - the peer is imported only once it is known to be isolated
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -2,8 +2,6 @@
 
 # ruff: noqa: E402 - the peer is imported only once it is known to be isolated
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -4,8 +4,6 @@ It prints the messages that lesson 15's voter receives per CPU second, with the 
 each step and without them.
 """
 
-from __future__ import annotations
-
 import statistics
 import time
 from dataclasses import replace

@@ -6,8 +6,6 @@ benchmarks and each peer's run in separate processes (`alone`), so that they do 
 peers run only in a network namespace with nothing but loopback (`isolation`).
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib.util
 import json

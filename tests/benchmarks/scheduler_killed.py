@@ -4,8 +4,6 @@ Prints when each step was reached, in milliseconds after the kill, and the CPU t
 until all 30 sandboxes replied, in milliseconds. Each value is the minimum over several kills.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

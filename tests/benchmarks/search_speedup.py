@@ -4,8 +4,6 @@ It searches lesson 15's voter in this process for a minute, and then plays as ma
 includes starting and destroying the actors, but not starting the cluster.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -1,7 +1,5 @@
 """Benchmarks of the operations over HTTP, with the server in its own process, as ``superlearner serve`` starts it."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import json

@@ -4,8 +4,6 @@ Both have three workers and TLS, and take turns. A start is measured from a new 
 prints medians, and exits with 1 if a target is missed. Run it on an idle Linux machine.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

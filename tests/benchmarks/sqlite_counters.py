@@ -1,7 +1,5 @@
 """The counters of the peers that store them in SQLite, which runs in WAL mode."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 

@@ -4,8 +4,6 @@ Prints the CPU time that each process has used when three nodes are ready, in mi
 package and for Dask's `LocalCluster`. Each value is the minimum over several starts.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The CPU time of a point in each simulated sweep of the lessons. Run this file to see every lesson."""
 
-from __future__ import annotations
-
 import ast
 import statistics
 import time

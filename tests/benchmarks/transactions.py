@@ -7,8 +7,6 @@ update, which is quick to find: that of a store where the first committer wins w
 every transaction. It fails if ten times the transactions take more than twenty times the CPU time.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import sys

@@ -4,8 +4,6 @@ A transfer counts once the receiver has stored it. The cases alternate, so that 
 all. The last two compare ordinary calls to an actor that has used stored calls with those to one that has not.
 """
 
-from __future__ import annotations
-
 import statistics
 import sys
 import time

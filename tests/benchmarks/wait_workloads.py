@@ -4,8 +4,6 @@ Each function yields the seconds of its workloads and of their floors, by name. 
 size, and two are for `size` and ten times that. Times are elapsed ones, as users wait for those.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import http.client

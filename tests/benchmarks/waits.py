@@ -5,8 +5,6 @@ those of another checkout. Run this on an idle machine, with the ``lab`` and ``s
 the table.
 """
 
-from __future__ import annotations
-
 import argparse
 import datetime as dt
 import statistics

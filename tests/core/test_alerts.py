@@ -1,7 +1,5 @@
 """Alert rules, the life cycle of alerts against a model, and health scores."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Detection of spikes, drift and bottlenecks, without false positives."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

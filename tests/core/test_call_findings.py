@@ -1,7 +1,5 @@
 """The rules that judge a sandbox's calls over time, on a model of a queue."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """The log behind a `DurableDict`, and the rules for the segments that it makes."""
 
-from __future__ import annotations
-
 import pickle
 import random
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Large checkpoints take a bounded share of the time, however long each one takes."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

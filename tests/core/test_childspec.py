@@ -1,7 +1,5 @@
 """Specs are refused at construction, with the option's name and the nearest right spelling."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.core.childspec import ChildSpec, SupervisorSpec, refuse_unknown

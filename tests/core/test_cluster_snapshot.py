@@ -1,7 +1,5 @@
 """Cluster snapshots: building them from rows, and serializing the rows."""
 
-from __future__ import annotations
-
 import json
 import pickle
 

@@ -88,7 +88,7 @@ def ownership(seed, **store):
         def steps(true_time):
             try:
                 known, until = yield from rules.acquire(name, TERM, ())
-            except (NotOwner, OSError):
+            except NotOwner, OSError:
                 return
             registry, took_over = known.value.registry, known.value.serial
             for turn in range(world.random.randrange(8)):
@@ -106,7 +106,7 @@ def ownership(seed, **store):
                 periods[:] = [(who, a, min(b, world.now) if who == name else b) for who, a, b in periods]
                 try:
                     yield from rules.renew(known, name, 0, registry)
-                except (NotOwner, OSError):
+                except NotOwner, OSError:
                     return
 
         return steps
@@ -129,7 +129,7 @@ def checkpoints(seed, **store):
         def steps(_):
             try:
                 known = yield from rules.fence("shop", epoch)
-            except (StaleEpoch, OSError):
+            except StaleEpoch, OSError:
                 return
             state = known.value.versions[0].payload if known.value.versions else b""
             for seq in range(1, 7):

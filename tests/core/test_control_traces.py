@@ -1,7 +1,5 @@
 """The control machine decides as it did when `traces.txt` was written."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Draining nodes, and rebalancing plans."""
 
-from __future__ import annotations
-
 from superlearner.core.control.drains import MAX_ATTEMPTS, MAX_CONCURRENT
 from superlearner.core.control.instructions import QuiesceInstance, StartInstance
 from superlearner.core.control.machine import ControlState

@@ -1,7 +1,5 @@
 """Which replies may be sent, and when the next checkpoint is due."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Snapshots built from older journals, whose events carry no rows."""
 
-from __future__ import annotations
-
 import itertools
 
 from superlearner.core.history import Event

@@ -1,7 +1,5 @@
 """Every event kind is registered, because unknown kinds are rejected."""
 
-from __future__ import annotations
-
 import ast
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """An explanation names the impossible operation, and shows the few that contradict it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

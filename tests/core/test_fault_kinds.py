@@ -1,7 +1,5 @@
 """The table of faults: their arguments are bound and checked."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.core.fault_kinds import FAULTS, bind, check_arguments

@@ -1,7 +1,5 @@
 """The rules of `explore`: which faults are tried, how a failing plan is simplified, and replay tokens."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Which links a fault concerns, what it does to them, and when a message may pass."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

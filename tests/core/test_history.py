@@ -1,7 +1,5 @@
 """The event log: retention and queries."""
 
-from __future__ import annotations
-
 from superlearner.core.history import Event, EventLog
 
 

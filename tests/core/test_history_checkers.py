@@ -1,7 +1,5 @@
 """What checkers find in a history, in its events, and in the state that is left at the end."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

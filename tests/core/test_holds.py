@@ -1,7 +1,5 @@
 """Which of the control plane's messages a hold keeps, drops and lets through."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.core.control.events import InstanceStarted, TimerFired

@@ -1,7 +1,5 @@
 """What a sandbox's story says about its last exception and its node."""
 
-from __future__ import annotations
-
 from superlearner.core.history import Event
 from superlearner.core.inspection import (
     Inspection,

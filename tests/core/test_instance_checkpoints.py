@@ -1,7 +1,5 @@
 """An instance's rules for replicating and reporting checkpoints, releasing replies, and migrating."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.core.durability.replies import Replication

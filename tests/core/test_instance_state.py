@@ -1,7 +1,5 @@
 """When the host of an instance is started, restarted, stopped and given up."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.core.instance import decisions as to_do

@@ -1,7 +1,5 @@
 """Latency percentiles, and how samples store them."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

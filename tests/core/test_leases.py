@@ -1,7 +1,5 @@
 """Leases and quorum in the control machine: suspicion, failover, and the loss of quorum."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.core.control.events import (

@@ -1,7 +1,5 @@
 """The table of the control machine: which fact changes a sandbox in which phase."""
 
-from __future__ import annotations
-
 from typing import get_args
 
 import pytest

@@ -1,7 +1,5 @@
 """The linearizability checker accepts valid histories and names the offending operation in invalid ones."""
 
-from __future__ import annotations
-
 import json
 from types import SimpleNamespace
 

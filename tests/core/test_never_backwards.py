@@ -1,7 +1,5 @@
 """The check that no caller sees a counter go backwards."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.core.checking.operations import Operation

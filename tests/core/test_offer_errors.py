@@ -1,7 +1,5 @@
 """Errors about operations that another process has registered."""
 
-from __future__ import annotations
-
 from superlearner.core.offers import NotOffered, OfferTaken
 
 

@@ -1,7 +1,5 @@
 """Which changes of a picture leave a trace."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.core.checking.picture_changes import Traces

@@ -1,7 +1,5 @@
 """Requests with ids take effect once, and the reply cache is saved with the state."""
 
-from __future__ import annotations
-
 import pickle
 
 import pytest

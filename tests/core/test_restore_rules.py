@@ -1,7 +1,5 @@
 """Which checkpoint a sandbox starts from, and what happens when its state is lost."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A checkpoint that does not load is kept until it is restored."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from hypothesis import given

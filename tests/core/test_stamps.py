@@ -1,7 +1,5 @@
 """A retry never repeats a request that the sandbox has forgotten, and is not refused without cause."""
 
-from __future__ import annotations
-
 import pickle
 
 import pytest

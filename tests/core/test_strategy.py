@@ -1,7 +1,5 @@
 """The supervisor machine: what stops and starts, in what order, and when it gives up."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

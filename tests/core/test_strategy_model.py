@@ -4,8 +4,6 @@ The model is written from the documentation and source of OTP's ``supervisor``. 
 shares no design with the machine, so that the two are unlikely to have the same mistake.
 """
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import settings
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Reconfiguring and pausing a running supervisor machine."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

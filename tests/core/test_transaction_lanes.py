@@ -1,7 +1,5 @@
 """The lanes of transactions: which steps an edge joins, and what remains to be said."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The history of a sandbox's applications, and of the versions of a state."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

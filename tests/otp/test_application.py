@@ -1,7 +1,5 @@
 """Applications that are named by import path."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.errors import InvalidSpec

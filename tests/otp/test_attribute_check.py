@@ -1,7 +1,5 @@
 """Data on `self`: checkpoints do not contain it, and this is reported once."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import threading

@@ -1,7 +1,5 @@
 """Plain code that blocks the event loop of a synchronous runtime."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -1,7 +1,5 @@
 """Dynamic and partition supervisors, following Elixir's test suites and OTP's simple_one_for_one."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """GenServers, following the test suites of OTP's gen_server and Elixir's GenServer."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from itertools import pairwise

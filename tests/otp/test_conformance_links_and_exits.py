@@ -1,7 +1,5 @@
 """Links, monitors, exit signals and names, following OTP's test suites."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 

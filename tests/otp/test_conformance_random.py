@@ -4,8 +4,6 @@ Each seed builds a tree of servers that fail, ignore, trap, crash, link or hang 
 every kind. Processes are then killed, linked, monitored, suspended, started and stopped at random.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections import Counter
@@ -162,7 +160,7 @@ async def storm(seed):
                 check(rt.kernel)
             for process in rt.kernel.processes.values():
                 process.suspended = False
-    except (NoProcess, StartFailed):
+    except NoProcess, StartFailed:
         pass  # it gave up before the storm was over
     kernel = rt.kernel
     assert not kernel.processes

@@ -1,7 +1,5 @@
 """Edge cases of reload with code_change and rollback, of suspended processes, and of tracing."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 

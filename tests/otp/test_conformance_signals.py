@@ -1,7 +1,5 @@
 """Random links, monitors and exit signals, against a model of the Erlang reference manual."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections import Counter, deque

@@ -1,7 +1,5 @@
 """Static supervisors, following the test suites of OTP's supervisor and Elixir's Supervisor."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 from collections import deque

@@ -1,7 +1,5 @@
 """Spawned functions, tasks, restrictions on handlers, and many threads sharing one runtime."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from concurrent.futures import ThreadPoolExecutor

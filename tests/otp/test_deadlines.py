@@ -1,7 +1,5 @@
 """Deadlines: one timer for all calls with the same timeout."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

@@ -1,7 +1,5 @@
 """What a rollback restores of the children that earlier reloads have dropped."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.errors import ReloadFailed

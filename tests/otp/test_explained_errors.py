@@ -1,7 +1,5 @@
 """The errors of common mistakes name their cause, and give no advice that does not apply."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Calls and messages to other sandboxes: which go through the gateway, and which stay in the kernel."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

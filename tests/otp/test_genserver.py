@@ -1,7 +1,5 @@
 """GenServer: what each handler may return, and what each return does."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Invalid times are rejected immediately: a single NaN would stop all timers of the event loop."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

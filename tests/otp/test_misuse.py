@@ -1,7 +1,5 @@
 """A GenServer explains the mistakes that raise no exception, or one that hides their cause."""
 
-from __future__ import annotations
-
 import functools
 from abc import ABCMeta
 

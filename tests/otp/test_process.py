@@ -1,7 +1,5 @@
 """Processes: spawn and receive, links, monitors, exit signals, names and timers."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 from functools import partial

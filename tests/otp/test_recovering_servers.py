@@ -1,7 +1,5 @@
 """A server with ``recover=True`` never restarts from `init`: the application exits instead, and only then."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

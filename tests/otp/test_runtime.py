@@ -1,7 +1,5 @@
 """The runtime itself: threads, shutdown, applications and snapshots."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 import signal

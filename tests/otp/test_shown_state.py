@@ -1,7 +1,5 @@
 """What a process shows of its state."""
 
-from __future__ import annotations
-
 import enum
 from collections import Counter, defaultdict, deque
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Supervisors: start and stop order, strategies, intensity, child management, and the three kinds."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Reconfiguring and pausing a running supervisor, and terminating or crashing its children from outside."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

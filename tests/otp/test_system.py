@@ -1,7 +1,5 @@
 """System requests: suspend, get and replace the state, process info, tracing and reload."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 

@@ -1,7 +1,5 @@
 """Traces in the background: start, read and stop."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """A handler that is stopped before it begins leaves no coroutine for Python to warn about."""
 
-from __future__ import annotations
-
 import inspect
 
 from superlearner._util.coroutines import close_unstarted

@@ -1,7 +1,5 @@
 """A NumPy view that the user's own object holds stays a view; one inside a library's object becomes a copy."""
 
-from __future__ import annotations
-
 import pickle
 from unittest.mock import Mock
 

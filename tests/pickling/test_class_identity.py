@@ -1,7 +1,5 @@
 """One definition is one class, and its variables are merged; test_two_programs.py uses real processes."""
 
-from __future__ import annotations
-
 import io
 import pickle
 import uuid

@@ -1,7 +1,5 @@
 """A class's id does not depend on line breaks, and its pickle survives the features of newer Pythons."""
 
-from __future__ import annotations
-
 import gc
 import pickle
 import sys

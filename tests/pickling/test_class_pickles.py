@@ -1,7 +1,5 @@
 """Reusing the pickle of a notebook's class changes nothing in what a checkpoint restores."""
 
-from __future__ import annotations
-
 import pickle
 import sys
 import types

@@ -1,7 +1,5 @@
 """cloudpickle treats a program's classes as it does without superlearner, and actors' replies still match them."""
 
-from __future__ import annotations
-
 import importlib
 import pickle
 import subprocess

@@ -1,7 +1,5 @@
 """`DurableDict` as a mapping, and what a checkpoint saves of it; the cluster's part is in tests/cluster."""
 
-from __future__ import annotations
-
 import copy
 import dataclasses
 import datetime as dt

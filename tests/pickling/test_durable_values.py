@@ -1,7 +1,5 @@
 """The values of a `DurableDict` in checkpoints: their identity, their classes, and nested dictionaries."""
 
-from __future__ import annotations
-
 import dataclasses
 import decimal
 import pickle

@@ -1,7 +1,5 @@
 """Members and fields keep their names in checkpoints, records and messages that another version of a package loads."""
 
-from __future__ import annotations
-
 import copyreg
 import pickle
 import sys

@@ -1,7 +1,5 @@
 """A snapshot refuses states that pickle but do not load, and no others."""
 
-from __future__ import annotations
-
 import collections
 import copyreg
 import datetime as dt

@@ -1,7 +1,5 @@
 """Reloads of dataclasses, attrs classes and pydantic models, and messages from programs with their older versions."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.otp._runtime import snapshot

@@ -1,7 +1,5 @@
 """A file that cloudpickle wrote beside release 0.3.0, which replaced its class ids, still opens."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

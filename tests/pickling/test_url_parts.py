@@ -1,7 +1,5 @@
 """A state with the parts of a URL can still be saved after a restore."""
 
-from __future__ import annotations
-
 import pickle
 import sys
 from urllib.parse import urldefrag, urlparse, urlsplit

@@ -1,7 +1,5 @@
 """The API reference documents every class of ours that a documented function, method or property returns."""
 
-from __future__ import annotations
-
 import ast
 import dis
 import functools

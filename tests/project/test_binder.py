@@ -1,7 +1,5 @@
 """Binder, without Docker: the files as repo2docker reads them, and its steps in a clean environment."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """What Python and the browser exchange is declared once, in Python."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

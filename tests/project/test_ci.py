@@ -1,7 +1,5 @@
 """CI fails when it should."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The commands: their output, exit codes and error messages."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import json

@@ -1,7 +1,5 @@
 """The commands that start processes, run as subprocesses."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

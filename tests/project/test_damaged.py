@@ -3,8 +3,6 @@
 More examples: `pytest tests/project/test_damaged.py --hypothesis-profile=long`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

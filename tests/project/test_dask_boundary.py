@@ -1,7 +1,5 @@
 """Outside `superlearner.cluster.dask_compat`, only the documented parts of Dask are used."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

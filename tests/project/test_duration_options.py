@@ -4,8 +4,6 @@ The options are found in the API reference, the settings, the operations and the
 fails here until it reads durations, or is listed as something else.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 import threading

@@ -1,7 +1,5 @@
 """A duration is read at its true length, or refused."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import threading

@@ -1,7 +1,5 @@
 """The message of every error, and that errors survive pickling."""
 
-from __future__ import annotations
-
 import inspect
 import pickle
 import re

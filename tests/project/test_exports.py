@@ -1,7 +1,5 @@
 """The public names are few, sorted, unique and documented."""
 
-from __future__ import annotations
-
 import importlib
 import inspect
 import subprocess

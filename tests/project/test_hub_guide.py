@@ -1,7 +1,5 @@
 """What can be checked of the JupyterHub guide without a hub. ``test_jupyterhub.py`` follows all of it."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

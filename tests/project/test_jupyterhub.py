@@ -1,7 +1,5 @@
 """The guide to JupyterHub on a real hub, from installing to marking. Every account must be able to run this Python."""
 
-from __future__ import annotations
-
 import csv
 import json
 import re

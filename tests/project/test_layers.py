@@ -1,7 +1,5 @@
 """The import rules between layers, and between test modules."""
 
-from __future__ import annotations
-
 import ast
 import re
 import subprocess

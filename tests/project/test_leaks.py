@@ -1,7 +1,5 @@
 """The leak check detects each kind of leak."""
 
-from __future__ import annotations
-
 import os
 import socket
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Our lessons should need only the API that teachers get. The internal names that they still import are listed."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from importlib import import_module

@@ -1,7 +1,5 @@
 """The notes for teachers: each page is complete, and its generated sections are up to date."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """The README and the manual: examples run, links resolve, limits match the code, and lists are complete."""
 
-from __future__ import annotations
-
 import ast
 import asyncio
 import inspect

@@ -1,7 +1,5 @@
 """Only the modules named here depend on the operating system. All others go through ``_util/os_compat``."""
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Timeouts that are scaled to the machine's speed still stop a hanging test."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

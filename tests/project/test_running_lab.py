@@ -1,7 +1,5 @@
 """A folder has one `superlearner lab`, and Ctrl-C stops what was started from it."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Validation of settings agrees with a full JSON Schema implementation and names every invalid setting."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The suites, the rotation and ``--lesson`` leave no test out."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections import Counter

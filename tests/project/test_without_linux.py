@@ -1,7 +1,5 @@
 """The commands that work on macOS and Windows, run on Linux with its own calls and modules disabled."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -1,7 +1,5 @@
 """The recording of a release contains nothing private, and CI can run its code."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A lesson that a teacher has packed with a release can still be added, and its checks still work."""
 
-from __future__ import annotations
-
 import shutil
 import zipfile
 from dataclasses import replace

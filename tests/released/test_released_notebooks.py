@@ -3,8 +3,6 @@
 Apart from a sample, those whose code has not changed are left out: CI runs today's notebooks, as built and solved.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The outputs that each release saved in a notebook still display in JupyterLab, next to those of this version."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A progress file written by a release opens whole, and accepts new results."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 `write_state.py` is the program that stored it. What the present version stores has to pass, too.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

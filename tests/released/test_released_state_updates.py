@@ -1,7 +1,5 @@
 """A state directory of a release is changed by the present version, and opened once more."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What programs, scripts and clients of the latest release rely on is still there, or the changelog names the break."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.released.narrowing import REQUIRED, lost, unannounced

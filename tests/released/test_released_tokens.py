@@ -1,7 +1,5 @@
 """A replay token that a release has printed still reproduces the same failure."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.testing import explore

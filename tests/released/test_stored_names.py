@@ -1,7 +1,5 @@
 """Moving a module changes neither what is written nor what loads."""
 
-from __future__ import annotations
-
 import pickle
 import pickletools
 import re

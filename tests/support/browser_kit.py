@@ -1,7 +1,5 @@
 """Simulates a browser's Python by removing the features that it lacks."""
 
-from __future__ import annotations
-
 #: Modules that cannot be installed in a browser, or are slow to load there.
 MISSING = ("dask", "distributed", "jupytext", "psutil", "resource", "tornado")
 

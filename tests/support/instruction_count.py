@@ -1,7 +1,5 @@
 """Counts the instructions of Python's virtual machine, which do not depend on the machine's load."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Reads the pages of the manual, and runs their examples."""
 
-from __future__ import annotations
-
 import doctest
 import re
 import sys

@@ -1,7 +1,5 @@
 """Runs notebooks under nbval from within a test."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -5,8 +5,6 @@ timeouts are written for a fast, idle machine and passed through `scaled`. The l
 superlearner itself promises are never scaled.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -5,8 +5,6 @@ The deal changes each week, by the date of the commit: a run of the same commit 
 Python runs its notebooks.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys
@@ -28,7 +26,7 @@ def current_turn() -> int:
         return int(chosen)
     try:
         date = subprocess.check_output(["git", "log", "-1", "--format=%ct"], cwd=ROOT, stderr=subprocess.PIPE)
-    except (OSError, subprocess.CalledProcessError):  # a source distribution has no commits
+    except OSError, subprocess.CalledProcessError:  # a source distribution has no commits
         return 0
     return int(date) // WEEK
 

@@ -3,8 +3,6 @@
 The tests must then run on Python 3.13 too, because a client sends its classes as bytecode.
 """
 
-from __future__ import annotations
-
 import shutil
 import sys
 import tempfile

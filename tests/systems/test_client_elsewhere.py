@@ -1,7 +1,5 @@
 """A program on another system uses a Dask cluster on Linux, or a simulated one if its own cannot start."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """A real cluster runs on another system."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

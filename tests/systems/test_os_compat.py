@@ -1,7 +1,5 @@
 """Time limits, locks, process trees, output and advice work on each system."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from functools import partial
 

@@ -1,7 +1,5 @@
 """A state directory works on each system, and moves between them."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

@@ -1,7 +1,5 @@
 """Checks, marks and the site are the same on another system as on Linux."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import zipfile

@@ -1,7 +1,5 @@
 """A progress file of the test's own, so that no test touches the learner's."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

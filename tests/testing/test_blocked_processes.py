@@ -1,7 +1,5 @@
 """Blocked workers and schedulers, suspension, and limited grants, with the real nodes in virtual time."""
 
-from __future__ import annotations
-
 import pytest
 
 import superlearner as sl

@@ -1,7 +1,5 @@
 """`check_history` judges a history by either kind of model, and shows why it fails: alone, and in a `Network`."""
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from dataclasses import replace

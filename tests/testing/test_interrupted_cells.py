@@ -1,7 +1,5 @@
 """In a browser an interrupt may arrive in any callback; it must end the cell that runs, and nothing else."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 

@@ -1,7 +1,5 @@
 """The command that plays and replays seeds on the model of a cluster."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The nemesis: real faults on a local cluster while clients work."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import inspect

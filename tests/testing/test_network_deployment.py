@@ -1,7 +1,5 @@
 """`Network.deploy`: the rules on a virtual cluster, and what only real processes show."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -1,7 +1,5 @@
 """The Python that a run is copied as reproduces that run."""
 
-from __future__ import annotations
-
 import enum
 import random
 import time

@@ -1,7 +1,5 @@
 """The nemesis on a virtual cluster: reproducible runs, shrinking, and bugs planted in the real code."""
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 from dataclasses import replace

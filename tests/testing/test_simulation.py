@@ -1,7 +1,5 @@
 """The simulated cluster: the invariants hold for many seeds, mistakes are found, and past failures stay fixed."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

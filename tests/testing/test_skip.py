@@ -1,7 +1,5 @@
 """`VirtualCluster.skip` runs the timers of days in order, and simulates only the work around them."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

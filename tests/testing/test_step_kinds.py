@@ -1,7 +1,5 @@
 """The table of step kinds agrees with the code that implements them."""
 
-from __future__ import annotations
-
 from typing import get_args
 
 from superlearner.core.checking.network_steps import FAULTS

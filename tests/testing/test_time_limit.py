@@ -1,7 +1,5 @@
 """`time_limit` stops endless code, whichever thread runs it."""
 
-from __future__ import annotations
-
 import signal
 import threading
 import time

@@ -1,7 +1,5 @@
 """Features of `VirtualCluster` beyond the contract of all managers, which is tested in `tests/cluster`."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """The logic of the buttons: which of them work, which ask twice, and which click counts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from superlearner.core.health.alerts import Acknowledgement, Alert

@@ -1,7 +1,5 @@
 """The panel and the dashboard on a real cluster, without a browser: content, actions and cleanup."""
 
-from __future__ import annotations
-
 import queue
 import threading
 import time

@@ -3,8 +3,6 @@
 Skipped without Chromium, except in CI, where a missing browser is a failure.
 """
 
-from __future__ import annotations
-
 import os
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager

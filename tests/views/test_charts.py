@@ -1,7 +1,5 @@
 """Bokeh charts without a browser: their data, their figures, and what they leave behind."""
 
-from __future__ import annotations
-
 import asyncio
 import importlib
 import json

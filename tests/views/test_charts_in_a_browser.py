@@ -1,7 +1,5 @@
 """Bokeh charts in JupyterLab, on a real cluster."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.pace import scaled

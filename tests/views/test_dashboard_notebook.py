@@ -1,7 +1,5 @@
 """The investigation in the dashboard's notebook turns out as its text says."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

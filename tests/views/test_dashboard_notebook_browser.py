@@ -1,7 +1,5 @@
 """The dashboard's notebook in JupyterLab, on a laptop's screen."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The protocol debugger without a browser: its text, its view, its buttons and its widget."""
 
-from __future__ import annotations
-
 import json
 import random
 import subprocess

@@ -1,7 +1,5 @@
 """The description of a run tells the truth about ``await``, and keeps the causes when it is shortened."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import replace

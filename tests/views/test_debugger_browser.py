@@ -1,7 +1,5 @@
 """The protocol debugger in JupyterLab, in a reopened notebook, and in a page without Jupyter."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.pace import scaled

@@ -1,7 +1,5 @@
 """What the debugger shows in a browser: a failed check on one screen, a walkthrough, and the picture."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from io import BytesIO

@@ -1,7 +1,5 @@
 """What the widget's details panel and its charts are told, on a simulated cluster."""
 
-from __future__ import annotations
-
 import pytest
 
 pytest.importorskip("anywidget")

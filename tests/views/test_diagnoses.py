@@ -3,8 +3,6 @@
 It saves screenshots in the folder named by SUPERLEARNER_SCREENSHOTS.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from contextlib import contextmanager

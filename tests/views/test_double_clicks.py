@@ -1,7 +1,5 @@
 """In a lesson, a double click on a fault acts once, a step counts every click, and the page keeps its place."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.teaching import Progress

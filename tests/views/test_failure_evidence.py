@@ -1,7 +1,5 @@
 """The evidence on the card of a failed check, through its text version."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

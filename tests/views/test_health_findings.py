@@ -1,7 +1,5 @@
 """Every interface lists the same findings, of sick sandboxes only."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

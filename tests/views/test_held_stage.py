@@ -1,7 +1,5 @@
 """The snapshot and the stage show what exists while a step is held, and claim nothing about uncounted callers."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

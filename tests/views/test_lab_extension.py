@@ -1,7 +1,5 @@
 """What the extension changes in JupyterLab: widgets without a kernel, and cells that are run before there is one."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.pace import scaled

@@ -1,7 +1,5 @@
 """The stage with a slow kernel: the component runs in headless Chromium, and the test mocks its model."""
 
-from __future__ import annotations
-
 import json
 import os
 import time

@@ -1,7 +1,5 @@
 """The page's layout, and its messages when the server is unreachable, in headless Chromium."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The threads of a live view: one writer, no polling, and nothing left behind."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable

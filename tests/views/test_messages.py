@@ -1,7 +1,5 @@
 """A trace as a sequence diagram."""
 
-from __future__ import annotations
-
 from superlearner.otp import Runtime
 from superlearner.otp.tracing import Messages
 from superlearner.views.controls.sample_app import shop

@@ -1,7 +1,5 @@
 """Metrics on the time axis and in tables, for a saved run in headless Chromium."""
 
-from __future__ import annotations
-
 import csv
 import os
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The dashboard sends what is declared, also where mypy cannot see it, and accepts only declared messages."""
 
-from __future__ import annotations
-
 import json
 from typing import Required, TypedDict, get_type_hints
 

@@ -1,7 +1,5 @@
 """`run.save`: a protocol's run as a page, and one of its steps as a figure."""
 
-from __future__ import annotations
-
 from xml.etree import ElementTree as ET
 
 import pytest

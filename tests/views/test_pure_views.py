@@ -1,7 +1,5 @@
 """The pure views, asserted on the plain text and data that they return."""
 
-from __future__ import annotations
-
 import xml.etree.ElementTree as ET
 from dataclasses import replace
 from datetime import UTC

@@ -1,7 +1,5 @@
 """``with cluster.record():`` in a program of one's own."""
 
-from __future__ import annotations
-
 import inspect
 import subprocess
 import sys

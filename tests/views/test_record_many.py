@@ -1,7 +1,5 @@
 """A recording of many actors shows who did what."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

@@ -1,7 +1,5 @@
 """A recording shows each fact from when it became true, and only for as long as it was true."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

@@ -1,7 +1,5 @@
 """Recordings, and the steps and arrows made of them."""
 
-from __future__ import annotations
-
 import gc
 import weakref
 from itertools import accumulate

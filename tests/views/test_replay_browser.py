@@ -1,7 +1,5 @@
 """An experiment's stage in JupyterLab, on a real cluster."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.cluster.local.launch import start_daemon, stop_daemon

@@ -1,7 +1,5 @@
 """The dashboard asks before it loses state, keeps a loss in view, and frees an actor that hangs."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """Runs saved as web pages from a journal."""
 
-from __future__ import annotations
-
 import json
 
 from click.testing import CliRunner

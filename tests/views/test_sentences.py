@@ -1,7 +1,5 @@
 """The sentence that describes each event."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC
 

@@ -1,7 +1,5 @@
 """On a shared server: unwatched views allow idle culling, Notebook 7 opens the dashboard, and exports work offline."""
 
-from __future__ import annotations
-
 import asyncio
 import queue
 import re

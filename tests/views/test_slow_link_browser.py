@@ -1,7 +1,5 @@
 """Live views in JupyterLab, through a slow link with outages."""
 
-from __future__ import annotations
-
 import time
 from contextlib import closing, contextmanager
 

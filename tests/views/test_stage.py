@@ -1,7 +1,5 @@
 """The stage as plain data and text: a function of one snapshot, and the changes between two."""
 
-from __future__ import annotations
-
 import xml.etree.ElementTree as ET
 from dataclasses import replace
 from functools import reduce

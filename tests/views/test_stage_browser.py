@@ -1,7 +1,5 @@
 """The stage in headless Chromium: it says what its text version and its still image say, to everyone."""
 
-from __future__ import annotations
-
 import shutil
 import xml.etree.ElementTree as ET
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """What the stage shows under faults, compared with the nodes' stores, the registry and the customers' replies."""
 
-from __future__ import annotations
-
 import pickle
 import random
 from itertools import accumulate

@@ -1,7 +1,5 @@
 """The stage says the same in the browser as in its text version."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """A page of an external Dask cluster never shows old news as live, and misses no recent incident."""
 
-from __future__ import annotations
-
 import os
 import re
 from contextlib import contextmanager

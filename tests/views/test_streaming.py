@@ -1,7 +1,5 @@
 """A live view sends what has changed, and a page can always restore the whole from it."""
 
-from __future__ import annotations
-
 import json
 import math
 import random

@@ -1,7 +1,5 @@
 """A chart's tooltips in a browser."""
 
-from __future__ import annotations
-
 from superlearner.views.panels import Chart, Plot, Series
 from tests.support.views import lab
 

@@ -1,7 +1,5 @@
 """A live view disturbs no cell, recovers from a slow start in any front end, and says when it is no longer live."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

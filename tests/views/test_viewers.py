@@ -1,7 +1,5 @@
 """The viewers on pages of their own: isolation from the page, WCAG 2.2 AA, phones and printing."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner._util.assets import asset

@@ -1,7 +1,5 @@
 """The widgets as Python objects: plain traits, text and SVG fallbacks, and no need for a network."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Every kind of widget opens in JupyterLab, and meets WCAG 2.2 AA in both of its themes."""
 
-from __future__ import annotations
-
 from tests.support.pace import scaled
 from tests.support.views import lab
 from tests.support.views.accessibility import THEMES, violations

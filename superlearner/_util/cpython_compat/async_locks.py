@@ -1,8 +1,6 @@
 """The private parts of asyncio's locks, semaphores and conditions."""
 # ruff: noqa: SLF001
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

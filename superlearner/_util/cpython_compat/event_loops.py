@@ -1,8 +1,6 @@
 """The private parts of asyncio."""
 # ruff: noqa: SLF001
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The private names of CPython that have a fallback. Where any other is missing, its use raises an error."""
 
-from __future__ import annotations
-
 from superlearner._util.cpython_compat.stdlib import FORK_SERVER
 from superlearner._util.private_names import PrivateNames, names_of
 

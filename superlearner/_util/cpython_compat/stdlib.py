@@ -1,8 +1,6 @@
 """The private parts of the standard library, other than asyncio."""
 # ruff: noqa: SLF001
 
-from __future__ import annotations
-
 import _imp
 import _signal  # type: ignore[import-not-found]
 import _thread

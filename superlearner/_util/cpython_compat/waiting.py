@@ -1,8 +1,6 @@
 """What a task or a thread is waiting for, read from the private parts of asyncio and `concurrent.futures`."""
 # ruff: noqa: SLF001
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import threading

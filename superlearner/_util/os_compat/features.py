@@ -1,7 +1,5 @@
 """Whether this system has what forked sandboxes need."""
 
-from __future__ import annotations
-
 import os
 
 #: A prctl(2) operation without side effects.
@@ -16,6 +14,6 @@ def linux_features() -> dict[str, bool]:
     try:
         flag = ctypes.c_int()
         prctl = ctypes.CDLL(None).prctl(_PR_GET_CHILD_SUBREAPER, ctypes.byref(flag), 0, 0, 0) == 0
-    except (OSError, AttributeError, TypeError):  # TypeError: Windows cannot load a library without a name
+    except OSError, AttributeError, TypeError:  # TypeError: Windows cannot load a library without a name
         prctl = False
     return {"fork": hasattr(os, "fork"), "/proc": Path("/proc/self/stat").exists(), "prctl": prctl}

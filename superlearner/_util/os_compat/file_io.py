@@ -1,7 +1,5 @@
 """Opening, syncing, replacing and deleting files."""
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil
@@ -11,10 +9,6 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import TypeVar, TypeVarTuple
-
-_T = TypeVar("_T")
-_Arguments = TypeVarTuple("_Arguments")
 
 _WINDOWS = os.name == "nt"
 #: Whether a file can be renamed, replaced or deleted while it is open.
@@ -29,7 +23,7 @@ _OBTAIN_DIR = 0x2000
 _UNSUPPORTED = {errno.EINVAL, errno.ENOTSUP, errno.ENOTTY}
 
 
-def when_free(operation: Callable[[*_Arguments], _T], *arguments: *_Arguments) -> _T:
+def when_free[*Arguments, T](operation: Callable[[*Arguments], T], *arguments: *Arguments) -> T:
     """Run a file operation. On Windows, retry it while a reader, a rename or a virus scanner has the file open."""
     if _WINDOWS:
         for _ in range(round(_PATIENCE / _RETRY)):

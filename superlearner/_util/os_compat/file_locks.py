@@ -1,7 +1,5 @@
 """Exclusive locks on files, between threads and processes. The system releases a lock when its holder exits."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from contextlib import ExitStack

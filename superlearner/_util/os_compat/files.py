@@ -1,7 +1,5 @@
 """Owners, permissions and names of files."""
 
-from __future__ import annotations
-
 import os
 import re
 import stat

@@ -7,8 +7,6 @@ is *marked* with the positions of its capitals, as a hexadecimal bit mask:
 ('shop+0', 'SHop+3', 'SHop', 'lost+found')
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from contextlib import suppress

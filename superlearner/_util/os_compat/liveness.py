@@ -4,8 +4,6 @@ Unlike a `FileLock`, it is not inherited by forked children, and processes that 
 each other for its holder.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sys
@@ -39,7 +37,7 @@ def is_alive(path: Path) -> bool | None:
     with contextlib.suppress(OSError), path.open("r+b", buffering=0) as file:
         try:
             _lock(file.fileno(), shared=True)
-        except (BlockingIOError, PermissionError):
+        except BlockingIOError, PermissionError:
             return True
         return False
     return None

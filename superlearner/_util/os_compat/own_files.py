@@ -1,7 +1,5 @@
 """Opens files in folders where other users may have put files or links of their own."""
 
-from __future__ import annotations
-
 import errno
 import os
 import stat
@@ -85,7 +83,7 @@ def user_name(uid: int) -> str:
         import pwd  # unavailable on Windows and in a browser
 
         return pwd.getpwuid(uid).pw_name
-    except (ImportError, KeyError):
+    except ImportError, KeyError:
         return f"user {uid}"
 
 

@@ -1,7 +1,5 @@
 """A process group of POSIX that is killed when its owner dies."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections import defaultdict

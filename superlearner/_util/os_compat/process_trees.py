@@ -1,7 +1,5 @@
 """Starts interpreters, which can be killed with all that they start: in a process group, or a job object on Windows."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Commands in advice, for the shell of this system: PowerShell on Windows, and a POSIX shell elsewhere."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 

@@ -1,7 +1,5 @@
 """Killing, stopping and continuing one process, with the meaning that POSIX gives its signals."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Standard output on Windows, where a pipe has a code page such as cp1252, and breaks with another error."""
 
-from __future__ import annotations
-
 import errno
 import io
 import os

@@ -1,7 +1,5 @@
 """Calls of the Windows API that Python does not offer. The constants are those of ``winnt.h``."""
 
-from __future__ import annotations
-
 import ctypes
 import errno
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The job objects of Windows, which Python does not offer. The constants and structures are those of ``winnt.h``."""
 
-from __future__ import annotations
-
 import ctypes
 from ctypes import byref, c_int64, c_size_t, c_uint32, c_uint64, c_void_p, sizeof
 

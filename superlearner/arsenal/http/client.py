@@ -1,7 +1,5 @@
 """Sends requests for operations to a server, for commands."""
 
-from __future__ import annotations
-
 import json
 import urllib.error
 import urllib.request
@@ -65,7 +63,7 @@ def _refused(body: bytes, status: int) -> RemoteFailure:
     try:
         error = json.loads(body)["error"]
         return RemoteFailure(error if isinstance(error, dict) else None, status)
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return RemoteFailure(None, status)
 
 

@@ -1,7 +1,5 @@
 """What the handlers of one server share: registry, cluster connection, and limits."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import hashlib

@@ -1,7 +1,5 @@
 """The HTTP handlers for operations, used by the server of ``superlearner serve`` and in a Jupyter server."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from typing import Any
@@ -314,7 +312,7 @@ class Operations(BaseHandler):
                 strict_parsing=bool(self.request.query),
                 errors="strict",
             )
-        except (ValueError, UnicodeDecodeError):
+        except ValueError, UnicodeDecodeError:
             raise r.BadRequest("The query of the request cannot be read; nothing was done.") from None
         query: dict[str, list[str]] = {}
         for name, text in pairs:

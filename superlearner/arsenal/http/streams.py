@@ -1,7 +1,5 @@
 """Live events from the cluster's event log as Server-Sent Events; clients can continue after a disconnect."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time
@@ -40,7 +38,7 @@ class Events(BaseHandler):
         self.context.streams += 1
         try:
             await self._stream()
-        except (StreamClosedError, asyncio.CancelledError):
+        except StreamClosedError, asyncio.CancelledError:
             pass  # the client has disconnected, or the server is stopping
         except Exception as error:
             if not self._headers_written:

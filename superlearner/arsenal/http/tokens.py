@@ -1,7 +1,5 @@
 """The token file of ``superlearner serve``; only its owner may read it."""
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

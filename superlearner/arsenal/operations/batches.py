@@ -1,12 +1,10 @@
 """Batches: operate on many sandboxes in one request; failures are listed alongside the results."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from operator import attrgetter
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 
 from superlearner.arsenal.audit import Hidden
 from superlearner.arsenal.error_responses import Failure, known_error, to_failure
@@ -15,7 +13,6 @@ from superlearner.arsenal.operation import DURATION, AwaitedCluster, Field, Para
 from superlearner.arsenal.operations.sandboxes import NewSandbox, create
 from superlearner.arsenal.results.rows import SandboxRow
 
-T = TypeVar("T")
 #: Maximum size of a batch.
 MAX_ITEMS = 200
 
@@ -27,7 +24,7 @@ class ItemFailure(Result):
     error: Failure
 
 
-async def each(
+async def each[T](
     items: Sequence[T],
     id_of: Callable[[T], str],
     work: Callable[[T], Awaitable[Any]],

@@ -1,7 +1,5 @@
 """Chaos: inject real faults. Each is recorded before it takes effect; lasting faults can be reverted."""
 
-from __future__ import annotations
-
 from functools import reduce
 from math import inf
 from operator import or_

@@ -1,7 +1,5 @@
 """Children of supervisors: list, add, stop, restart and delete them."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Literal
 
 from superlearner.arsenal.json_values import SPELLING, from_json_value

@@ -1,7 +1,5 @@
 """The cluster as a whole: status, topology, registry, placement and events."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from typing import Annotated, Any

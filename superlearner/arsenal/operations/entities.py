@@ -2,8 +2,6 @@
 
 # ruff: noqa: SLF001 - the cluster's side of these operations is not public
 
-from __future__ import annotations
-
 import asyncio
 import json
 from typing import Annotated, Any
@@ -176,7 +174,7 @@ async def get_entity(cluster: AwaitedCluster, params: OneEntity) -> EntityState:
     else:
         try:
             state = await entity.json_state()
-        except (CallTimeout, MessageTooLarge, NotSerializable):
+        except CallTimeout, MessageTooLarge, NotSerializable:
             state = JsonValue({row.key: row.text for row in found.state}, ["$"])
     return EntityState(
         shard=str(entity.shard), value=state.value, in_words=state.in_words, timers=list(found.timers)

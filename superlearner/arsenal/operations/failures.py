@@ -1,7 +1,5 @@
 """Failures under supervisors: restart history, failure rates, and simulated failures."""
 
-from __future__ import annotations
-
 import time
 from typing import Annotated, Literal
 

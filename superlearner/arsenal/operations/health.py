@@ -1,7 +1,5 @@
 """Health: metrics, scores, bottlenecks, anomalies and alerts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import asdict
 from typing import Any, Literal

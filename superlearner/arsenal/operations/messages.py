@@ -1,7 +1,5 @@
 """Messages and states: send messages to processes, call actors, read and replace states, as JSON."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Literal
 
 from superlearner.arsenal.access import caller_access, sees_attributes
@@ -194,7 +192,7 @@ async def get_process_state(cluster: AwaitedCluster, params: OneProcess) -> Stat
     attributes = sees_attributes(caller_access.get())
     try:
         return _state(await sandbox._json_state(params.process, attributes=attributes))  # noqa: SLF001
-    except (CallTimeout, MessageTooLarge, NotSerializable):
+    except CallTimeout, MessageTooLarge, NotSerializable:
         if not attributes:
             raise
         inspection = await sandbox.inspect(params.process)

@@ -1,7 +1,5 @@
 """Nodes: list, add, drain and remove them."""
 
-from __future__ import annotations
-
 from superlearner.arsenal.operation import AwaitedCluster, Field, Params, Result, operation
 from superlearner.arsenal.operations.sandboxes import NAME, Labels
 from superlearner.arsenal.results.listing import Next, Page, Total, page

@@ -1,7 +1,5 @@
 """Processes: list, inspect, suspend and terminate them, on any node."""
 
-from __future__ import annotations
-
 import time
 from typing import Annotated, Any, Literal
 
@@ -193,7 +191,7 @@ async def terminate_process(cluster: AwaitedCluster, params: Termination) -> Ter
         if where.node != params.node:
             raise ProcessNotFound(text, params.node)
         reason = await cluster.sandbox(pid.sandbox).terminate(text, params.reason, params.timeout)
-    except (NoProcess, SandboxFailed):
+    except NoProcess, SandboxFailed:
         raise ProcessNotFound(text, params.node) from None
     return Terminated(
         terminated=True, pid=text, node=params.node, reason=plain_text(reason), timestamp=time.time()

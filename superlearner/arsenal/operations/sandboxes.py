@@ -1,7 +1,5 @@
 """Sandboxes: create, list, restart, migrate, restore and destroy them."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from typing import Annotated, Any, Literal, Self

@@ -1,7 +1,5 @@
 """Stored calls: list those that have failed, and retry or discard them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.arsenal.access import caller_access, sees_attributes

@@ -1,7 +1,5 @@
 """Supervisors: list them with their trees and children, change their options, and pause them."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from superlearner.arsenal.operation import DURATION, AwaitedCluster, Field, Result, operation
@@ -220,5 +218,5 @@ async def children_of(cluster: AwaitedCluster, id: str, supervisor: str | None) 
     """Return the children after the supervisor has handled all exits; None if it has ended, or is suspended."""
     try:
         return [ChildRow.of(child) for child in await cluster.sandbox(id).which_children(supervisor)]
-    except (NoProcess, ProcessDied, CallTimeout):
+    except NoProcess, ProcessDied, CallTimeout:
         return None

@@ -1,7 +1,5 @@
 """Traces: record the messages between the processes of a sandbox."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from superlearner.arsenal.access import caller_access, visible_to

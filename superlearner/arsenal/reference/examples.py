@@ -3,8 +3,6 @@
 All three do the same. They use a sandbox ``shop`` on three nodes, which the example of `create_sandbox` creates.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Iterable, Mapping

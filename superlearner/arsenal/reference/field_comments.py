@@ -1,7 +1,5 @@
 """Descriptions of dataclass fields, taken from their comments: ``core/`` does not depend on pydantic."""
 
-from __future__ import annotations
-
 import dataclasses
 import inspect
 import re
@@ -20,7 +18,7 @@ def field_comments(kind: type) -> dict[str, str]:
     for base in _with_bases(kind):
         try:
             source = inspect.getsource(base)
-        except (OSError, TypeError):
+        except OSError, TypeError:
             continue
         for comment, name in re.findall(r"((?:^ +#: .*\n)+) +(\w+):", source, re.MULTILINE):
             text = " ".join(line.strip().removeprefix("#: ") for line in comment.splitlines())

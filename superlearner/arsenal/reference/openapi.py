@@ -1,7 +1,5 @@
 """Creates the OpenAPI 3.1 document of a registry. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from importlib.metadata import PackageNotFoundError, version
 from typing import Any

@@ -1,7 +1,5 @@
 """Creates the reference: a single HTML page without external resources. Pure."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import inspect

@@ -1,7 +1,5 @@
 """Describes JSON schemas in words: types, limits and fields. Pure."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from typing import Any

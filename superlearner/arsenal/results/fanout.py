@@ -1,7 +1,5 @@
 """Queries many sandboxes at the same time, and lists the nodes and sandboxes that did not respond."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from typing import Any

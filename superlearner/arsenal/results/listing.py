@@ -1,15 +1,12 @@
 """Common parts of all lists: limit, cursor, and the nodes that did not respond."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 
 from superlearner.arsenal.operation import Field, Params, Result
 from superlearner.core.info import NodeSurvey
 from superlearner.errors import UnknownNode
 
-T = TypeVar("T")
 #: Maximum number of items in one response.
 MAX_ITEMS = 1000
 #: Timeout of nodes and sandboxes in seconds, so that a list is complete within 5 s.
@@ -59,7 +56,7 @@ def node_summary(survey: Mapping[str, NodeSurvey], only: str | None = None) -> d
     }
 
 
-def page(items: Iterable[T], params: Page, key: Callable[[T], str]) -> tuple[list[T], str | None, int]:
+def page[T](items: Iterable[T], params: Page, key: Callable[[T], str]) -> tuple[list[T], str | None, int]:
     """Return one page of the items sorted by `key`, the cursor of the next page, and the total number.
 
     The cursor is the key of the last item shown, so items added or removed meanwhile do not shift the next page.

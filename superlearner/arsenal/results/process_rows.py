@@ -1,7 +1,5 @@
 """Processes in the results of operations."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

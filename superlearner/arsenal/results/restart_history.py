@@ -3,8 +3,6 @@
 A supervisor is identified by its path in the tree, which stays the same when it is restarted.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import Any, Literal

@@ -1,7 +1,5 @@
 """Sandboxes and nodes in the results of operations; exit reasons, which may be any object, become text."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from typing import Any, Self
 

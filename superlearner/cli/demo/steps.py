@@ -1,7 +1,5 @@
 """The demo's verified steps and measured timings."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -1,13 +1,11 @@
 """Fault injection: kills, pauses and link faults. Every fault is real, and is recorded before it takes effect."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable, Coroutine, Generator, Iterable, Sequence
 from contextlib import nullcontext, suppress
 from typing import Any, Concatenate, Self, cast
 
-from superlearner._util.call_mode import Async, HasMode, ModalMethod, Mode, P, awaitable_if_async
+from superlearner._util.call_mode import Async, HasMode, ModalMethod, Mode, awaitable_if_async
 from superlearner._util.durations import Duration, in_seconds
 from superlearner._util.signal_numbers import SIGKILL
 from superlearner.cluster.client.chaos_schedule import ScheduleRunner
@@ -73,7 +71,9 @@ class Injection:
         await self._fault._revert()  # noqa: SLF001 - it is this module's
 
 
-def _injection_if_async(method: Callable[Concatenate[Any, P], Fault]) -> ModalMethod[P, Fault, Injection]:
+def _injection_if_async[**P](
+    method: Callable[Concatenate[Any, P], Fault],
+) -> ModalMethod[P, Fault, Injection]:
     """Declare that on an asynchronous cluster the method returns an `Injection`."""
     return cast("ModalMethod[P, Fault, Injection]", method)
 
@@ -333,7 +333,7 @@ class Chaos(HasMode[Mode]):
         try:
             seconds, fault, arguments = step
             seconds = in_seconds(seconds, "seconds", "no fault was injected")
-        except (TypeError, ValueError, InvalidSpec):
+        except TypeError, ValueError, InvalidSpec:
             raise InvalidSpec(
                 f"{step!r} is not a valid step; no fault was injected. Use (seconds, fault, arguments), such as "
                 '(2.0, "cut", ["alpha", "beta"]).'

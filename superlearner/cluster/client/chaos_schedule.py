@@ -1,7 +1,5 @@
 """Runs a schedule of faults on a real or a virtual cluster, for ``cluster.chaos.run``, the nemesis and `explore`."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """The Dask client that `superlearner.Cluster.get_client` returns."""
 
-from __future__ import annotations
-
 from superlearner.cluster.dask_compat.clients import ClosingClient
 
 

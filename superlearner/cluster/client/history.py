@@ -1,7 +1,5 @@
 """A recorded cluster: its events, and its state at any time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """A snapshot of a cluster that keeps itself up to date; all views of a manager share it."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import deque

@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable, Coroutine, Generator, Mapping
 from contextlib import suppress
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, NoReturn, Self, TypeAlias, TypeVar, cast, get_args, overload
+from typing import TYPE_CHECKING, Any, NoReturn, Self, TypeAlias, cast, get_args, overload
 
 from superlearner import setting
 from superlearner._util.call_mode import Async, Blocking, HasMode, Mode, awaitable_if_async
@@ -91,7 +91,6 @@ if TYPE_CHECKING:
     from superlearner.arsenal import Ops
     from superlearner.views.replay.recording import Recording
 
-T = TypeVar("T")
 #: None, without making callers test for it; as in typeshed.
 MaybeNone: TypeAlias = Any
 #: Seconds to wait for an actor to describe itself before falling back to its stored application.
@@ -644,11 +643,11 @@ class Manager(HasMode[Mode]):
         return cast("Manager[Blocking]", self.of(self._session.blocking()))
 
     @overload
-    def run(self: Manager[Blocking], work: Coroutine[Any, Any, T]) -> T: ...
+    def run[T](self: Manager[Blocking], work: Coroutine[Any, Any, T]) -> T: ...
     @overload
-    def run(self: Manager[Async], work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]: ...
+    def run[T](self: Manager[Async], work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]: ...
     @overload
-    def run(self, work: Coroutine[Any, Any, T]) -> Any: ...
+    def run[T](self, work: Coroutine[Any, Any, T]) -> Any: ...
     def run(self, work: Coroutine[Any, Any, Any]) -> Any:
         """Run a coroutine, which may use `awaited`, on this manager's loop; an asynchronous manager returns it."""
         return self._session.run(work)

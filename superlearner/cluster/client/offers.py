@@ -1,7 +1,5 @@
 """`Offers`: registers handlers with the cluster, and calls those of other clients."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.cluster.client.connection.offer_handlers import OfferHandler

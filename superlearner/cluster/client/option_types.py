@@ -5,8 +5,6 @@ The method itself takes ``**keywords``, because it must know which options were 
 
 # ruff: noqa: D102 - a docstring here would hide the method's docstring
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, Protocol
 

@@ -4,8 +4,6 @@ A client reports that itself, or loses its connection (`superlearner.cluster.con
 that is a sandbox is polled instead, so that no crash or migration on either side can lose a notification.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Callable, Coroutine

@@ -7,8 +7,6 @@ Functions given to `subscribe` receive the events, and the setting ``superlearne
 A control plane that replaces a killed one keeps its alerts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import shutil

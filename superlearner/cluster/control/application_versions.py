@@ -1,7 +1,5 @@
 """Stores earlier versions of applications, so that a reload can be rolled back."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Follows the stored calls of all actors, for alerts, warnings and ``wait_for_deliveries``."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Tells nodes which places would fail with them; see `superlearner.core.durability.separation`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from superlearner.cluster.control.known_node import KnownNode

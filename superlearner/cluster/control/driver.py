@@ -4,8 +4,6 @@ Reports and requests become events. `ControlDriver.handle` passes each to the ma
 machine's instructions into effects. The outcome of an effect is the next event. All decisions are the machine's.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict, deque
 from collections.abc import Coroutine, Iterable, Mapping

@@ -1,7 +1,5 @@
 """Executes the control machine's instructions: one method per effect, whose outcome becomes the next event."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import logging
@@ -415,7 +413,7 @@ class Effects:
     async def _restart(self, i: RestartInstance) -> None:
         try:
             info = await self._retry_until_done(i, "restart", i.reason)
-        except (InstanceGone, Interrupted):
+        except InstanceGone, Interrupted:
             # Its group or its node is stopping it, and restarts it afterwards. A failure now would start the next
             # instance before the final checkpoint is stored.
             return

@@ -4,8 +4,6 @@ Each fault is recorded before it acts. It is reverted by id, by `FaultControl.he
 signals are sent to the nodes over separate connections that are exempt from faults, so healing always works.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import Callable, Coroutine

@@ -4,8 +4,6 @@ The kernel deletes them with the process, so a killed scheduler leaves nothing b
 are held in memory.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import tempfile

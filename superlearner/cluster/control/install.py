@@ -1,7 +1,5 @@
 """Installs the control plane on a Dask cluster that superlearner did not start."""
 
-from __future__ import annotations
-
 import asyncio
 import importlib
 import logging

@@ -7,8 +7,6 @@ A worker or a scheduler that closes, as on Ctrl-C, may also be killed before the
 unsaved from that moment until their nodes have left.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import threading

@@ -1,7 +1,5 @@
 """What the control plane knows of a node beyond the control machine's record."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Distributes link rules to the scheduler and the nodes, and hides node exits that a cut link would hide."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

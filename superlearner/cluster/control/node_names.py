@@ -1,7 +1,5 @@
 """Gives each Dask worker a node name of its own."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Container, Hashable
 

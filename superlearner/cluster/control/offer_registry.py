@@ -1,7 +1,5 @@
 """The registry of offers in the control plane: see `superlearner.core.offers`."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import secrets

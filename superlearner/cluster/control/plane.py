@@ -1,7 +1,5 @@
 """The control plane of a cluster: a Dask scheduler plugin that drives the control machine."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import pickle
@@ -507,7 +505,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         try:
             async with asyncio.timeout(_LEAVE_TIMEOUT):
                 left, losses = await self.nodes.ask(address, "leave")
-        except (OSError, TimeoutError):
+        except OSError, TimeoutError:
             return False
         finally:
             self._leaving.discard(address)

@@ -1,7 +1,5 @@
 """Exports Prometheus metrics for nodes, sandboxes and alerts on the Dask scheduler's ``/metrics`` page."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from importlib.util import find_spec

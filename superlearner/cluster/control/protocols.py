@@ -3,8 +3,6 @@
 Each part declares what it needs of the driver as a protocol in its own module, so no part imports the driver.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, Protocol

@@ -5,8 +5,6 @@ recorded once, and the write is retried every second. On recovery the journal ge
 ``journal_recovered`` reports how many are missing. A corrupt journal is renamed and replaced immediately.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import sqlite3

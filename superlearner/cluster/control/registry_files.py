@@ -1,7 +1,5 @@
 """Writes sandboxes and groups to the state directory, and retries failed writes."""
 
-from __future__ import annotations
-
 from superlearner.cluster.storage.interfaces import Registry
 from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.errors.phrases import NOT_WRITTEN

@@ -1,7 +1,5 @@
 """Converts reports of the nodes to events of the control machine."""
 
-from __future__ import annotations
-
 from typing import TypeAlias, assert_never
 
 from superlearner.cluster.control.alert_monitor import FULL_NETWORK

@@ -8,8 +8,6 @@ Dask counts workers, but cancels a whole batch job to close one of its workers, 
 jobs are kept and requested whole. Without a sandbox that runs or waits, Dask scales as it would on its own.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections import Counter

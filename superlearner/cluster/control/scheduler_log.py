@@ -1,7 +1,5 @@
 """Writes lease expiries, lost nodes and quorum changes to the log of Dask's scheduler."""
 
-from __future__ import annotations
-
 import logging
 
 from superlearner.core.history import Event

@@ -1,10 +1,8 @@
 """Maintains the cluster snapshot: builds rows for what has changed, and applies them as every subscriber does."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from superlearner.cluster.control.protocols import ClusterView
 from superlearner.cluster.wire.addresses import plain_address
@@ -25,7 +23,6 @@ from superlearner.core.snapshot.rows import ClusterRow, Rows, with_rows
 from superlearner.core.snapshot.saved_values import Saved, SavedValues
 from superlearner.core.snapshot.trees import TreeRows
 
-T = TypeVar("T")
 #: Events between full snapshots, or the number of sandboxes if that is larger. Replay starts from the latest one.
 EVENTS_PER_SNAPSHOT = 5000
 
@@ -346,7 +343,7 @@ class SnapshotPublisher:
         return info
 
 
-def _changed(
+def _changed[T](
     known: Sequence[Mapping[str, object]], rows: Mapping[str, T] | Mapping[str, T | None]
 ) -> dict[str, T | None]:
     return {key: row for key, row in rows.items() if any(before.get(key) != row for before in known)}

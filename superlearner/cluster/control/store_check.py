@@ -1,7 +1,5 @@
 """Checks a bucket from the scheduler and the workers of a Dask cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 

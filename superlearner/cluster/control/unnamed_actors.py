@@ -1,7 +1,5 @@
 """Destroys unnamed actors whose client disappeared without releasing them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress

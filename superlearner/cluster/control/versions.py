@@ -1,7 +1,5 @@
 """Detects the superlearner version of a Dask scheduler and its workers, even if it is not installed there."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from pkgutil import resolve_name
@@ -42,7 +40,7 @@ async def of_scheduler(client: Client) -> Installed:
     """Return the scheduler's installation."""
     try:
         return Installed("the scheduler", *await client.run_on_scheduler(eval, _QUERY, {}))
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return Installed("the scheduler")
 
 

@@ -5,8 +5,6 @@ The body is ``{"event": "alert_firing", "alert": {...}, "text": ..., "content": 
 not retried, but logged and recorded as the event ``alert_not_sent``. The URL is a secret, so no message repeats it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import html
 import json

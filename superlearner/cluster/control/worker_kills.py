@@ -6,8 +6,6 @@ the workers, which the scheduler does not know. Any worker may be next and any m
 A worker that exits more than 10 s after these checkpoints, or beyond the announced number, counts as crashed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 from contextlib import suppress

@@ -4,8 +4,6 @@ Dask closes each worker on its own. A method that calls a sandbox on another of 
 would run again after the restart. Dask's plugin hook cannot wait, so this wraps the scheduler's handlers.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 from contextlib import suppress

@@ -4,8 +4,6 @@ Dask takes any future that is not a task's for a plain value, even those of its 
 So three of its coroutines are wrapped. A call without one of our futures goes to the original.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 from collections.abc import Callable, Coroutine

@@ -1,7 +1,5 @@
 """Internals of Dask's client."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 from urllib.parse import urlsplit

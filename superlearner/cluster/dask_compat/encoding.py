@@ -19,8 +19,6 @@ the rest                the frames; the first is a msgpack object that refers to
 [b'\x15\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x05\x00\x00\x00\x00\x00\x00\x00\xa4ping']
 """
 
-from __future__ import annotations
-
 import struct
 from typing import Any
 

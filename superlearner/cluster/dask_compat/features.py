@@ -3,8 +3,6 @@
 A feature with a `fallback` is optional. Without any other, `require` raises an error that names the tested versions.
 """
 
-from __future__ import annotations
-
 from pkgutil import resolve_name
 from typing import Literal
 

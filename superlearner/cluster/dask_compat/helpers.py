@@ -1,7 +1,6 @@
 """Undocumented Dask functions and constants that are re-exported unchanged."""
 
 # ruff: noqa: E402 - the check gives a better error than the imports
-from __future__ import annotations
 
 from superlearner.cluster.dask_compat.features import HELPERS
 

@@ -3,8 +3,6 @@
 The scheduler knows only workers, but such a cluster runs the scheduler in its own process, where it can be found.
 """
 
-from __future__ import annotations
-
 import math
 import re
 import weakref

@@ -1,7 +1,5 @@
 """Dask's scheduler and nanny as the daemon of a local cluster runs them."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import time

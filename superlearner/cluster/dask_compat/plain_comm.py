@@ -3,8 +3,6 @@
 The wire format is described in `superlearner.cluster.dask_compat.encoding`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import struct

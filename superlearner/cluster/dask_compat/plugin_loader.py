@@ -5,8 +5,6 @@ embeds this module's source, which may import only Dask and the standard library
 plugin, or a placeholder that reports why it could not.
 """
 
-from __future__ import annotations
-
 import inspect
 import logging
 import pickle

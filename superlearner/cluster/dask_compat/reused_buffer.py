@@ -1,7 +1,5 @@
 """Saves the allocation of each chunk of a large message."""
 
-from __future__ import annotations
-
 from collections import deque
 from typing import ClassVar
 

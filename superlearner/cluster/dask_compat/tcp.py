@@ -1,7 +1,6 @@
 """Dask's TCP internals for building a comm backend, and a fast path for Dask's own comms."""
 
 # ruff: noqa: E402 - the check gives a better error than the imports
-from __future__ import annotations
 
 import socket
 from collections.abc import Callable, Iterable

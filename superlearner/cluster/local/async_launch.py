@@ -1,7 +1,5 @@
 """Starts a local cluster from an event loop; a cancelled start leaves no processes."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """What the guardians of both start methods share: the restart rule, the cluster's files and its first report."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 import time

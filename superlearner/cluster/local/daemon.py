@@ -3,8 +3,6 @@
 The guardian forks or spawns it, see `superlearner.cluster.local.guardian`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

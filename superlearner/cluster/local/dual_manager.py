@@ -1,7 +1,5 @@
 """`DualSandboxManager`: runs sandboxes in a cluster if one is available, otherwise on this machine."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from typing import Any, TypeAlias, overload

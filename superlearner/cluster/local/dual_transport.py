@@ -4,8 +4,6 @@ A request goes where its sandbox runs. While a sandbox is promoted, its requests
 The events of both are merged into one log with its own sequence numbers.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
@@ -311,7 +309,7 @@ class DualTransport:
             return None
         try:
             found: SandboxInfo = await remote.ask("sandbox", sandbox=sandbox)
-        except (NoSandbox, NoConnection, ClusterClosed):
+        except NoSandbox, NoConnection, ClusterClosed:
             return None
         return found
 

@@ -3,8 +3,6 @@
 `multiprocessing` starts its fork server as a new interpreter, which repeats all imports: a second of CPU time.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import tempfile

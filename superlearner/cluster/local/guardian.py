@@ -12,8 +12,6 @@ daemons. With the start method ``spawn``, `superlearner.cluster.local.spawning_g
 `superlearner.cluster.local.launch` starts it as ``python -m superlearner.cluster.local.guardian SETTINGS``.
 """
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import json

@@ -4,8 +4,6 @@ A hub may kill a server outright, and the server need not have superlearner inst
 watches from outside, and finds further servers as ``jupyter server list`` does.
 """
 
-from __future__ import annotations
-
 import contextlib
 import importlib.util
 import json

@@ -4,8 +4,6 @@ The daemon runs the Dask scheduler and supervises the nodes. Notebooks, scripts 
 way, so sandboxes outlive the kernel that created them.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -3,8 +3,6 @@
 The holder's pid and host are in ``NAME.pid``, beside the lock ``NAME``. Releases before 0.7.0 omit the host.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import socket
@@ -125,5 +123,5 @@ def _refusal(path: Path) -> LockHeld:
 def _read(file: Path) -> str:
     try:
         return file.read_text(encoding="utf-8").strip()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""

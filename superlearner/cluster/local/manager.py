@@ -1,7 +1,5 @@
 """`LocalSandboxManager`: sandboxes as OS processes of this machine, without a cluster."""
 
-from __future__ import annotations
-
 import os
 from typing import overload
 

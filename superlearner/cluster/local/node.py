@@ -1,7 +1,5 @@
 """The single node of a local manager: this process, with its own fork server."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Explains why no shared local cluster was found: none is running, or its connection file is elsewhere."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from superlearner._util.paths import runtime_dir, state_dir

@@ -5,8 +5,6 @@ daemon ``journal.sqlite.lock``. If only the second is held, the program has exit
 is now saving its sandboxes: the next start waits for that, while it refuses a directory that has an owner.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -1,7 +1,5 @@
 """The control plane of a local manager, with one node in the same process."""
 
-from __future__ import annotations
-
 import itertools
 import os
 from collections.abc import Callable

@@ -4,8 +4,6 @@ The steps: quiesce, checkpoint, create in the cluster from the checkpoint, stop 
 confirms that it runs there, the local sandbox stays the owner and continues after any failure.
 """
 
-from __future__ import annotations
-
 import asyncio
 import uuid
 from contextlib import suppress
@@ -156,7 +154,7 @@ class Promotion:
         try:
             async with asyncio.timeout(UNDO_TIMEOUT):
                 await destroy_copy(self._remote, self._sandbox, self._token)
-        except (SuperlearnerError, TimeoutError):
+        except SuperlearnerError, TimeoutError:
             return False
         return True
 

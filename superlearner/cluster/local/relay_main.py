@@ -1,7 +1,5 @@
 """Starts a guardian, passes on its report and exits, so that it no longer descends from the launching process."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Connects to a running cluster, without starting or installing anything."""
 
-from __future__ import annotations
-
 from superlearner import setting
 from superlearner._util.call_mode import Async
 from superlearner.cluster.client.connection.session import Session

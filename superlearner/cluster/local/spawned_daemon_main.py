@@ -1,7 +1,5 @@
 """The program of a spawned daemon. It reads its settings from standard input, and reports on standard output."""
 
-from __future__ import annotations
-
 import gc
 import json
 import os

@@ -5,8 +5,6 @@ the ports of its predecessor again, while clients retry. Windows has no SIGTERM,
 input closes, and the guardian when something is written to its `STOP_FILE`.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """The transport of a local manager: the retry rules of `ClusterTransport`, with direct calls instead of channels."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine
 from typing import Any

@@ -1,7 +1,5 @@
 """The two transports of a dual manager: to the local sandboxes, and to a cluster while it is reachable."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 

@@ -1,7 +1,5 @@
 """The batch job in which this process runs."""
 
-from __future__ import annotations
-
 import os
 import re
 

@@ -1,7 +1,5 @@
 """Writes a node's checkpoints to the state directory, and syncs them without blocking the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Container, Mapping
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Node reports that the control plane acknowledges."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import Callable

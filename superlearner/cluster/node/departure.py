@@ -1,7 +1,5 @@
 """Saves and stops the sandboxes of a node that is shutting down."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The timers of a node's lease: request extensions in time, and defer work while it is expired."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any, Protocol

@@ -3,8 +3,6 @@
 In a cluster the locator uses a client's transport, which caches addresses and is notified when a node is lost.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Awaitable, Callable
@@ -77,7 +75,7 @@ class ClusterLocator:
         """Return whether a later instance of a sandbox is starting or running on another node."""
         try:
             info: SandboxInfo = await self._transport.ask("sandbox", sandbox=sandbox)
-        except (SuperlearnerError, OSError):  # it has no successor, or this node is closing
+        except SuperlearnerError, OSError:  # it has no successor, or this node is closing
             return False
         return info.epoch > epoch and info.node not in (None, self._node)
 

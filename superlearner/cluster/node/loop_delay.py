@@ -1,7 +1,5 @@
 """Measures the delay of an event loop."""
 
-from __future__ import annotations
-
 import asyncio
 
 from superlearner._util.clocks import on_grid

@@ -1,7 +1,5 @@
 """A node's membership in the cluster: it joins, renews its lease, and is fenced and rejoins if it was replaced."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 

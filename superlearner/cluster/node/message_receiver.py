@@ -23,8 +23,6 @@ A call whose arrival was confirmed outlives the connection: its caller's final c
 An attempt of a stored call (``deliver``) does not, as its sender repeats it; to the instance it is an ``ask``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import itertools

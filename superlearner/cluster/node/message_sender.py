@@ -13,8 +13,6 @@ elsewhere) or is lost.
 - The calls of a host that was stopped as planned are still delivered, since its final checkpoint counts them as made.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections import deque

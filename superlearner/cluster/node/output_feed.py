@@ -8,8 +8,6 @@ The node responds, which ends the pushes, after `WINDOW` bytes or `DURATION` sec
 wants more. So nothing piles up for a client that is frozen or has lost interest.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import OrderedDict, deque

@@ -1,7 +1,5 @@
 """A node's connections to other nodes, and what it knows about their availability."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The Dask worker plugin that makes a worker a node."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import logging
@@ -201,7 +199,7 @@ def _client_opener(worker: Worker) -> bytes | None:
     keys = as_client(worker.security)
     try:
         return pickle.dumps(partial(Client, address, security=keys))
-    except (TypeError, AttributeError, pickle.PicklingError):  # its keys include a ready-made TLS context
+    except TypeError, AttributeError, pickle.PicklingError:  # its keys include a ready-made TLS context
         return None
 
 

@@ -3,8 +3,6 @@
 `superlearner.cluster.control.worker_kills` says when that happens.
 """
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

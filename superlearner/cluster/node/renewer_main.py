@@ -4,8 +4,6 @@ It reads its settings from standard input, and exits when the worker closes that
 node has one. It renews nothing for a worker that was stopped by a signal.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import sys

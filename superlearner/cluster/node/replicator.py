@@ -4,8 +4,6 @@ Nodes on one machine share the file of a large state, and others copy only the b
 verifies the file's checksum.
 """
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 import time

@@ -1,7 +1,5 @@
 """Copies large states and segments from another node in blocks, with other messages in between."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence

@@ -1,7 +1,5 @@
 """Measures a node's memory, CPU and network use through the operating system."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Copies the output of a sandbox to the log of its Dask worker."""
 
-from __future__ import annotations
-
 import logging
 
 from superlearner._util.clocks import monotonic

@@ -25,7 +25,7 @@ from contextlib import suppress
 from datetime import timedelta
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from superlearner import setting
 from superlearner._util.clocks import monotonic
@@ -50,7 +50,6 @@ if TYPE_CHECKING:
     from obstore import GetResult
     from obstore.store import S3Store
 
-T = TypeVar("T")
 _URL = re.compile(r"s3://([A-Za-z0-9][\w.-]*)((?:/(?!\.\.?(?:/|$))[\w!*'()=.-]+)*)/?", re.ASCII)
 _PROBE_KEY = re.compile(r"probes/[0-9a-f]{32}/(access|\d+)")
 #: Read timeouts in seconds: (first attempt, after a timeout). Upload time counts towards them, so they depend on the
@@ -156,7 +155,7 @@ class Bucket:
                 "region_name, or the options of obstore's S3Store."
             ) from None
 
-    def _send(
+    def _send[T](
         self,
         request: Callable[[S3Store], T],
         timeouts: tuple[float, float] = _SMALL,
@@ -216,7 +215,7 @@ class Bucket:
 
         return self._send(request, _LARGE if patient else _timeouts(len(body)), retries=retries)
 
-    def run(
+    def run[T](
         self,
         requests: Requests[T],
         key: str,

@@ -10,13 +10,11 @@ the same content. So is a late delete: a segment that is needed again gets a new
 only once its version can no longer be committed.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Container, Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import msgpack
 
@@ -37,11 +35,10 @@ from superlearner.errors import StaleEpoch
 from superlearner.sandbox.protocol.frames import packed
 from superlearner.sandbox.state_files import StateFolder
 
-T = TypeVar("T")
 ROOT = "root"
 
 
-def on_head(bucket: Bucket, folder: str, requests: Requests[T]) -> T:
+def on_head[T](bucket: Bucket, folder: str, requests: Requests[T]) -> T:
     """Execute a rule on the head object in `folder`."""
     return bucket.run(requests, f"{folder}/head", _pack, _unpack)
 

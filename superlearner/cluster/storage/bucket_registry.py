@@ -9,8 +9,6 @@ No name is ever reused, so a deletion that is delayed for any length of time can
 `superlearner.core.durability.conditional_writes` has the rules.
 """
 
-from __future__ import annotations
-
 import math
 import pickle
 import re
@@ -20,7 +18,7 @@ from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
 from functools import partial
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import msgpack
 
@@ -38,7 +36,6 @@ from superlearner.core.info import CheckpointInfo
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import InvalidSpec
 
-T = TypeVar("T")
 #: Renewals per term, and seconds between attempts while the store fails.
 RENEWALS = 4
 RETRY = 0.5
@@ -405,7 +402,7 @@ class BucketRegistry:
             with self._changed:
                 self._garbage += garbage
 
-    def _on_root(self, requests: Requests[T]) -> T:
+    def _on_root[T](self, requests: Requests[T]) -> T:
         # After a failure the committer retries instead, so that it sees the ownership expire.
         retry = self.failure is None or self._closing
         return self._bucket.run(

@@ -1,7 +1,5 @@
 """The checkpoints in the state directory, as nodes read and write them."""
 
-from __future__ import annotations
-
 import os
 import threading
 from collections import defaultdict

@@ -191,7 +191,7 @@ def daemon_process(connection: ConnectionInfo) -> psutil.Process | None:
         # The handle comes first: if the guardian runs afterwards, the pid was its own, and psutil detects later reuse.
         process = psutil.Process(connection.pid)
         return process if _is_guardian(process, connection) and not is_zombie(process) else None
-    except (psutil.NoSuchProcess, psutil.AccessDenied):
+    except psutil.NoSuchProcess, psutil.AccessDenied:
         return None
 
 

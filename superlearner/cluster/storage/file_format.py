@@ -5,8 +5,6 @@ Each is written under a temporary name and renamed, so it is complete even if th
 power cut that holds only for files that were synced; the checksum exposes the others.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import struct
@@ -136,7 +134,7 @@ def read_checkpoint(path: Path, states: StateFolder | None) -> CheckpointVersion
             with contextlib.suppress(OSError):  # no disk space: read it into memory
                 found = _read_large(path, states)
         found = found or CheckpointVersion(**msgpack.unpackb(read_file(path)))
-    except (OSError, MemoryError):
+    except OSError, MemoryError:
         raise  # not evidence of corruption
     except Exception:
         return None
@@ -175,7 +173,7 @@ def read_version(path: str) -> Version:
     """Return what `write_version` wrote; (0, 0) if that is missing or damaged."""
     try:
         return _VERSION.unpack(read_file(Path(path)))
-    except (FileNotFoundError, SuperlearnerError):
+    except FileNotFoundError, SuperlearnerError:
         return 0, 0
 
 

@@ -1,7 +1,5 @@
 """The storage interfaces of the control plane and the nodes, implemented by a directory or a bucket."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Container
 from typing import Protocol

@@ -5,8 +5,6 @@ may be pruned. Releases without that table attached snapshot rows to routine rec
 Events without ``reason_code`` get their codes as they are read; the file is not changed.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sqlite3

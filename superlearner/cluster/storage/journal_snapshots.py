@@ -1,7 +1,5 @@
 """Rebuilds a cluster's snapshots and metrics from its journal."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path

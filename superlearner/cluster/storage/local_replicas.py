@@ -5,8 +5,6 @@ The files need only survive a process crash, so they are never synced. Each sand
 large state is a hard link beside its slot, and the segments of both slots are files in ``<id>.segments``.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import shutil

@@ -1,7 +1,5 @@
 """The folder for `superlearner.cluster.storage.local_replicas`: a worker creates it, and its nanny deletes it."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import os

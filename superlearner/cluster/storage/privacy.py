@@ -5,8 +5,6 @@ refuses whatever another user has put under one of our names. `open_own` repeats
 and `refuse_replaced` whenever one of our folders is used.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import re

@@ -1,7 +1,5 @@
 """Reduces obstore's errors to their cause: S3's error responses quote the access key and the session token."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -35,7 +33,7 @@ def os_errors() -> Iterator[None]:
     """Raise obstore's errors as `OSError`; it is an `Unavailable` if a retry may succeed."""
     try:
         yield
-    except (Unsupported, InvalidSpec, Unavailable):
+    except Unsupported, InvalidSpec, Unavailable:
         raise
     except BaseException as error:
         if is_panic(error):

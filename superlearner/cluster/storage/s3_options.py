@@ -4,8 +4,6 @@ An option is mapped, or ignored because it only tunes s3fs or botocore. Any othe
 for security. No error quotes a value.
 """
 
-from __future__ import annotations
-
 import base64
 import os
 import re
@@ -107,7 +105,7 @@ def _take_http_options(options: dict[str, Any], endpoint: str) -> dict[str, Any]
     elif verify is not True:
         try:
             http["root_certificate"] = Path(verify).read_bytes()
-        except (OSError, TypeError):
+        except OSError, TypeError:
             raise _refused("verify", "it is not a boolean, nor the path of a readable file") from None
     if proxy := options.pop("proxies", {}).get("http" if endpoint.startswith("http://") else "https"):
         http["proxy_url"] = proxy

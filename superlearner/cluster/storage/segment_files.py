@@ -1,7 +1,5 @@
 """Segments as files or objects: the raw content, with the size and checksum in the name."""
 
-from __future__ import annotations
-
 import secrets
 import threading
 import zlib

@@ -5,8 +5,6 @@ it to ``spec``. Content only moves in that direction, so a reader that tries the
 newest, whenever the writer dies.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from contextlib import suppress

@@ -20,8 +20,6 @@ hold other people's files, so `privacy` lists every name that is used at its top
 `checkpoint_files`; both keep the last synced file until a newer one is synced.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import os
@@ -199,7 +197,7 @@ class StateDirectory:
     def _load_spec(self, folder: Path) -> SavedSandbox:
         try:
             return _read_spec(folder / SPEC)
-        except (FileNotFoundError, SuperlearnerError):
+        except FileNotFoundError, SuperlearnerError:
             if not (folder / _OLD_SPEC).exists():
                 raise
         kept = _read_spec(folder / _OLD_SPEC)

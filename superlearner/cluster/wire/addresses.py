@@ -1,7 +1,5 @@
 """Address schemes: which support fault injection, and their plain Dask equivalents."""
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from urllib.parse import urlsplit

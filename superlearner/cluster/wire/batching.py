@@ -1,7 +1,5 @@
 """Batches small calls to the same process, so that node and host pay the per-message cost once."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -5,17 +5,13 @@ that result. While Dask connects, it is an open Tornado stream, which the event 
 Trio and AnyIO avoid this by cancelling a task only while it waits; the same rule is applied here to one coroutine.
 """
 
-from __future__ import annotations
-
 import asyncio
 import types
 from collections.abc import Callable, Coroutine, Generator
-from typing import Any, TypeVar, cast
-
-T = TypeVar("T")
+from typing import Any, cast
 
 
-async def cancel_only_while_waiting(work: Coroutine[Any, Any, T], discard: Callable[[T], object]) -> T:
+async def cancel_only_while_waiting[T](work: Coroutine[Any, Any, T], discard: Callable[[T], object]) -> T:
     """Await `work`, but defer a cancellation that would drop a result until its next wait.
 
     If `work` returns first, its result is passed to `discard` and the cancellation is raised here.
@@ -41,7 +37,7 @@ async def cancel_only_while_waiting(work: Coroutine[Any, Any, T], discard: Calla
 
 
 @types.coroutine
-def _drive(work: Coroutine[Any, Any, T], is_cancelled: Callable[[], bool]) -> Generator[Any, None, T]:
+def _drive[T](work: Coroutine[Any, Any, T], is_cancelled: Callable[[], bool]) -> Generator[Any, None, T]:
     """Step through `work` as ``await`` does, looking at each future that it waits for."""
     error: BaseException | None = None
     deferred = False

@@ -68,5 +68,5 @@ def _expiry_dates(source: str | Path | None) -> list[datetime]:
     try:
         pem = str(source).encode() if "\n" in str(source) else Path(source).read_bytes()
         return [certificate.not_valid_after_utc for certificate in x509.load_pem_x509_certificates(pem)]
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return []

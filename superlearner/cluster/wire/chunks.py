@@ -10,8 +10,6 @@ Ordinary batches are sequences; these messages are dicts:
 - ``{"confirmed": 1}``, the receiver's reply to each chunk.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable

@@ -18,8 +18,6 @@ Held messages are dropped when the sender closes the connection. A connection th
 handshake ignores all faults; it carries the commands that set and end them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any

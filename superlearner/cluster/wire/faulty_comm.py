@@ -4,8 +4,6 @@ The connection's queues (`superlearner.cluster.wire.link_faults`) hold outgoing 
 ones as decoded messages, and last the close of the connection.
 """
 
-from __future__ import annotations
-
 import asyncio
 import weakref
 from collections import deque

@@ -1,7 +1,5 @@
 """Ephemeral TLS keys for a local cluster, known only to its processes."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 #: The key alone proves membership. A validity period would only break clusters with a wrong clock or a long uptime.

@@ -9,8 +9,6 @@ Clients get no rules, because one client may use several clusters whose nodes ha
 link the other end applies the rules of both directions.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import threading

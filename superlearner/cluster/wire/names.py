@@ -1,7 +1,5 @@
 """Names and labels of the nodes of a local cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from superlearner._util.node_names import GREEK

@@ -1,7 +1,5 @@
 """The piece of output with which a node tells a client that it has dropped others."""
 
-from __future__ import annotations
-
 import re
 
 _COUNTED = re.compile(rb"\(some output is omitted: it came too fast; lines: (\d{1,18})\)\n")

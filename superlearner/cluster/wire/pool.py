@@ -1,7 +1,5 @@
 """A pool with one open channel per address."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Detects the exit of other processes on the same machine, through pidfds on Linux and by polling elsewhere."""
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import os

@@ -1,7 +1,5 @@
 """Process identities that are unique across containers and pid reuse."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

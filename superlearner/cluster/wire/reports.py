@@ -1,7 +1,5 @@
 """How a node's report travels on its worker's stream to the scheduler."""
 
-from __future__ import annotations
-
 import pickle
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Dask's security object for the connections of a local cluster."""
 
-from __future__ import annotations
-
 from typing import Any
 from weakref import WeakKeyDictionary
 

@@ -5,8 +5,6 @@ connection may then read it and close, so one killed node disconnects others. Se
 OpenSSL 3.6: https://github.com/python/cpython/issues/148594
 """
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable, Mapping
 from contextlib import suppress

@@ -9,8 +9,6 @@ The name is in Linux's abstract namespace, so a killed node leaves no file behin
 namespaces do not see it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 import logging

@@ -1,14 +1,12 @@
 """Cycles and topological orders of a directed graph, in nearly linear time and without recursion."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from heapq import heapify, heappop, heappush
 from typing import TypeVar
 
-_Label = TypeVar("_Label")
+Label = TypeVar("Label")
 #: For each node, counted from 0, the arcs that leave it: their targets and labels. No arc leads to its own node.
-Graph = Sequence[Sequence[tuple[int, _Label]]]
+Graph = Sequence[Sequence[tuple[int, Label]]]
 
 # The shortest cycle takes quadratic time in general. So the search of a component ends after this many steps for each
 # of its arcs, and this many more, which is always enough for 300 arcs.
@@ -16,7 +14,7 @@ _STEPS_PER_ARC = 20
 _EXTRA_STEPS = 100_000
 
 
-def shortest_cycles(graph: Graph[_Label]) -> list[list[_Label]]:
+def shortest_cycles[Label](graph: Graph[Label]) -> list[list[Label]]:
     """Return the labels along a shortest cycle of each strongly connected component that has one.
 
     In a large component without short cycles, it is the shortest that was found in linear time.
@@ -27,14 +25,14 @@ def shortest_cycles(graph: Graph[_Label]) -> list[list[_Label]]:
     return [_shortest_cycle(component) for component in cyclic_components(graph)]
 
 
-def cyclic_components(graph: Graph[_Label]) -> Iterator[dict[int, list[tuple[int, _Label]]]]:
+def cyclic_components[Label](graph: Graph[Label]) -> Iterator[dict[int, list[tuple[int, Label]]]]:
     """Yield each strongly connected component that has a cycle: its nodes in order, with the arcs between them."""
     for nodes in _components(graph):
         if len(nodes) > 1:
             yield {node: [arc for arc in graph[node] if arc[0] in nodes] for node in sorted(nodes)}
 
 
-def topological_order(graph: Graph[_Label]) -> list[int]:
+def topological_order[Label](graph: Graph[Label]) -> list[int]:
     """Return the nodes of an acyclic graph so that every arc leads forwards; if there is a choice, the lowest is next.
 
     >>> topological_order([[], [], [(0, "a")]])
@@ -56,7 +54,7 @@ def topological_order(graph: Graph[_Label]) -> list[int]:
     return order
 
 
-def _components(graph: Graph[_Label]) -> Iterator[set[int]]:
+def _components[Label](graph: Graph[Label]) -> Iterator[set[int]]:
     """Yield the strongly connected components, by Kosaraju's algorithm."""
     sources: list[list[int]] = [[] for _ in graph]
     for node, arcs in enumerate(graph):
@@ -77,7 +75,7 @@ def _components(graph: Graph[_Label]) -> Iterator[set[int]]:
             yield component
 
 
-def _postorder(graph: Graph[_Label]) -> list[int]:
+def _postorder[Label](graph: Graph[Label]) -> list[int]:
     """Return the nodes in the order in which a depth-first search leaves them."""
     order = []
     is_visited = [False] * len(graph)
@@ -97,9 +95,9 @@ def _postorder(graph: Graph[_Label]) -> list[int]:
     return order
 
 
-def _shortest_cycle(component: Mapping[int, Sequence[tuple[int, _Label]]]) -> list[_Label]:
+def _shortest_cycle[Label](component: Mapping[int, Sequence[tuple[int, Label]]]) -> list[Label]:
     steps_left = _STEPS_PER_ARC * sum(map(len, component.values())) + _EXTRA_STEPS
-    best: list[_Label] = []
+    best: list[Label] = []
     for start in component:
         cycle, steps = _cycle_through(start, component, longest=len(best) - 1 if best else len(component))
         best = cycle or best
@@ -109,11 +107,11 @@ def _shortest_cycle(component: Mapping[int, Sequence[tuple[int, _Label]]]) -> li
     return best
 
 
-def _cycle_through(
-    start: int, component: Mapping[int, Sequence[tuple[int, _Label]]], longest: int
-) -> tuple[list[_Label], int]:
+def _cycle_through[Label](
+    start: int, component: Mapping[int, Sequence[tuple[int, Label]]], longest: int
+) -> tuple[list[Label], int]:
     """Search breadth first. Return a cycle of at most `longest` arcs, or an empty list, and the steps taken."""
-    reached_by: dict[int, tuple[int, _Label]] = {}
+    reached_by: dict[int, tuple[int, Label]] = {}
     frontier = [start]
     steps = 0
     for _ in range(longest):

@@ -1,7 +1,5 @@
 """Why one committed transaction must come before another: the edges of Adya's graph (*Weak Consistency*, 1999)."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from itertools import pairwise

@@ -6,8 +6,6 @@ was still possible. To shrink them, we take away their replies and not the opera
 orders, whereas removing a write would make a correct read look wrong.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

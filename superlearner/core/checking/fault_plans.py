@@ -4,20 +4,17 @@ A *boundary* is a moment at which a message or a checkpoint has just advanced. I
 often that has happened, not by a time, so it keeps its name when an earlier fault is removed from a plan.
 """
 
-from __future__ import annotations
-
 import re
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import zip_longest
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 from urllib.parse import quote, unquote
 
 from superlearner.core.checking.shrinking import shrink
 from superlearner.core.fault_kinds import sentence
 from superlearner.errors import InvalidSpec
 
-T = TypeVar("T")
 #: Returns a seeded random number in [0, 1).
 Chance = Callable[[], float]
 
@@ -186,5 +183,5 @@ def from_token(token: object) -> tuple[int, Plan]:
     return int(seed), tuple(injections)
 
 
-def _shuffled(items: Iterable[T], chance: Chance) -> list[T]:
+def _shuffled[T](items: Iterable[T], chance: Chance) -> list[T]:
     return sorted(items, key=lambda _: chance())

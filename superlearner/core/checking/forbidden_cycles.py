@@ -10,8 +10,6 @@ The strongly connected components of the graph can run one after another, so eac
 small in the histories of a correct store, which keeps that search short.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from itertools import groupby, pairwise

@@ -1,7 +1,5 @@
 """Reads that no isolation level allows: lists that are no committed version of their key."""
 
-from __future__ import annotations
-
 from superlearner._util.immutable import immutable
 from superlearner.core.checking.list_appends import ListAppends, Read, has_aborted, shown
 

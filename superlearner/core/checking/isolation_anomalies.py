@@ -1,7 +1,5 @@
 """Isolation anomalies in words: their names, and a sentence for each dependency of a cycle."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from superlearner.core.checking import judgements

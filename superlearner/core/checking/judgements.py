@@ -1,7 +1,5 @@
 """What a model finds in a history, with the evidence, whichever kind of model it is."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable, Sequence
 from typing import Protocol

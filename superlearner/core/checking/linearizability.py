@@ -11,8 +11,6 @@ And of two identical ones, the earlier can go wherever the later can, so it is p
 is for the model to say, by the state that it returns.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator
 from math import inf
 from typing import Any, Protocol
@@ -271,7 +269,7 @@ class Search:
         result: Any = self._model.step(state, operation)
         try:
             fits, after = result
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             raise TypeError(
                 f"The model's step returned {result!r:.60} for {operation.client}'s {operation.call:.60}. It must "
                 "return whether the result is valid, and the next state."
@@ -281,7 +279,7 @@ class Search:
     def _state_after(self, state: Any, unanswered: Operation) -> Any:
         try:
             fits, after = self._step(state, unanswered)
-        except (AttributeError, LookupError, TypeError):
+        except AttributeError, LookupError, TypeError:
             if unanswered.kind != "read":
                 raise
             return state  # up to release 0.8, models were not given these, and could rely on a read's value

@@ -4,8 +4,6 @@ Each item names its writer, and each list that was read shows the order of the a
 (Kingsbury and Alvaro, *Inferring Isolation Anomalies from Experimental Observations*, 2020).
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Sequence
 from math import inf

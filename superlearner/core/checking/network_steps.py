@@ -4,8 +4,6 @@ A message is named by the step that sent it, so removing a step from a run remov
 nothing.
 """
 
-from __future__ import annotations
-
 import ast
 import base64
 import zlib
@@ -90,7 +88,7 @@ def from_token(token: object) -> tuple[int, tuple[NetworkStep, ...]]:
         text = zlib.decompressobj().decompress(packed, _TOKEN_LIMIT).decode()
         seed, rows = ast.literal_eval(text)
         return int(seed), tuple(map(_step, rows))
-    except (ValueError, TypeError, SyntaxError, RecursionError, MemoryError, zlib.error):
+    except ValueError, TypeError, SyntaxError, RecursionError, MemoryError, zlib.error:
         raise InvalidSpec(
             f"replay={token!r:.60} is not the replay token of a Network; nothing was run. Copy the whole token from "
             "a failed exploration, or pass report.counterexample.token."

@@ -1,7 +1,5 @@
 """The history that checkers read: client operations with their start and end times."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import fields
 from typing import Any, Literal

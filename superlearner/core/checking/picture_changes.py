@@ -1,7 +1,5 @@
 """Compares successive pictures of a protocol: which cells have changed, and which were replaced or removed."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

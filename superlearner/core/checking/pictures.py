@@ -1,7 +1,5 @@
 """What a picture of a protocol's state consists of: rows of cells, whose equal columns line up."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from itertools import islice

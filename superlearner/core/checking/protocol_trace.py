@@ -1,7 +1,5 @@
 """The recording of a protocol's run, simulated or real: plain data, which the debugger displays."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Literal

@@ -1,14 +1,9 @@
 """Delta debugging: shrink a list while it still reproduces a failure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def shrink(items: tuple[T, ...], same: Callable[[tuple[T, ...]], bool]) -> tuple[T, ...]:
+def shrink[T](items: tuple[T, ...], same: Callable[[tuple[T, ...]], bool]) -> tuple[T, ...]:
     """Remove items while `same` holds of the rest: large parts first, then single items, until none can be removed.
 
     >>> shrink(("kill", 1, 2, "cut", 3, "freeze", 4), lambda rest: "cut" in rest and 3 in rest)

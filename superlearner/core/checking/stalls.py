@@ -1,7 +1,5 @@
 """Finds the step after which a run that violates a liveness property made no more progress."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Iterator
 
 from superlearner.core.checking.protocol_trace import Frame, ProtocolTrace

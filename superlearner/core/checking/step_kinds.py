@@ -3,8 +3,6 @@
 Replay tokens and saved pages contain the names of the kinds, so a kind is never renamed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import KW_ONLY, dataclass
 from typing import Literal

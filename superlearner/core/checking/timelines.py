@@ -1,7 +1,5 @@
 """Lays out operations on a timeline, which shows the order of their starts and ends, and writes it as text."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 
 from superlearner._util.immutable import immutable

@@ -1,7 +1,5 @@
 """Lays out transactions on lanes: their steps in words, and the edges of a cycle between those steps."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from math import inf
 from typing import Literal, NamedTuple

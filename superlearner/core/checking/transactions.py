@@ -1,7 +1,5 @@
 """`Transactions`: the model that judges a history of transactions at an isolation level."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from superlearner._util.immutable import immutable

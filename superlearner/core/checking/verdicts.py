@@ -1,7 +1,5 @@
 """Safety verdicts on a recorded history of operations and events: true, false or unknown, each with a reason."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from math import floor

@@ -7,8 +7,6 @@ A drain pauses during the requested restart of a group. The members restart on t
 checkpoints and their undelivered messages, and migrate afterwards.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from itertools import islice
 

@@ -1,7 +1,5 @@
 """The control machine's input: immutable events. It returns ``instructions``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any

@@ -3,8 +3,6 @@
 An event may be stale, and may concern many sandboxes or none. A fact concerns one, and is true when it is applied.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple, TypeAlias
 
 from superlearner.core.reason_codes import SandboxDownCode

@@ -8,8 +8,6 @@ Events for the supervisor wait in the inbox meanwhile. Two rules are the cluster
 - a member that no node can take is ``lost``; the supervisor continues, and starts it when a node can take it.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import dataclass
 from typing import Any, Literal, NamedTuple, TypeAlias

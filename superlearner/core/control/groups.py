@@ -1,7 +1,5 @@
 """All groups: handles the requests about them, and advances them after each event."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

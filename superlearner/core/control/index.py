@@ -1,7 +1,5 @@
 """An index by node, with a deterministic order."""
 
-from __future__ import annotations
-
 from typing import Any
 
 

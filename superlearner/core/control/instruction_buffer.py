@@ -1,7 +1,5 @@
 """Collects the instructions that an event causes, in order."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -19,8 +19,6 @@ The instructions of one list are executed in order. An `Reply` or `Refuse` is se
 complete, except for starts, stops and restarts, whose outcome is an event.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 from typing import Any

@@ -4,8 +4,6 @@ A sandbox avoids those whose labels include all of its ``anti_affinity``, and th
 order of two failovers would decide whether the rule holds.
 """
 
-from __future__ import annotations
-
 from superlearner.core.spec import SandboxSpec
 
 #: A label with its value.

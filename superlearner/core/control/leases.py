@@ -18,8 +18,6 @@ renewer sends the heartbeats, until Dask removes the worker.
 SOSP 1989.)
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import NamedTuple
 

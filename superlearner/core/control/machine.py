@@ -27,8 +27,6 @@ Invariants:
 - **Every change is recorded** with its cause, and **every request gets exactly one reply**.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from collections.abc import Set as AbstractSet
 from typing import Any

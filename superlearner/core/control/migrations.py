@@ -4,8 +4,6 @@ Until the new instance serves, the old one stays the owner, so every failure rol
 is lost while the new instance starts, the new one is adopted: it starts from the owner's last checkpoint.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Any
 

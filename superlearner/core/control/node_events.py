@@ -1,7 +1,5 @@
 """Nodes that join, send heartbeats or are lost, and the effect on their sandboxes."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from superlearner.core.control.events import (

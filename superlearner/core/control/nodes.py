@@ -1,7 +1,5 @@
 """The live nodes: their load, where a sandbox fits, and whether they form a quorum."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The registry: which instance owns which sandbox, indexed so that an event visits only the sandboxes it affects."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from dataclasses import replace
 from typing import Any

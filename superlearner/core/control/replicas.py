@@ -1,7 +1,5 @@
 """Checkpoint replicas: which nodes hold them, and which nodes (the peers) receive the next ones."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

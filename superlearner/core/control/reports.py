@@ -13,8 +13,6 @@ stopped       `OwnerExited`    (late)                `InstanceGone`  (late)
 Messages can be reordered: a report of an instance may arrive before that of its start.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 

@@ -1,7 +1,5 @@
 """Requests for one sandbox: create, destroy, restart, reset or migrate it. Each gets exactly one reply."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from superlearner.core.control.events import (

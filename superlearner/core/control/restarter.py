@@ -1,7 +1,5 @@
 """The interface that decides whether, when and where a sandbox restarts: `StandaloneRestarter`, or its `Group`."""
 
-from __future__ import annotations
-
 from typing import Any, Protocol
 
 from superlearner.core.control.events import ControlEvent

@@ -3,8 +3,6 @@
 Each changes the phase in the registry and adds instructions for the nodes; ``transitions`` decides when.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Any, Literal
 

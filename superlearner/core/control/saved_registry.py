@@ -1,7 +1,5 @@
 """The sandboxes and groups that are saved for the next run of the control plane."""
 
-from __future__ import annotations
-
 from typing import Any, Literal, NamedTuple
 
 from superlearner.core.spec import GroupSpec, SandboxSpec

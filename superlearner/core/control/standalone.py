@@ -1,7 +1,5 @@
 """Restarts a sandbox without a group, according to its own restart type and intensity."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

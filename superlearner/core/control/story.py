@@ -1,7 +1,5 @@
 """The machine's latest events with the instructions that they caused, for error messages."""
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import fields
 from typing import Any

@@ -12,8 +12,6 @@
 Whether and when a sandbox without an owner restarts is decided by its `Restarter`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, TypeAlias

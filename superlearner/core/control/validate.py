@@ -1,7 +1,5 @@
 """Every invariant of the machine, checked from scratch; only tests call it, after each event."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

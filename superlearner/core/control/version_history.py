@@ -1,7 +1,5 @@
 """The versions of a sandbox's application, and the order in which they ran."""
 
-from __future__ import annotations
-
 import hashlib
 from typing import NamedTuple
 

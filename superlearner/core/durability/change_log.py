@@ -10,8 +10,6 @@ When the layers reach a sixteenth of the base, a new base is written, one piece 
 waits for all of it. Its pieces are from different moments, which the layers since its beginning make up for.
 """
 
-from __future__ import annotations
-
 import pickle
 from collections.abc import Mapping
 from typing import Any, NamedTuple, TypeAlias

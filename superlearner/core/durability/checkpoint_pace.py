@@ -1,7 +1,5 @@
 """How often a host takes large checkpoints."""
 
-from __future__ import annotations
-
 import math
 
 #: The next large checkpoint waits this multiple of the last one's duration, up to this many seconds: on a busy machine,

@@ -1,7 +1,5 @@
 """Versions of a sandbox's state, and the store that keeps the latest few of them on a node."""
 
-from __future__ import annotations
-
 import zlib
 from collections import OrderedDict
 from collections.abc import Iterable, Iterator

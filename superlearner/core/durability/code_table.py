@@ -1,7 +1,5 @@
 """The classes and functions that the records of a `DurableDict` refer to by index."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -14,10 +14,8 @@ simulation. A request whose outcome is unknown may take effect at any later time
 conditional on a content that never recurs, and no commit refers to an object that may have been deleted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from superlearner._util.immutable import immutable
 from superlearner.core.durability.checkpoints import CheckpointVersion
@@ -48,7 +46,7 @@ class Swap:
 
 
 @immutable
-class Tagged(Generic[T]):
+class Tagged[T]:
     """An object's value, None if it is missing or damaged; and its ETag, None if it is missing."""
 
     value: T | None
@@ -58,7 +56,7 @@ class Tagged(Generic[T]):
 Requests = Generator[Read | Swap | ReadClock | Sleep, Any, T]
 
 
-def update(known: Tagged[T] | None, change: Callable[[T | None], T]) -> Requests[Tagged[T]]:
+def update[T](known: Tagged[T] | None, change: Callable[[T | None], T]) -> Requests[Tagged[T]]:
     """Apply `change` atomically, starting from the `known` value if there is one; write only if it changes anything."""
     for _ in range(ATTEMPTS):
         seen: Tagged[T] = known or (yield Read())

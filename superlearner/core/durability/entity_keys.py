@@ -1,7 +1,5 @@
 """The keys of entities as operators meet them: typed as text, and listed in pages."""
 
-from __future__ import annotations
-
 import heapq
 import re
 from collections.abc import Iterable

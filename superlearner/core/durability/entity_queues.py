@@ -5,13 +5,10 @@ holds its sender's `SenderLane`, as a receiver remembers only one number for eac
 needs a free slot. Every call takes these in the same order, so no two of them wait for each other.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Hashable, Iterable
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
-C = TypeVar("C", bound=Hashable)
 #: Maximum number of methods of one shard that are at an ``await``.
 MAX_WAITING = 1000
 #: Held by the call that gets the next free slot.
@@ -24,7 +21,7 @@ class SenderLane(NamedTuple):
     sender: str
 
 
-class EntityQueues(Generic[C]):
+class EntityQueues[C: Hashable]:
     """The calls of one shard that have left its mailbox, and have not finished.
 
     >>> queues = EntityQueues()

@@ -5,8 +5,6 @@ checkpoint can both count a call and keep it: a sender could take a lost error r
 calls that it drops. A durable actor also holds its own timers.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from superlearner.core.durability.shards import EntityFilter

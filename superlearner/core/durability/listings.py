@@ -1,7 +1,5 @@
 """Combines what nodes and the state directory or bucket report about a sandbox's checkpoints."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from operator import attrgetter

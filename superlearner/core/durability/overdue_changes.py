@@ -1,7 +1,5 @@
 """Decides when a sandbox's unsaved changes are much older than its checkpoint policy allows."""
 
-from __future__ import annotations
-
 #: Changes are overdue after this many checkpoint intervals, but not before this many seconds.
 INTERVALS = 5
 MINIMUM = 10.0

@@ -12,14 +12,12 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Collection
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING
 
 from superlearner._util.immutable import immutable
 
 if TYPE_CHECKING:  # hosts import this module, and need no more of the control machine
     from superlearner.core.control.instructions import Addresses
-
-T = TypeVar("T")
 
 
 class GroupCommit:
@@ -62,7 +60,7 @@ class GroupCommit:
         return was_in_flight and self._due
 
 
-class ReplyGate(Generic[T]):
+class ReplyGate[T]:
     """Holds replies until a checkpoint that was taken after them is stored.
 
     Checkpoints have increasing marks, and a later one contains everything that an earlier one does.

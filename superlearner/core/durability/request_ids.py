@@ -12,8 +12,6 @@ Ids expire, so a late retry could look like a new request. Its stamp reveals it;
 `superlearner.core.durability.stamps`.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal, NamedTuple

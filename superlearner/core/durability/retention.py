@@ -5,8 +5,6 @@ newer one, or if it wrote the file itself and never began to sync it. Writers ne
 an earlier owner may be the only synced one, and is kept until the first rule applies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 #: The (epoch, seq) of a checkpoint.

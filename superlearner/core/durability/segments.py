@@ -10,8 +10,6 @@ An object store may apply a delete long after it has reported a failure, and the
 then. So each upload of a segment has a random *suffix* in its name, and no name is ever written after it was deleted.
 """
 
-from __future__ import annotations
-
 import functools
 import hashlib
 import re

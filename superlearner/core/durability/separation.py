@@ -4,8 +4,6 @@ Distances are those of `superlearner.core.scheduling.placement.Domain`. If a pee
 the node's host. Otherwise any copy is enough, but the most distant place is tried before the reply is sent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -7,8 +7,6 @@ that would replace such a checkpoint also saves it.
 The field ``aside`` is optional, and holds JSON. Release 0.4.0 cannot read a checkpoint that has it.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 The hash, the shards' ids and the names with ``@`` are a stored format: checkpoints and pending calls depend on them.
 """
 
-from __future__ import annotations
-
 import operator
 import re
 import zlib

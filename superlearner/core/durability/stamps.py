@@ -9,8 +9,6 @@ increases as clients connect. The clients of old eras are replaced by one lower 
 outdated era can only get a retry refused, never executed twice.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Mapping
 

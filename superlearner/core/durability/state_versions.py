@@ -1,7 +1,5 @@
 """The version of a GenServer's state, and the versions that it had before."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 

@@ -7,8 +7,6 @@ number of each sender's last call with that call's effect, and `classify` compar
 The outbox and the inbox in `superlearner.sandbox.actors.stored_calls` execute these rules.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from typing import Literal, NamedTuple
 

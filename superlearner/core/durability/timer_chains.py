@@ -4,8 +4,6 @@ A timer's *successor* is a timer that it sets for its own method. A chain gets a
 only when something else could begin it again: the retry of a failed timer, or the start hook.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Collection, Container
 from contextlib import suppress

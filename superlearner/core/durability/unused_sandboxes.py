@@ -1,7 +1,5 @@
 """Which sandboxes have handled no message yet: they lose nothing when they restart without a checkpoint."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from superlearner.core.history import Event

@@ -1,7 +1,5 @@
 """Alert rules: conditions computed from the state of nodes and sandboxes."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ condition makes an alert ``pending``, and ``firing`` once it has held for its ru
 firing alert is ``resolved`` and a pending one is dropped. ``alert_rules`` computes the conditions.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections import deque

@@ -12,8 +12,6 @@ Control limits take at least 20 samples (D. Montgomery, Introduction to Statisti
 is no result. A change smaller than `least` is ignored, however steady the metric was.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import sqrt
 from statistics import fmean, median, stdev

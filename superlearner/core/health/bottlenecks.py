@@ -4,8 +4,6 @@ This follows Brendan Gregg's USE method (https://www.brendangregg.com/usemethod.
 can be a bottleneck, and any lasting queue is one. Alerts cover its third metric, errors.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from superlearner._util.immutable import immutable

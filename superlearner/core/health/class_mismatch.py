@@ -1,7 +1,5 @@
 """The alert about callers that have another version of a class than their sandbox."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """What a user is told after closing with the state kept; by then, no session receives events."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 

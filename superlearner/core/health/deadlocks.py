@@ -4,8 +4,6 @@ Hosts report at different times, so one sample may show a cycle whose waits neve
 named only when every member has reported the same waits again, after the whole cycle was first seen.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """What the cluster knows of stored calls: what is pending, when all are delivered, and what users must be told."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Literal, NamedTuple
 

@@ -5,8 +5,6 @@ unsaved from its start until its node has left in an orderly way. Outside a job,
 the scheduler starts to close.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable
 from datetime import UTC, datetime
 

@@ -4,8 +4,6 @@ One sample cannot tell a busy sandbox from a sick one, so each rule judges a win
 the rules, and every view lists its results. Findings are not alerts: they record no event and change no health score.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The event and the alert about failed calls. Nothing is lost while their holder keeps them for a retry."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """The durations of calls, in bounded memory: a fine histogram for percentiles, and a coarse one for export."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Mapping

@@ -3,8 +3,6 @@
 These ``messages_dropped`` events belong to the caller. Unlike the others, they have a reason, and a ``receiver``.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from superlearner.core.history import Event

@@ -1,7 +1,5 @@
 """Unplanned losses of nodes, which stay a problem after the cluster has stopped counting them as members."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from superlearner.core.health.alert_rules import NodeFacts, PlannedShutdowns

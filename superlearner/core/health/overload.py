@@ -1,7 +1,5 @@
 """Overload: which requests a node admits to its queues, and the alert for those that it does not."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 

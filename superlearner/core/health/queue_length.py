@@ -1,7 +1,5 @@
 """The length of a sandbox's queue, as its node can know it."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 #: Seconds after which a report is out of date: a host that is not blocked sends one about every second.

@@ -5,8 +5,6 @@ It is ``[at, node, [cpu, memory, network, delay], {sandbox: [memory, cpu, ...]}]
 percentiles and no mailbox length, and those up to 0.5 have no error rate and no queue length.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import zip_longest
 from typing import Any

@@ -6,8 +6,6 @@ and 0 when it is exhausted, with linear interpolation. The limits are in
 stalls the rest. A metric with too few samples has no score.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import islice
 from typing import Any

@@ -1,7 +1,5 @@
 """Which events report lost or endangered state, and in what words; alerts and client warnings share this."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from superlearner.core.history import Event

@@ -1,7 +1,5 @@
 """Health status of nodes and the cluster, from samples and thresholds."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Which messages from other sandboxes a stopping host still gets; the others wait for its successor."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 #: ``needed``: those without which it may be unable to stop. ``stopping``: also all from senders that are stopping,

@@ -1,7 +1,5 @@
 """The checkpoints of one instance: numbered, stored on its node, replicated to its peers, and reported."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any

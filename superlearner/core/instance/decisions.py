@@ -10,8 +10,6 @@ the ``yield``. So a rule needs neither a clock nor an event loop, and a real nod
 'ready at 3.0'
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Generator, Mapping
 from dataclasses import field
 from typing import Any, Literal, TypeAlias, TypeVar
@@ -97,7 +95,7 @@ class Decision:
 Steps: TypeAlias = Generator[Decision, Any, T]
 
 
-async def run(
+async def run[T](
     steps: Steps[T], execute: Callable[[Decision], Any], wait: Callable[[Decision], Awaitable[Any]]
 ) -> T:
     """Run a rule and return its value; `execute` handles `Immediate` decisions, and `wait` the others."""
@@ -115,7 +113,7 @@ async def run(
         return value
 
 
-def run_now(steps: Steps[T], execute: Callable[[Decision], Any]) -> T:
+def run_now[T](steps: Steps[T], execute: Callable[[Decision], Any]) -> T:
     """Run a rule whose decisions are all `Immediate`, outside of a coroutine."""
     try:
         decision = next(steps)

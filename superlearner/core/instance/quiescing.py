@@ -1,7 +1,5 @@
 """Quiesce an instance for a migration, after which it may resume, or before its node shuts down."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 

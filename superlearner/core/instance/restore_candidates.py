@@ -12,8 +12,6 @@ The newest one that does not load is set aside; see `superlearner.core.durabilit
 cannot be set aside either, so the start fails.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 from typing import Any

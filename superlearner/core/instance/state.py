@@ -1,7 +1,5 @@
 """The state of one instance: how its host is started, restarted and stopped, and when the instance gives up."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Literal

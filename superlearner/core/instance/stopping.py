@@ -57,8 +57,6 @@ Rare cases, which the manual leaves out:
   remaining workers resume.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import field, replace

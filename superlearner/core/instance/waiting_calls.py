@@ -3,8 +3,6 @@
 Otherwise calls run in the order of their arrival, so the node can tell which one is running without being told.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import Any, NamedTuple
 

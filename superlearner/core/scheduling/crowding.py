@@ -1,7 +1,5 @@
 """Notices that the sandboxes which waited for a worker have all resumed on the first one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 

@@ -4,8 +4,6 @@ A new worker is expected to be like the last one that joined. A sandbox that wou
 on trial, since the next may differ. If it does not fit on that one either, it asks for no more.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Lease timing: a node's own view of its lease, and when others may assume that it has expired."""
 
-from __future__ import annotations
-
 import math
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Node loads, ordered from least to most loaded."""
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right, insort
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping

@@ -4,8 +4,6 @@ A node's score does not depend on other nodes, so `Ranking` keeps them sorted, a
 as among ten. Rendezvous hashing ranks the nodes again for each sandbox, at about 0.2 us per node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from functools import lru_cache
 from hashlib import blake2b

@@ -1,7 +1,5 @@
 """Whether enough of the cluster is reachable for the scheduler to start and move sandboxes."""
 
-from __future__ import annotations
-
 
 def needed(known: int) -> int:
     """Return how many of `known` nodes are more than half.

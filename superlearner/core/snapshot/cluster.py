@@ -4,8 +4,6 @@ A snapshot can come from a running cluster, from the journal of a stopped one, o
 read-only methods of `Cluster`: ``status nodes sandboxes sandbox groups tree``.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from dataclasses import field, replace

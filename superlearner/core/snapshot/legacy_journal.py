@@ -4,8 +4,6 @@ The events show the location and status of nodes and sandboxes, and the processe
 journal was written. Leases, metrics and checkpoints are unknown.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from superlearner.core.history import Event

@@ -3,8 +3,6 @@
 The patterns match the wording of those releases, so they must not follow later changes of it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

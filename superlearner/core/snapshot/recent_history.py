@@ -1,7 +1,5 @@
 """A cluster's recent past in memory, for views that cannot read its journal."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from superlearner.core.history import Event, is_routine

@@ -1,7 +1,5 @@
 """The updated rows that an event carries for everything it changed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 from typing import Any, Literal

@@ -4,8 +4,6 @@ A host takes them with each checkpoint, but only while its sandbox is traced or 
 connected clients, and never enter the event log or the journal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import field, replace
 

@@ -1,7 +1,5 @@
 """Events with their rows as plain data: as they are pushed to clients, and as journals store them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

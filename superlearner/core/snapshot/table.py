@@ -1,19 +1,16 @@
 """An immutable table whose updates cost time proportional to the changed rows."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterator, Mapping
 from itertools import chain
-from typing import Any, Generic, TypeVar
+from typing import Any
 
-T = TypeVar("T")
 #: An update copies only the buckets that it changes.
 _BUCKETS = 256
 _EMPTY: dict[str, Any] = {}
 
 
-class Table(Mapping[str, T], Generic[T]):
+class Table[T](Mapping[str, T]):
     """Rows by key.
 
     >>> nodes = Table({"alpha": "up", "beta": "up"})

@@ -1,7 +1,5 @@
 """The process tree of a sandbox as rows: one for each process, found by its path from the root."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Supervisor input events. Those that can spend intensity carry the time `at`."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import Any, TypeAlias
 

@@ -1,7 +1,5 @@
 """Supervisor instructions, which the runtime executes in order."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping
 from dataclasses import field
 from typing import Any, TypeAlias

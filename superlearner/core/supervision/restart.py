@@ -1,7 +1,5 @@
 """Restart types, intensity and backoff, for both processes and sandboxes."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from typing import Any, Literal, assert_never
 

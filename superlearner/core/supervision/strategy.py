@@ -13,8 +13,6 @@ each outcome as an event, and drops the rest of a list when a `StartChild` fails
 ['RecordEvent a', 'StopChild b', 'StartChild a', 'StartChild b']
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from dataclasses import replace
 from typing import Any, Literal, assert_never

@@ -1,7 +1,5 @@
 """Short summaries of process states, cheap to compute for any state."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

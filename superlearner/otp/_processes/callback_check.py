@@ -1,7 +1,5 @@
 """Compares the methods of a GenServer's class with the callbacks that the runtime calls."""
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The interface between the runtime and the server that runs an actor."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import Any
 

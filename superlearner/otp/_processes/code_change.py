@@ -1,7 +1,5 @@
 """What reloads and restores have in common when they give a GenServer's state to another version."""
 
-from __future__ import annotations
-
 from superlearner.core.durability.state_versions import StateVersion
 from superlearner.errors.phrases import UNFIT, UNFIT_AFTER_RELOAD
 from superlearner.otp.genserver import GenServer

@@ -1,7 +1,5 @@
 """Timeouts of many calls with a single timer: a timer per call would take a quarter of the call's time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from typing import Any, Final

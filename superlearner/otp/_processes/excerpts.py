@@ -1,7 +1,5 @@
 """A small stand-in for a value, whose ``repr`` begins like the value's own and can omit the attributes of objects."""
 
-from __future__ import annotations
-
 from collections import Counter, OrderedDict, defaultdict, deque
 from dataclasses import fields
 from typing import Any

@@ -5,8 +5,6 @@ object itself, some of them in a thread: a copy taken during a method would cont
 a durable actor can be saved meanwhile, from the savepoint with which its method has begun.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable, Hashable

@@ -1,7 +1,5 @@
 """Descriptions of processes and their supervision tree, including processes that have exited."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.core.info import ProcessInfo

@@ -329,7 +329,7 @@ class Kernel:
             return self._partition(*target)
         try:
             return self.addresses[target]
-        except (KeyError, TypeError):
+        except KeyError, TypeError:
             _refuse_sender(target)
             address = parse_address(target)
             if address is None or address.sandbox != self.sandbox or address.target == target:
@@ -400,7 +400,7 @@ class Kernel:
         """Send a call and return the future of its reply; `timeout` is only passed on to other sandboxes."""
         try:
             process = self.addresses[target]
-        except (KeyError, TypeError):
+        except KeyError, TypeError:
             if (address := self.remote_address(target)) is not None:
                 return self._call_remote(address, request, caller, timeout)
             process = self.find(target)
@@ -487,7 +487,7 @@ class Kernel:
     def _post(self, target: Any, kind: int, message: Any) -> None:
         try:
             process = self.addresses[target]
-        except (KeyError, TypeError):
+        except KeyError, TypeError:
             if (address := self.remote_address(target)) is not None:
                 self._post_remote(address, kind, message)
                 return

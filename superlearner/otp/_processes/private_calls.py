@@ -1,7 +1,5 @@
 """Calls whose request must stay out of the event log, even if it crashes the server: those of the dashboard's Send."""
 
-from __future__ import annotations
-
 import traceback
 from typing import Any
 

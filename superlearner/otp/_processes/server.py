@@ -3,8 +3,6 @@
 Plain handlers are called directly from the event loop, without a task; only ``async`` handlers get one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 from collections.abc import Callable

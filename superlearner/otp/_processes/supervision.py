@@ -1,7 +1,5 @@
 """The process of a supervisor: executes the instructions of `superlearner.core.supervision.strategy`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Hashable

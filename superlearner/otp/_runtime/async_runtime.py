@@ -1,7 +1,5 @@
 """The asyncio part of `Runtime`: starts and stops the root supervisor, and executes requests from outside."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from functools import partial

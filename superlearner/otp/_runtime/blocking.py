@@ -4,8 +4,6 @@ CPython can raise an exception in another thread. Only application code is inter
 asyncio, it would leave data structures in an inconsistent state.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 import threading

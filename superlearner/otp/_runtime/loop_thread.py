@@ -3,8 +3,6 @@
 Plain code may block the event loop, so nothing on the loop could stop it. The waiting thread interrupts such code.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

@@ -5,8 +5,6 @@ replaced, and new children start. Children that were dropped are stopped only af
 failure the old code, states and specs are restored. The states of stopped children are kept for a rollback.
 """
 
-from __future__ import annotations
-
 import asyncio
 import warnings
 from collections.abc import Callable, Collection, Container, Hashable, Iterator, Sequence

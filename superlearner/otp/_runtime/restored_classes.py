@@ -3,8 +3,6 @@
 One from before a reload has the classes of that time. One from before a package's upgrade has their shapes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

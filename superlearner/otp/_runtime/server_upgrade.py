@@ -1,7 +1,5 @@
 """Gives one suspended server the code of a reload: converts its state, calls `code_change`, and swaps them in."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextvars import Context

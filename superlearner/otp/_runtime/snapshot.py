@@ -8,8 +8,6 @@ that were added later are optional. Among them, ``versions`` has each GenServer'
 whether a retried request may have been forgotten.
 """
 
-from __future__ import annotations
-
 import builtins
 import copyreg
 import io

@@ -1,7 +1,5 @@
 """Suspends servers between two messages, so that a reload can replace their code."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 

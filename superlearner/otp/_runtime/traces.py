@@ -1,7 +1,5 @@
 """Traces that run in the background: limited in number, duration and events."""
 
-from __future__ import annotations
-
 from asyncio import TimerHandle
 from collections.abc import Iterable
 from typing import Any
@@ -64,7 +62,7 @@ class Traces:
     def _find(self, id: str) -> _RunningTrace:
         try:
             return self._kept[id]
-        except (KeyError, TypeError):
+        except KeyError, TypeError:
             raise NoTrace(id, tuple(self._kept)) from None
 
     def close(self) -> None:

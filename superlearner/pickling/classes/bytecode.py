@@ -1,7 +1,5 @@
 """Describes compiled code without what depends on the layout of its source, or on the imports above it."""
 
-from __future__ import annotations
-
 import bisect
 import dis
 import inspect

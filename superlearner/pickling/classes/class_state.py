@@ -5,8 +5,6 @@ in every process: ``rate`` for an attribute, ``__main__:RATE`` for a global, ``p
 the first function in the attribute ``price``.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable, Container, Iterable, Iterator

@@ -5,8 +5,6 @@ The check sees names, not behaviour: the tests cover that.
 
 # ruff: noqa: SLF001
 
-from __future__ import annotations
-
 from pkgutil import resolve_name
 
 import cloudpickle
@@ -38,7 +36,7 @@ PRIVATE_NAMES = (
 def _exists(name: str) -> bool:
     try:
         resolve_name(f"cloudpickle.cloudpickle:{name}")
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return False
     return True
 

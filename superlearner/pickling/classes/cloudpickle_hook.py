@@ -15,8 +15,6 @@ Inside an actor, a pickle of a class that the actor already has gets the actor's
 
 # ruff: noqa: SLF001 - `cloudpickle_compat` checks these names
 
-from __future__ import annotations
-
 import functools
 import hashlib
 import itertools

@@ -3,8 +3,6 @@
 Stored applications and checkpoints refer to the module-level functions here by name.
 """
 
-from __future__ import annotations
-
 import functools
 import importlib
 import marshal
@@ -51,7 +49,7 @@ def _is_importable(wrapper: Any) -> bool:
         return False
     try:
         return attrgetter(wrapper.__qualname__)(sys.modules[wrapper.__module__]) is wrapper
-    except (AttributeError, KeyError):
+    except AttributeError, KeyError:
         return False
 
 
@@ -71,7 +69,7 @@ def _reduce_partial_method(method: functools.partialmethod[Any]) -> Any:
     return object.__new__, (type(method),), vars(method)
 
 
-def _reduce_dispatch_method(method: functools.singledispatchmethod[Any]) -> Any:
+def _reduce_dispatch_method(method: "functools.singledispatchmethod[Any]") -> Any:  # noqa: UP037 - generic only in its stub
     """Leave out its cache, which cannot be pickled."""
     if DISPATCH_CACHE not in vars(method):
         return method.__reduce_ex__(2)

@@ -5,16 +5,12 @@
 
 # ruff: noqa: SLF001 - `cloudpickle_compat` checks these names
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from types import FunctionType, ModuleType
 from typing import Any, TypeVar
 
 from superlearner.pickling.classes.cloudpickle_compat import internals, should_pickle_by_reference
-
-T = TypeVar("T")
 
 
 class _Thread(threading.local):
@@ -25,7 +21,7 @@ class _Thread(threading.local):
 thread = _Thread()
 
 
-def with_copied_modules(names: frozenset[str], work: Callable[[], T]) -> T:
+def with_copied_modules[T](names: frozenset[str], work: Callable[[], T]) -> T:
     """Call `work`, in which superlearner's picklers pickle these modules, and what they define, by value."""
     # Not a context manager: an interrupt between its setup and its block would leave the names set.
     before = thread.names

@@ -16,8 +16,6 @@ If a function has created more than 100 classes of one name, a task's copies of 
 once the program has exchanged one of them with an actor.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Hashable
 from contextvars import ContextVar

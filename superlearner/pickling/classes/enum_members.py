@@ -3,8 +3,6 @@
 cloudpickle creates the members from their values, before the class has its ``__init__`` or ``__new__``.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from functools import cached_property
 from typing import Any

@@ -1,7 +1,5 @@
 """Hashes of definitions and values that do not depend on the process, the file or the line numbers."""
 
-from __future__ import annotations
-
 import abc
 import dataclasses
 import dis

@@ -4,8 +4,6 @@
 along, all its receivers would draw the same numbers.
 """
 
-from __future__ import annotations
-
 import pickle
 import pkgutil
 import sys

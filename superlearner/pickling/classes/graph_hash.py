@@ -5,8 +5,6 @@ this uses colour refinement, as the Weisfeiler-Leman test does: each object is h
 repeatedly with the hashes of its parts, until a round tells no more objects apart.
 """
 
-from __future__ import annotations
-
 import hashlib
 import io
 from collections.abc import Callable, Iterable

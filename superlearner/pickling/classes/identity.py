@@ -13,8 +13,6 @@ If only a model's default factories, validators or settings have changed, or a p
 same class. Each side keeps its own version, and the caller gets one warning; ``reload`` updates the actor's.
 """
 
-from __future__ import annotations
-
 import functools
 import gc
 import itertools

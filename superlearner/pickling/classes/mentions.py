@@ -1,7 +1,5 @@
 """The names that a class defines, and those that its methods mention."""
 
-from __future__ import annotations
-
 import dis
 import inspect
 from collections.abc import Iterator

@@ -10,8 +10,6 @@ A class that is registered with an ABC is registered in the actor too; the regis
 of either class. A client does not receive registrations between its own classes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Mapping
 from typing import Any, NamedTuple, cast
 

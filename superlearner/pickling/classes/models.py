@@ -4,8 +4,6 @@ The id of a class covers its code, but not the defaults and validators that thes
 versions of a model can have one id, and `declarations` tells them apart.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import typing
 from collections.abc import Iterator, Mapping

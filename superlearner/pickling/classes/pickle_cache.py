@@ -5,8 +5,6 @@ later picklers continue from those bytes and their memo. The result loads exactl
 class attributes, the globals of its methods, and the objects they share with the value.
 """
 
-from __future__ import annotations
-
 import abc
 import gc
 import io
@@ -116,7 +114,7 @@ class ClassPickle:
     def is_current(self) -> bool:
         """Return whether pickling the class again would give the same result."""
         now = self._mutable.objects()
-        if len(now) != len(self._objects) or not all(map(operator.is_, now, self._objects)):
+        if len(now) != len(self._objects) or not all(map(operator.is_, now, self._objects, strict=False)):
             return False
         return self._mutable.sizes() == self._sizes and self._hashed() == self._context
 

@@ -1,7 +1,5 @@
 """Finds what a program defines differently from a sandbox that runs the code of one of its earlier runs."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator
 from types import FunctionType, ModuleType

@@ -1,20 +1,17 @@
 """`read_only`: marks the methods of an actor that need no checkpoint."""
 
-from __future__ import annotations
-
-from typing import Any, TypeVar
+from typing import Any
 
 from superlearner._util.stored_names import stored_as
 
 __name__ = stored_as("otp._classes.read_only")
 
-Method = TypeVar("Method")
 #: The attribute that marks a function. `functools.wraps` copies it to a wrapper, so its value counts the decorations:
 #: a function has one of its own if its count is higher than that of the function it wraps.
 _MARK = "__read_only__"
 
 
-def read_only(method: Method) -> Method:
+def read_only[Method](method: Method) -> Method:
     """Declare that a method or property of an actor does not change its state, so that calls do not pickle it.
 
     On a durable actor, a call still waits until earlier writes are stored. A change that the method makes anyway may

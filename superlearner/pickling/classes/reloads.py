@@ -4,8 +4,6 @@ If a program starts with a class attribute, global or helper function that a rel
 reloaded value. For that, its checkpoints remember the last 16 replaced values of each variable.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterator

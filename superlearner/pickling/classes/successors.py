@@ -1,7 +1,5 @@
 """Finds what replaces a stored class, function or method in a reload: what its name refers to in the new code."""
 
-from __future__ import annotations
-
 import sys
 from collections import ChainMap, defaultdict
 from collections.abc import Callable, Iterable

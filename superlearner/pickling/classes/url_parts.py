@@ -4,8 +4,6 @@ In Python 3.15.1, their ``__getstate__`` raises `TypeError` for an object that n
 with one could be saved until its first restore, and never after.
 """
 
-from __future__ import annotations
-
 import copyreg
 import sys
 from typing import Any

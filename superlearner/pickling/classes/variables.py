@@ -4,8 +4,6 @@
 `superlearner.pickling.classes.merging` decides whether the receiver takes it. A restore and a reload take all of them.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

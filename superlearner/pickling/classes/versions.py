@@ -1,7 +1,5 @@
 """The version of a class's variable, and the rules that decide whether a receiver takes its value."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from superlearner.pickling.classes.fingerprints import legacy_hash

@@ -4,8 +4,6 @@ cloudpickle sends an ABC's registrations only with the ABC, and they last only a
 class also names the ABCs that it is registered with, in a part of its state that cloudpickle leaves empty.
 """
 
-from __future__ import annotations
-
 import abc
 import importlib
 from collections.abc import Callable, Hashable, Iterable

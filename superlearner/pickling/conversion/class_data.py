@@ -3,8 +3,6 @@
 A value stays if its definition is unedited. Otherwise the edit and the data conflict, and the reload is refused.
 """
 
-from __future__ import annotations
-
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping

@@ -8,8 +8,6 @@ An older checkpoint may have one copy of a class for each client. A restore unif
 the copies stay distinct and an ``unsaved_state`` alert names them.
 """
 
-from __future__ import annotations
-
 import enum
 import functools
 import gc

@@ -1,7 +1,5 @@
 """Copies the stale part of a state through pickle, which keeps its sharing and cycles, and runs the objects' hooks."""
 
-from __future__ import annotations
-
 import enum
 import functools
 import io

@@ -3,8 +3,6 @@
 Reloads and restores refuse these, unless a hook or ``accept_edits`` says that they are meant.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from types import FunctionType
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Explains a reload in which distinct keys would become equal: where they are, their class, and the repair."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.pickling.classes.successors import class_of

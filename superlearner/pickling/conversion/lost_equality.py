@@ -1,7 +1,5 @@
 """Finds the classes of stored keys that a new key with the same arguments would no longer find."""
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Iterator
 

@@ -4,8 +4,6 @@ Unlike in a reload, nothing says which version is the newer one, or that an edit
 loses no field, and gives no cause for doubt.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -4,8 +4,6 @@ An object is *pinned* if something that cannot be copied refers to it, such as a
 cannot be copied itself. A copy would split the state in two.
 """
 
-from __future__ import annotations
-
 import copyreg
 import enum
 import functools
@@ -239,7 +237,7 @@ def _put_items(obj: Any, items: list[Any]) -> None:
 
 
 def _has_keys(container: Any, keys: list[Any]) -> bool:
-    are_same = len(container) == len(keys) and all(map(operator.is_, container, keys))
+    are_same = len(container) == len(keys) and all(map(operator.is_, container, keys, strict=False))
     return are_same and all(key in container for key in keys)
 
 

@@ -3,8 +3,6 @@
 Only a default on the class makes that dangerous: without one, the new name raises `AttributeError`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

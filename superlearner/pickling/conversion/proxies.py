@@ -1,7 +1,5 @@
 """Makes the actor proxies in a reloaded state forget their signatures: the new code may call newer methods."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from superlearner.pickling.conversion.survey import Survey, is_outside

@@ -1,7 +1,5 @@
 """Remembers which classes the reloads of a sandbox have replaced, for pickles that arrive after those reloads."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Threads and tasks are not part of a state, but they refer to its objects, which a reload may replace with copies."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import sys

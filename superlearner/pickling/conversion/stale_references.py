@@ -3,8 +3,6 @@
 After a notebook has redefined ``Line``, a class whose cell was not run again still has ``accepts = Line`` of before.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import Any
 

@@ -2,8 +2,6 @@
 
 # ruff: noqa: SLF001 - `_CONTENTS` is the dispatch table of `Survey`, which looks into objects
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import enum

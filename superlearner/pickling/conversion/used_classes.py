@@ -4,8 +4,6 @@ In a notebook, the old name still refers to the old class then. Stored objects w
 those that the new code creates.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from superlearner.pickling.classes import identity

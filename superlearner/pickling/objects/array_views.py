@@ -4,8 +4,6 @@ Arrays in the objects of libraries stay copies: pandas counts the views of a fra
 that it has not made. Checkpoints refer to `_view` by name.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 from collections import defaultdict

@@ -7,8 +7,6 @@ is state, and stays acquired. Since asyncio records no owner, `track_holds` wrap
 - any other use within `one_call`, until that ends.
 """
 
-from __future__ import annotations
-
 import asyncio
 import copyreg
 import functools
@@ -16,12 +14,11 @@ import sys
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from contextvars import ContextVar
-from typing import Any, TypeVar
+from typing import Any
 
 from superlearner._util.cpython_compat.async_locks import state_after_release, state_without_waiters
 from superlearner.pickling.objects.reduction import Reducer
 
-T = TypeVar("T")
 #: The attributes that count a lock's holds by blocks and by open calls, while there are any.
 _IN_BLOCKS = "superlearner_in_blocks"
 _IN_CALLS = "superlearner_in_calls"
@@ -49,7 +46,7 @@ class _Call:
 _call: ContextVar[_Call] = ContextVar("superlearner_call_with_locks")
 
 
-async def one_call(method: Awaitable[T]) -> T:
+async def one_call[T](method: Awaitable[T]) -> T:
     """Await a method. Until it ends, checkpoints leave out what it does to locks."""
     call = _Call()
     _call.set(call)  # never reset: an abandoned coroutine is closed in another context

@@ -1,7 +1,5 @@
 """Copies the callables that pickle cannot: a closure keeps its code, but sees the new objects and globals."""
 
-from __future__ import annotations
-
 import functools
 import weakref
 from collections import ChainMap

@@ -12,8 +12,6 @@ Records share their layouts, which are pickled with the state. A restore touches
 that the next checkpoint rewrites them, and no record is more than one upgrade behind its class.
 """
 
-from __future__ import annotations
-
 import copyreg
 import io
 import itertools
@@ -34,7 +32,7 @@ from collections.abc import (
 from contextlib import contextmanager
 from contextvars import ContextVar
 from types import FunctionType
-from typing import Any, ClassVar, Self, TypeVar, final
+from typing import Any, ClassVar, Self, final
 
 from superlearner._util.stored_names import stored_as
 from superlearner._util.value_parts import MAPPINGS
@@ -52,9 +50,6 @@ from superlearner.pickling.objects.references import SharingCheck, is_value
 
 __name__ = stored_as("otp._state.durable_dict")
 
-K = TypeVar("K")
-V = TypeVar("V")
-T = TypeVar("T")
 #: Each checkpoint checks the untouched inline items in turn, and stops once it has found this many still shared.
 _RECHECKS = 4
 _CODE_TYPES = (type, FunctionType, Layout)
@@ -63,7 +58,7 @@ _FORMAT = 2
 
 
 @final
-class DurableDict(MutableMapping[K, V]):
+class DurableDict[K, V](MutableMapping[K, V]):
     """A mapping for the state of an actor or a GenServer, of which a checkpoint stores only what has changed.
 
     A checkpoint pickles a plain `dict` whole, so a durable call gets slower as the dict grows. A write to a
@@ -390,21 +385,21 @@ class DurableDict(MutableMapping[K, V]):
             raise pickle.UnpicklingError("some keys of a DurableDict have become equal")
 
 
-class _Keys(KeysView[K]):
+class _Keys[K](KeysView[K]):
     _mapping: DurableDict[K, Any]
 
     def __reversed__(self) -> Iterator[K]:
         return reversed(self._mapping)
 
 
-class _Values(ValuesView[V]):
+class _Values[V](ValuesView[V]):
     _mapping: DurableDict[Any, V]
 
     def __reversed__(self) -> Iterator[V]:
         return (self._mapping[key] for key in reversed(self._mapping))
 
 
-class _Items(ItemsView[K, V]):
+class _Items[K, V](ItemsView[K, V]):
     _mapping: DurableDict[K, V]
 
     def __reversed__(self) -> Iterator[tuple[K, V]]:
@@ -520,7 +515,7 @@ class Saving:
         self.dump(path, lambda: self.reduce(mapping))
         self._complete = True
 
-    def dump(self, path: Any, dump: Callable[[], T]) -> T:
+    def dump[T](self, path: Any, dump: Callable[[], T]) -> T:
         """Call `dump`, which pickles the state at `path`."""
         self._path = path
         with _setting(_saving, self):
@@ -550,23 +545,23 @@ class Saving:
             self.needed.setdefault(self._path, []).extend(segments)
 
 
-def peek(mapping: DurableDict[K, V], key: K) -> V:
+def peek[K, V](mapping: DurableDict[K, V], key: K) -> V:
     """Return a value that the caller will neither change nor keep; the next checkpoint does not pickle it."""
     return mapping._items[mapping._numbers[key]][1]  # noqa: SLF001
 
 
-def peek_items(mapping: DurableDict[K, V]) -> Iterable[tuple[K, V]]:
+def peek_items[K, V](mapping: DurableDict[K, V]) -> Iterable[tuple[K, V]]:
     """Return a view of the items, under the same terms as `peek`."""
     return mapping._items.values()  # noqa: SLF001
 
 
-def unrecorded_items(mapping: DurableDict[K, V]) -> list[tuple[K, V]]:
+def unrecorded_items[K, V](mapping: DurableDict[K, V]) -> list[tuple[K, V]]:
     """Return the items that are inline, or may have changed since their records were made."""
     items = map(mapping._items.get, mapping._inline | mapping._touched)  # noqa: SLF001
     return list(filter(None, items))
 
 
-def record_now(mapping: DurableDict[K, V], key: K) -> Callable[[], V] | None:
+def record_now[K, V](mapping: DurableDict[K, V], key: K) -> Callable[[], V] | None:
     """Update an item's record ahead of the next checkpoint; nothing else may refer to its value.
 
     Return a function that loads a copy of the value as it is now, or None if the item is inline.
@@ -617,7 +612,7 @@ def all_small(besides: object = None) -> bool:
 
 
 @contextmanager
-def _setting(variable: ContextVar[T], value: T) -> Iterator[None]:
+def _setting[T](variable: ContextVar[T], value: T) -> Iterator[None]:
     """Give a context variable a value within the block."""
     token = variable.set(value)
     try:

@@ -1,7 +1,5 @@
 """Why an item of a `DurableDict` is pickled with every checkpoint, and the warning when many are."""
 
-from __future__ import annotations
-
 import enum
 import functools
 import logging

@@ -11,8 +11,6 @@ its ``__setstate__``.
 Stored data refers to `_layout` and `_combine` by name, and depends on the arguments with which a layout is called.
 """
 
-from __future__ import annotations
-
 import copyreg
 import dataclasses
 import enum

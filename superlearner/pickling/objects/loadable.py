@@ -14,8 +14,6 @@ It detects:
 - a cycle through sets of objects that are hashed by an attribute.
 """
 
-from __future__ import annotations
-
 import asyncio
 import copyreg
 import inspect

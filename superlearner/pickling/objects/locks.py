@@ -3,20 +3,17 @@
 While a lock is held, the data that it guards may be half changed, and nothing would release it after a restore.
 """
 
-from __future__ import annotations
-
 import pickle
 import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from superlearner._util.cpython_compat.stdlib import is_owned, lock_behind
 from superlearner.errors.phrases import HELD_LOCK
 from superlearner.pickling.objects.reduction import Reducer
 
-T = TypeVar("T")
 #: Seconds that one attempt to save a state waits for its locks.
 LOCK_WAIT = 1.0
 
@@ -29,7 +26,7 @@ class LockHeld(pickle.PicklingError):
         self.lock = lock
 
 
-def once_unlocked(dump: Callable[[], T]) -> T:
+def once_unlocked[T](dump: Callable[[], T]) -> T:
     """Return the result of `dump`; if it meets a held lock, wait for that and start again, for up to `LOCK_WAIT`."""
     deadline = None
     while True:

@@ -4,8 +4,6 @@ Pickle alone would match some fields by position, and leave new ones unset. As w
 validators run on stored values.
 """
 
-from __future__ import annotations
-
 import copy
 import copyreg
 import dataclasses

@@ -4,8 +4,6 @@ The record has the function's data, such as its closure. It shares a *template* 
 and the globals that are not the function's own. Records refer to `_function` and `_fill` by name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from types import CellType, FunctionType, ModuleType
 from typing import Any

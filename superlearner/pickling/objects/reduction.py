@@ -1,7 +1,5 @@
 """The parts into which pickle takes an object."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from operator import methodcaller
 from typing import Any, NamedTuple

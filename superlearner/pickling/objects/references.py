@@ -5,8 +5,6 @@ the value has a reference from somewhere else. Only objects for which a copy is 
 those that are immutable and compare by value. A function is a part of the value if nothing else refers to it.
 """
 
-from __future__ import annotations
-
 import enum
 import gc
 import logging
@@ -14,7 +12,7 @@ import sys
 import weakref
 from collections import Counter
 from types import FrameType, FunctionType, ModuleType, TracebackType
-from typing import Any, TypeVar
+from typing import Any
 
 from superlearner._util.cpython_compat.stdlib import DATACLASS_OPTIONS, referents
 from superlearner._util.value_parts import library_name
@@ -22,7 +20,6 @@ from superlearner.pickling.classes.fingerprints import SCALARS
 from superlearner.pickling.objects.closures import function_contents
 from superlearner.pickling.objects.own_functions import own_globals
 
-C = TypeVar("C", bound=type)
 #: These are pickled by name, or once for all values.
 _NAMED = (type, FunctionType, ModuleType, enum.Enum)
 _COLLECTIONS = (tuple, frozenset)
@@ -173,7 +170,7 @@ def _clear_finished_frames(traceback: TracebackType | None) -> None:
         traceback = traceback.tb_next
 
 
-def value_class(cls: C) -> C:
+def value_class[C: type](cls: C) -> C:
     """Mark a class, but not its subclasses, whose objects equal their copies and never change what they pickle.
 
     A proxy is such an object, although it refers to a connection that it shares with other proxies.

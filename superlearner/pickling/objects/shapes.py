@@ -4,8 +4,6 @@ A class that is pickled by name is not in a checkpoint. So the checkpoint has it
 the class that is installed by then.
 """
 
-from __future__ import annotations
-
 import inspect
 import sys
 from enum import Enum

@@ -6,8 +6,6 @@ while a method runs. Checkpoints refer to `StoredDict` by name.
 
 # ruff: noqa: SLF001 - this is the other half of `DurableDict`
 
-from __future__ import annotations
-
 import pickle
 from collections.abc import Mapping
 from typing import Any, NamedTuple

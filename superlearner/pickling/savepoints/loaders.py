@@ -4,8 +4,6 @@ If the value has variables with data, there are two pickles in a row, which shar
 the value.
 """
 
-from __future__ import annotations
-
 import io
 import pickle
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 The variables stay as they are. An undo replaces objects by copies, so this must not part what was shared.
 """
 
-from __future__ import annotations
-
 from collections import ChainMap
 from collections.abc import Collection, Mapping
 from typing import Any

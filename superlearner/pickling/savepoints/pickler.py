@@ -4,8 +4,6 @@ That happens for each call, so it has only data. It keeps classes, functions, co
 checkpoint pickles those with it.
 """
 
-from __future__ import annotations
-
 import copyreg
 import io
 import operator
@@ -126,7 +124,7 @@ class Pickled(NamedTuple):
 
 
 def _are_same(kept: list[Any], others: list[Any]) -> bool:
-    return all(map(operator.is_, map(_identity, kept), map(_identity, others)))
+    return all(map(operator.is_, map(_identity, kept), map(_identity, others), strict=False))
 
 
 def _identity(kept: Any) -> Any:

@@ -3,8 +3,6 @@
 Such a checkpoint has the classes as they were then, followed by the earlier values of their variables.
 """
 
-from __future__ import annotations
-
 import io
 import pickle
 from typing import Any, NamedTuple

@@ -2,8 +2,6 @@
 
 # ruff: noqa: SLF001 - the private functions of `loaders` have stored names
 
-from __future__ import annotations
-
 import operator
 import pickle
 from collections.abc import Callable
@@ -249,7 +247,9 @@ class Savepoint:
 
 
 def _are_same(values: Values, others: Values) -> bool:
-    return values.keys() == others.keys() and all(map(operator.is_, values.values(), others.values()))
+    return values.keys() == others.keys() and all(
+        map(operator.is_, values.values(), others.values(), strict=False)
+    )
 
 
 class _Reduced:

@@ -1,7 +1,5 @@
 """Finds the mutable objects that a value holds, to tell whether a copy of it would part it from another value."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable
 from types import BuiltinFunctionType, FrameType, FunctionType, ModuleType
 from typing import Any

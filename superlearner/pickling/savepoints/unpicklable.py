@@ -1,7 +1,5 @@
 """Names or removes the values that a call has made unpicklable, where an undo is not allowed."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Finds, reads, assigns and unbinds the class attributes and globals that a checkpoint saves with classes."""
 
-from __future__ import annotations
-
 import copy
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Iterable, Mapping, Sequence

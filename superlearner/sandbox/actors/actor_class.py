@@ -8,8 +8,6 @@
 (('n',), '(amount=1)')
 """
 
-from __future__ import annotations
-
 import dis
 import inspect
 import types
@@ -118,7 +116,7 @@ def _signature(member: Callable[..., Any], *, bound: bool) -> inspect.Signature 
     """Return a method's signature without ``self``, and without objects that a client may not be able to import."""
     try:
         found = signature_of(member)
-    except (TypeError, ValueError):  # written in C, or a decorator hides it
+    except TypeError, ValueError:  # written in C, or a decorator hides it
         return None
     parameters = list(found.parameters.values())
     if not bound and parameters and parameters[0].kind is not inspect.Parameter.VAR_POSITIONAL:

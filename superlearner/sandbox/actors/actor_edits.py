@@ -1,7 +1,5 @@
 """Refuses a new version of an actor's class that its pending timers do not fit, or whose conversion would not run."""
 
-from __future__ import annotations
-
 import inspect
 from collections import Counter
 from collections.abc import Iterator

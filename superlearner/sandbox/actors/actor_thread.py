@@ -1,7 +1,5 @@
 """The thread that an actor's ``__init__``, ``__setstate__``, hooks and plain methods share, so that they may block."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import inspect

@@ -6,8 +6,6 @@ those that it has not recreated. Work that runs only library code, such as an id
 on demand.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import itertools

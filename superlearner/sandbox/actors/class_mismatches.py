@@ -3,8 +3,6 @@
 A call that has one is refused. Casts, sends and stored calls have no caller to tell, so their objects are converted.
 """
 
-from __future__ import annotations
-
 import math
 from functools import partial
 from typing import Any

@@ -4,8 +4,6 @@ Each outgoing request that expects a response has a number. When the caller stop
 `demonitor`), the number is dropped on both sides, so that no response is kept for it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import itertools
@@ -283,7 +281,7 @@ def _set_pid(future: asyncio.Future[Pid | None], to: SandboxAddress, status: int
         return
     try:
         future.set_result(unpack(status, body, str(to)))
-    except (NoProcess, SandboxFailed):
+    except NoProcess, SandboxFailed:
         future.set_result(None)
     except SuperlearnerError as error:
         future.set_exception(error)
@@ -293,7 +291,7 @@ def _report_down(on_down: OnDown, status: int, body: Any) -> None:
     """Report the exit of a monitored process as OTP does: any other failure means ``noconnection``."""
     try:
         pid, text, reason = unpack(status, body)
-    except (NoProcess, SandboxFailed):
+    except NoProcess, SandboxFailed:
         on_down(None, "noproc")
     except SuperlearnerError:
         on_down(None, "noconnection")

@@ -1,7 +1,5 @@
 """The calls of an actor with ``max_concurrency`` above 1: each runs in its own task, and replies when that is done."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any

@@ -4,8 +4,6 @@ A host does not import Dask, which takes a second. If the application does, this
 ``worker_client`` and ``get_worker`` as soon as they are defined, before other modules import them by name.
 """
 
-from __future__ import annotations
-
 import functools
 import importlib.util
 import pickle

@@ -5,8 +5,6 @@ checkpoint. The control plane therefore asks the creator which actors it still h
 `superlearner.cluster.control.actor_collector`.
 """
 
-from __future__ import annotations
-
 import threading
 import weakref
 from collections.abc import Callable, Iterable

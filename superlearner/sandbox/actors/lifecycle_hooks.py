@@ -3,8 +3,6 @@
 That work is recognised by a context variable, which asyncio passes on to each task and timer.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import inspect

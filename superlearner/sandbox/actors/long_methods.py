@@ -4,8 +4,6 @@ It samples at the node's pings, so calls do no work for it. It raises no alert: 
 changes took effect, and the method may only be waiting.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Hashable
 
 from superlearner.core.durability.overdue_changes import overdue_after

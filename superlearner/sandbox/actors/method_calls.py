@@ -1,7 +1,5 @@
 """Runs one method of an actor's object, and turns its result or exception into a `MethodResult`."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import functools

@@ -3,8 +3,6 @@
 In each, a plain method runs in the actor's thread, and an async one on the event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 It samples at the node's pings, and only methods that were running at the previous one, so calls do no work for it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import weakref

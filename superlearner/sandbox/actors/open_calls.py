@@ -1,7 +1,5 @@
 """The calls that this host has made through proxies, until they have their replies. Stored calls are not among them."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Container

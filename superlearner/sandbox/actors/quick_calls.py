@@ -9,8 +9,6 @@ durable call kills the process, the node must count that against the call, or it
 is told of a batch before it begins, and counts a crash against every call in it. A retry always runs alone.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable

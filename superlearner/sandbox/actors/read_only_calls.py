@@ -3,8 +3,6 @@
 Such a reply is *covered*: it waits for the checkpoint of the previous durable response, which has all that it has seen.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tells the callers of a durable actor, once, that saving its state slows down every call."""
 
-from __future__ import annotations
-
 import time
 
 from superlearner.otp.lowlevel import Kernel

@@ -1,7 +1,5 @@
 """Reports state that a host has lost: at a restore or reload, or when a supervisor restarts a process from ``init``."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Any
 

@@ -3,8 +3,6 @@
 The event loop itself goes on, since the plain method may be waiting for a reply that the loop has to deliver.
 """
 
-from __future__ import annotations
-
 import asyncio
 import weakref
 from collections.abc import Coroutine, Generator, Iterator

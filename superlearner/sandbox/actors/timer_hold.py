@@ -4,8 +4,6 @@ After a state directory is reopened, the actor has its stored code, and the prog
 with a fix. So that work is *held* until the program has had its turn.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 from superlearner.core.durability.stored_calls import MAX_HOLD

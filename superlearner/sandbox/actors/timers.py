@@ -8,8 +8,6 @@ A durable actor keeps a timer that fails among its failed calls. A retry is a st
 Cancelling the timer discards both. `superlearner.core.durability.timer_chains` has the rules for periodic jobs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 import inspect
@@ -22,7 +20,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, 
 from concurrent.futures import Future
 from contextlib import contextmanager
 from functools import partial
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary
 
 from superlearner._util.durations import Duration, in_seconds
@@ -53,7 +51,6 @@ from superlearner.sandbox.payloads.payload import dumps, loads
 
 __name__ = stored_as("sandbox.host.timers")
 
-T = TypeVar("T")
 #: The message that makes an actor run its earliest timer.
 TIMER_DUE = "timer due"
 #: Bounds of one sleep in seconds; the wall clock may be adjusted meanwhile.
@@ -773,7 +770,7 @@ def _call(state: Any, method: str, args: Any, kwargs: Any) -> Awaitable[Any] | N
     return value if inspect.iscoroutine(value) else None
 
 
-def _apply(edits: deque[tuple[Key, T | None]], table: MutableMapping[Key, T]) -> None:
+def _apply[T](edits: deque[tuple[Key, T | None]], table: MutableMapping[Key, T]) -> None:
     for _ in range(len(edits)):  # a thread may keep adding more
         key, value = edits.popleft()
         if value is None:
@@ -799,7 +796,7 @@ def _entry_text(entry: Entry) -> str:
     return timer_text(entities.method(name.rpartition(".")[2]) if entities.receiver else name, args, kwargs)
 
 
-def _as_actor(work: Callable[[], T]) -> T:
+def _as_actor[T](work: Callable[[], T]) -> T:
     """Call `work`; in a thread of a simulated actor, as that actor."""
     if timers_here() is None and (run := simulated_threads.get(threading.current_thread())):
         result: T = run(work)

@@ -10,8 +10,6 @@ becomes of the old node.
 The counts are those of the restored checkpoint, so a report can include calls that were answered after it was taken.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Iterator, Mapping

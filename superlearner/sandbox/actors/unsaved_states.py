@@ -1,7 +1,5 @@
 """Handles states that cannot be saved: names the attribute, and keeps the last version that could be."""
 
-from __future__ import annotations
-
 import pickle
 from collections.abc import Mapping
 from typing import Any

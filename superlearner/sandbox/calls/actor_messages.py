@@ -1,7 +1,5 @@
 """The requests that a proxy sends to its actor, and their replies."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from typing import Any, Literal, NamedTuple
 

@@ -4,8 +4,6 @@ A single call has a future and a callback. Batched calls have neither, which mak
 reply are still sent before it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 from itertools import takewhile

@@ -1,7 +1,5 @@
 """How requests and replies read in a replay; an actor's read as its caller wrote them, not as they travel."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 

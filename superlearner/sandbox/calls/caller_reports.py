@@ -1,7 +1,5 @@
 """What clients and sandboxes alike report about their calls to actors."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

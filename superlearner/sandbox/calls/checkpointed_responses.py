@@ -3,8 +3,6 @@
 The instance holds the response until that checkpoint is stored; see `superlearner.core.durability.replies`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable

@@ -4,8 +4,6 @@ Such a call has a special `Sender`, which records the reply in the same step in 
 checkpoint can fall between the two, so stored states and stored request ids always agree.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping
 from typing import Any

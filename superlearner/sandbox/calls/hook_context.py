@@ -1,7 +1,5 @@
 """The names of an actor's lifecycle hooks, and whether one is running."""
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 
 #: The methods that are called before the first call to an object, and before a planned stop.

@@ -8,8 +8,6 @@ A digest has two halves, and a retry must match one of them:
 Releases up to 0.5.0 stored one hash of twice the length, of which the first half is compared.
 """
 
-from __future__ import annotations
-
 import hashlib
 import io
 import pickle

@@ -1,7 +1,5 @@
 """Serialises the results and errors of a host's requests as responses."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

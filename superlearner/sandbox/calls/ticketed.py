@@ -4,8 +4,6 @@ A proxy's call always has a ticket. Any other message gets one only while its se
 serialised message: that stays the same bytes, and a request id recognises a retry whether or not it is traced.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from superlearner.sandbox.calls.call_texts import ticket_of

@@ -1,7 +1,5 @@
 """Delivers the calls that a host receives to its processes, and sends their responses."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 from collections.abc import Callable

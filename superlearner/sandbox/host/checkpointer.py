@@ -4,8 +4,6 @@ If pickling is slow, a child writes the file while calls continue; once a child 
 does not fork for a state whose `DurableDict` has segments, except for an actor's timers, whose segments it sends first.
 """
 
-from __future__ import annotations
-
 import functools
 import itertools
 import math

@@ -1,7 +1,5 @@
 """Runs the commands that clients send to a host, such as ``get_state`` and ``restart_child``."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import sys

@@ -4,8 +4,6 @@ An application lacks the classes and functions that have only come in arguments.
 the scheduler keeps it with the version that was replaced, and a rollback brings it back.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Runs a function in a forked child, on a copy-on-write snapshot of this process's memory."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import gc

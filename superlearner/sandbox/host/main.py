@@ -3,8 +3,6 @@
 `superlearner.sandbox.protocol.link` lists the frames. The host exits immediately when its instance is gone.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import faulthandler
@@ -98,11 +96,7 @@ _KEEP_STATES: Codec[ToHost] = Codec(
 
 def main(sock: socket.socket) -> int:
     """Run a host over its socket; return the exit code."""
-    if sys.version_info >= (3, 14):
-        # The C stack would push the application's last lines out of the retained output.
-        faulthandler.enable(c_stack=False)
-    else:
-        faulthandler.enable()
+    faulthandler.enable(c_stack=False)
     sys.argv = ["sandbox"]
     # The inherited streams still refer to the fork server's files.
     sys.stdout = _open_output(1)
@@ -120,7 +114,7 @@ def main(sock: socket.socket) -> int:
     while not task.done():
         try:
             loop.run_until_complete(task)
-        except (SystemExit, KeyboardInterrupt):
+        except SystemExit, KeyboardInterrupt:
             # Raised by a task of the application: asyncio stops the loop for these two, but only that task should fail.
             write_output(traceback.format_exc())
         except MemoryError:

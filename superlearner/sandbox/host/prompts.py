@@ -1,7 +1,5 @@
 """Makes ``input()`` and ``breakpoint()`` say what to do instead: a sandbox has no terminal to prompt on."""
 
-from __future__ import annotations
-
 import builtins
 import os
 import sys

@@ -1,7 +1,5 @@
 """Sends each segment of a host's checkpoints to its node once."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from itertools import chain, count

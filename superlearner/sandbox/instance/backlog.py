@@ -1,7 +1,5 @@
 """All the queues of one node: caps their total size, and counts what they refuse."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Sized

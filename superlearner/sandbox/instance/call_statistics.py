@@ -1,7 +1,5 @@
 """What a node measures of the calls to one instance."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import groupby
 from typing import Any

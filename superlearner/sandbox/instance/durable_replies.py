@@ -1,7 +1,5 @@
 """The request queue for ``durability="reply"``: holds each response until its effect is stored."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.core.durability.replies import ReplyGate

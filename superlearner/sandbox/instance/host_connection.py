@@ -1,7 +1,5 @@
 """An instance's connection to its host: the host's frames, output, health and exit."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

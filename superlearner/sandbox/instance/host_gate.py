@@ -1,7 +1,5 @@
 """What may still enter and leave a host during a planned stop; see `superlearner.core.instance.stopping`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator

@@ -1,7 +1,5 @@
 """Passes inspections to a host. They bypass the request queue, so they also work when that is full or held."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

@@ -7,8 +7,6 @@ The rules are in `superlearner.core.instance`: when the host is restarted, from 
 reply may be sent. The simulator uses the same rules. An instance only executes their decisions.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools
@@ -16,7 +14,7 @@ import math
 from collections import Counter, defaultdict
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from superlearner import setting
 from superlearner._util.clocks import monotonic, unix_time
@@ -60,7 +58,6 @@ from superlearner.sandbox.spawn.output import (
 )
 from superlearner.sandbox.state_files import StateFile
 
-T = TypeVar("T")
 #: Timeout in seconds of a requested checkpoint, plus a second per this many bytes of the last one.
 SAVE_TIMEOUT = 10.0
 SAVED_IN_A_SECOND = 10 * 2**20
@@ -342,7 +339,7 @@ class Instance:
 
     # -- Decisions
 
-    async def _run(self, steps: Steps[T]) -> T:
+    async def _run[T](self, steps: Steps[T]) -> T:
         return await decisions.run(steps, self._execute_now, self._execute)
 
     async def _execute(self, decision: Decision) -> Any:

@@ -1,7 +1,5 @@
 """Keeps the checkpoints that a view lists: a busy sandbox would replace them before anyone can choose one."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The request queue of one instance: requests waiting for the host to start, and requests in flight."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

@@ -1,7 +1,5 @@
 """The interface between an instance and its node."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Container, Iterable, Sequence
 from typing import Any, Protocol

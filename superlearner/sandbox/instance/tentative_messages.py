@@ -1,7 +1,5 @@
 """What a migration's target sends before the commit. After a rollback, the source would send it again."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

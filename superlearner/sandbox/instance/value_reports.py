@@ -1,7 +1,5 @@
 """Reports the values in an instance's checkpoints; see `superlearner.core.snapshot.saved_values`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 

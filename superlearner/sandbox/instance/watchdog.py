@@ -1,7 +1,5 @@
 """Checks regularly that a host responds and stays within its limits."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Callable

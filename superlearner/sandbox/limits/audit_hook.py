@@ -4,8 +4,6 @@ Python calls audit hooks before sending a signal or starting a process or thread
 hook refuses, it raises in the calling code, so only one process crashes. It also reports imports to `imported_code`.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import signal

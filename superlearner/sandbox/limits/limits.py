@@ -19,8 +19,6 @@ all processes of a user and does not apply to root.
 Only Linux has a usable ``RLIMIT_DATA``, and Windows has none of these limits. The measurements apply everywhere.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import math

@@ -1,7 +1,5 @@
 """Linux's ``prctl(2)``, which Python does not offer. On other systems it does nothing."""
 
-from __future__ import annotations
-
 import ctypes
 import sys
 from typing import Any

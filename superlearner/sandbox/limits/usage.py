@@ -1,7 +1,5 @@
 """Memory, CPU time and disk space used by a process and its descendants, from ``/proc`` or else psutil."""
 
-from __future__ import annotations
-
 import contextlib
 import mmap
 import os

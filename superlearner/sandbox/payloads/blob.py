@@ -5,8 +5,6 @@ mapping are gone. So a crash leaves nothing behind. Elsewhere, and in a process 
 not write such a file, it is ordinary memory.
 """
 
-from __future__ import annotations
-
 import _thread
 import contextlib
 import mmap

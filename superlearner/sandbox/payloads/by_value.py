@@ -4,8 +4,6 @@ Based on `CodePickler`. This module adds a check of the Python version, and the 
 folders: a sandbox on the same machine finds later imports of the code there.
 """
 
-from __future__ import annotations
-
 import io
 import pickle
 import sys

@@ -1,7 +1,5 @@
 """Converts the replies of a sandbox whose version of a class differs from the caller's, and warns the caller."""
 
-from __future__ import annotations
-
 import logging
 import pickle
 import warnings

@@ -3,8 +3,6 @@
 Frames travel as a note, since a traceback object refers to the frames of a running process.
 """
 
-from __future__ import annotations
-
 import contextlib
 import linecache
 import pickle

@@ -4,8 +4,6 @@ Such code is pickled by name, so a reload does not bring it. Importing a module 
 one process; only a restart replaces it.
 """
 
-from __future__ import annotations
-
 import sys
 import zlib
 from collections.abc import Container, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Finds the modules that a sandbox could not import, such as those beside a notebook; they are pickled by value."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import os

@@ -5,8 +5,6 @@ A frame has only its `Parcel.header`. The content is passed as shared memory on 
 Arrays are out-of-band buffers (PEP 574), so they are copied once, into the blob.
 """
 
-from __future__ import annotations
-
 import io
 import mmap
 import pickle

@@ -11,8 +11,6 @@ have another version of their package.
 42
 """
 
-from __future__ import annotations
-
 import contextvars
 import functools
 import io

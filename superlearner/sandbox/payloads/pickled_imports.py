@@ -5,8 +5,6 @@ importable from the sender's folder. Importing it for a checkpoint would be slow
 different class object from the running one.
 """
 
-from __future__ import annotations
-
 import importlib.machinery
 import sys
 from collections.abc import Callable, Sequence

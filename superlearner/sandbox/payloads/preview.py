@@ -4,8 +4,6 @@ A second copy of an object would run its ``__setstate__`` and its ``__del__``, w
 one uses. So every class and function in the pickle becomes an inert stand-in, except for a few types of plain data.
 """
 
-from __future__ import annotations
-
 import io
 import pickle
 import sys

@@ -4,8 +4,6 @@ A restart runs the stored code again, and imports nothing from such a module. Th
 application's pickle, where pickle ignores them, so any later program can compare them, even without importing it.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import warnings

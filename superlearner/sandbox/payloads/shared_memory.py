@@ -1,7 +1,5 @@
 """Linux's calls for shared memory. They go through the C library, as conda's builds of Python lack most of them."""
 
-from __future__ import annotations
-
 import functools
 import mmap
 import os

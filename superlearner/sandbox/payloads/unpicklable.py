@@ -1,7 +1,5 @@
 """Finds the part of a value that cannot be pickled."""
 
-from __future__ import annotations
-
 import dataclasses
 import inspect
 from collections import deque

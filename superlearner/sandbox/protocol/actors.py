@@ -1,7 +1,5 @@
 """The frames about an actor's methods, timers and stored calls."""
 
-from __future__ import annotations
-
 from typing import NamedTuple, TypeAlias
 
 from superlearner._util.immutable import immutable_kw_only

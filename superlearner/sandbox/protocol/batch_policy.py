@@ -1,7 +1,5 @@
 """Decides which messages are sent immediately, and which in a batch."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -8,8 +8,6 @@ A blob precedes the frame that refers to it. Ordinary frames are sequences; thes
 - ``{"blob": number, "chunk": data}`` carries a part of a blob that was not shared, or not received.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections import deque
 from collections.abc import Callable

@@ -4,8 +4,6 @@ They are plain lists, because classes would triple their cost. Only this module 
 them, and pass their fields to the typed methods of a receiver.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple, NewType, Protocol
 

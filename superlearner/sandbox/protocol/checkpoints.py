@@ -1,7 +1,5 @@
 """The frames that request, carry and confirm checkpoints."""
 
-from __future__ import annotations
-
 from typing import TypeAlias
 
 from superlearner._util.immutable import immutable_kw_only

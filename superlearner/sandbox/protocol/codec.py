@@ -7,13 +7,11 @@ A sandbox may be corrupt, so its data only ever selects one of a codec's own cla
 evaluated for it. The types of plain values are not checked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 from itertools import repeat
 from types import UnionType
-from typing import Any, Generic, TypeVar, Union, get_args, get_origin, get_type_hints
+from typing import Any, Union, get_args, get_origin, get_type_hints
 
 
 class Frame:
@@ -22,7 +20,6 @@ class Frame:
     __slots__ = ()
 
 
-_Frame = TypeVar("_Frame", bound=Frame)
 #: Rebuilds a value that msgpack has unpacked.
 _Reader = Callable[[Any], Any]
 
@@ -33,7 +30,7 @@ def encode(frame: Frame) -> list[Any]:
     return [cls.__name__, *map(getattr, repeat(frame), _layout(cls).names)]
 
 
-class Codec(Generic[_Frame]):
+class Codec[Decoded: Frame]:
     """Decodes the frames of a union of classes.
 
     >>> from superlearner.sandbox.protocol.stopping import Ended, Halted
@@ -47,11 +44,11 @@ class Codec(Generic[_Frame]):
     """
 
     def __init__(self, union: object) -> None:
-        self.classes: tuple[type[_Frame], ...] = get_args(union)
+        self.classes: tuple[type[Decoded], ...] = get_args(union)
         self._by_name = {cls.__name__: cls for cls in self.classes}
         assert len(self._by_name) == len(self.classes), "two frames have the same name"
 
-    def decode(self, plain: Sequence[Any]) -> _Frame | None:
+    def decode(self, plain: Sequence[Any]) -> Decoded | None:
         """Return the frame in a list; None if its name is unknown, or it has the wrong number of fields.
 
         Raises TypeError or ValueError if a field does not have the shape of its annotation.

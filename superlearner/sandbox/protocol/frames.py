@@ -11,13 +11,11 @@ A payload in a frame may be a `Parcel`, whose content travels separately
 b'\x00\x00\x00\x07\x92\xa4Save\x01'
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import struct
 from collections.abc import Callable
-from typing import Any, Generic, NamedTuple, TypeVar, cast
+from typing import Any, NamedTuple, cast
 
 import msgpack
 
@@ -30,7 +28,6 @@ from superlearner.sandbox.protocol.codec import Frame, encode
 from superlearner.sandbox.protocol.tcp_transport import TcpTransport
 from superlearner.sandbox.protocol.transport import Piece, UnixTransport
 
-_Sent = TypeVar("_Sent")
 #: Default maximum size of a frame in bytes.
 MAX_FRAME = 256 * 2**20
 #: Bytes buffered in the transport above which the stream counts as blocked.
@@ -134,7 +131,7 @@ def _too_large(size: int, limit: int) -> FrameError:
     )
 
 
-class FrameStream(asyncio.BufferedProtocol, Generic[_Sent]):
+class FrameStream[Sent](asyncio.BufferedProtocol):
     """One end of a stream of frames; its type parameter is what this end may write.
 
     `on_frame` gets each frame as an array, and must not block; if it raises, the stream is closed. `on_close` is called
@@ -183,7 +180,7 @@ class FrameStream(asyncio.BufferedProtocol, Generic[_Sent]):
         on_frame: Callable[[Any], None],
         on_close: Callable[[Exception | None], None],
         limit: int = MAX_FRAME,
-    ) -> FrameStream[_Sent]:
+    ) -> FrameStream[Sent]:
         """Open a stream on a connected socket, and take ownership of the socket."""
         stream = cls(on_frame, on_close, limit)
         await stream.attach(sock)
@@ -216,7 +213,7 @@ class FrameStream(asyncio.BufferedProtocol, Generic[_Sent]):
             return self.queued
         return self.queued + self._transport.get_write_buffer_size() + self._blobs_out.held
 
-    def write(self, frame: _Sent) -> None:
+    def write(self, frame: Sent) -> None:
         """Send a frame at the end of this iteration of the event loop at the latest; on a closed stream, drop it.
 
         Raises `FrameError` if the frame exceeds the limit; the stream stays open.

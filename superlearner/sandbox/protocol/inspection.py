@@ -1,7 +1,5 @@
 """The frames through which a node observes a host: pings, events, traces and inspections."""
 
-from __future__ import annotations
-
 from typing import Any, TypeAlias
 
 from superlearner._util.immutable import immutable_kw_only

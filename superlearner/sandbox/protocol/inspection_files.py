@@ -5,11 +5,8 @@ handler in the middle of the blocking code, and the handler writes the `Inspecte
 looks for it during a long backlog. Each file holds one frame.
 """
 
-from __future__ import annotations
-
 import contextlib
 from pathlib import Path
-from typing import TypeVar
 
 import msgpack
 
@@ -17,7 +14,6 @@ from superlearner.sandbox.protocol.codec import Codec, encode
 from superlearner.sandbox.protocol.inspection import Inspect, Inspected
 from superlearner.sandbox.protocol.stopping import Halt
 
-_Filed = TypeVar("_Filed", Inspect, Inspected, Halt)
 _NAMES = {Inspect: ".inspection-request", Inspected: ".inspection-response", Halt: ".halt"}
 _CODEC: Codec[Inspect | Inspected | Halt] = Codec(Inspect | Inspected | Halt)
 
@@ -34,7 +30,7 @@ def put(directory: str, frame: Inspect | Inspected | Halt) -> bool:
     return True
 
 
-def take(directory: str, kind: type[_Filed]) -> _Filed | None:
+def take[Filed: (Inspect, Inspected, Halt)](directory: str, kind: type[Filed]) -> Filed | None:
     """Read and delete the file for a kind of frame; return None if there is none, or it holds something else."""
     path = Path(directory, _NAMES[kind])
     with contextlib.suppress(OSError, ValueError):

@@ -4,8 +4,6 @@ Each is a class in the module of its subject, except for those on a call's path,
 ignores a frame with an unknown name or the wrong number of fields. Any other error in a frame closes the stream.
 """
 
-from __future__ import annotations
-
 from typing import TypeAlias
 
 from superlearner.sandbox.protocol import actors, checkpoints, inspection, outgoing, starting, stopping

@@ -1,7 +1,5 @@
 """The frames about a host's messages to other sandboxes. The messages themselves are in `calls`."""
 
-from __future__ import annotations
-
 from typing import Literal, TypeAlias
 
 from superlearner._util.immutable import immutable_kw_only

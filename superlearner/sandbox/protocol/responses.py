@@ -1,7 +1,5 @@
 """Converts a response to its value or error."""
 
-from __future__ import annotations
-
 import contextlib
 from typing import Any
 

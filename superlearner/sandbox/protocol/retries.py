@@ -1,7 +1,5 @@
 """A call with a request id, as it passes from one host of a sandbox to the next."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from superlearner.core.durability.stamps import Stamp

@@ -1,7 +1,5 @@
 """The frames that start a host, in the order in which they are sent."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple, TypeAlias
 

@@ -10,8 +10,6 @@ msgpack and every call reads a status. ``definite`` is true if the request certa
 (True, False)
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 

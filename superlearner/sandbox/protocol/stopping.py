@@ -1,7 +1,5 @@
 """The frames of a planned stop, and of a host's exit. `superlearner.core.instance.stopping` has the rules."""
 
-from __future__ import annotations
-
 from typing import Any, TypeAlias
 
 from superlearner._util.immutable import immutable_kw_only

@@ -1,7 +1,5 @@
 """The counterpart of `UnixTransport` for a spawned host's TCP socket, on top of the event loop's own transport."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from contextlib import suppress

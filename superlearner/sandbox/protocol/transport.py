@@ -1,7 +1,5 @@
 """A transport for Unix sockets that passes file descriptors, on any event loop; asyncio's and uvloop's drop them."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import struct

@@ -1,7 +1,5 @@
 """Kills programs that have left their sandbox's process group, when no fork server is there to adopt them."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

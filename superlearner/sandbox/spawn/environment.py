@@ -1,7 +1,5 @@
 """The environment variables of the processes that run sandboxes."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -8,8 +8,6 @@ A Dask worker is a daemonic process, for which `multiprocessing` does not allow 
 program (`forkserver_main`), started with `subprocess` and connected by a socket pair.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

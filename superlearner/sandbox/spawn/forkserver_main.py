@@ -14,8 +14,6 @@ worker, which may itself be blocked.
 When the control socket closes, because the worker has died, all processes below the server are killed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import gc

@@ -4,8 +4,6 @@ The process gets an `Invitation` on its standard input. Each side presents its o
 anything else: a stranger may connect first, or take over the port after it was closed.
 """
 
-from __future__ import annotations
-
 import hmac
 import socket
 from typing import NamedTuple

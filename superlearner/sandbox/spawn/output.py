@@ -1,7 +1,5 @@
 """Reads a host's standard output and error, at a limited rate, and keeps the tail."""
 
-from __future__ import annotations
-
 import asyncio
 import codecs
 import contextlib

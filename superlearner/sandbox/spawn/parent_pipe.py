@@ -1,7 +1,5 @@
 """A spawned program's standard input: it carries settings, which may be secret, and closes when the parent exits."""
 
-from __future__ import annotations
-
 import os
 import threading
 from collections.abc import Callable

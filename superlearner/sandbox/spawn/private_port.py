@@ -1,7 +1,5 @@
 """The listening side of `superlearner.sandbox.spawn.loopback`."""
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 import secrets

@@ -1,7 +1,5 @@
 """A node's lease in shared memory, which its processes can read and extend while the worker is blocked."""
 
-from __future__ import annotations
-
 import math
 import os
 from collections.abc import Callable

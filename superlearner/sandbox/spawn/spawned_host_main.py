@@ -1,7 +1,5 @@
 """The program of a spawned host. It connects to its node after its imports, so they count against no time limit."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

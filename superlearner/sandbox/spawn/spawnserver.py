@@ -4,8 +4,6 @@ The requests are the same. But nothing is forked, and no descriptor is passed: t
 hosts are new interpreters, which connect to private loopback ports of the node.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -6,8 +6,6 @@ node's lease is expired. Whatever can block, on the worker or on a host, has ano
 When the control socket closes, because the worker has died, all trees are killed.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

@@ -1,7 +1,5 @@
 """The setting ``start-method``: whether processes are forked, which needs Linux, or spawned as new interpreters."""
 
-from __future__ import annotations
-
 import sys
 
 from superlearner import setting

@@ -3,19 +3,15 @@
 The fork server does this, because it shares a GIL with neither the worker nor the hosts, and its hosts die with it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable
-from typing import Generic, TypeVar
 
 from superlearner.sandbox.spawn.shared_lease import SharedLease
 
-Process = TypeVar("Process", bound=Hashable)
 #: Seconds between checks of an expired lease.
 POLL = 0.02
 
 
-class Suspension(Generic[Process]):
+class Suspension[Process: Hashable]:
     """Stops and continues processes as `lease` requires; those that were stopped before remain so.
 
     `running` returns the processes of sandboxes that are not stopped.

@@ -7,8 +7,6 @@ Requests come over a socket that `start` opens, and that forked processes inheri
 have exited. Without one, a node starts its fork server as a new interpreter.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

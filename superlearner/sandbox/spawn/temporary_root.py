@@ -5,8 +5,6 @@ the folder's path leaves too little room, hosts reach it through a short symboli
 worker's scratch disk.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import tempfile

@@ -5,12 +5,10 @@ has run before the fork is shared by all hosts; otherwise each host would repeat
 pages. This takes some ten milliseconds per node, and saves about a sixth of the cost of a start.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from types import NoneType
-from typing import Any, TypeVar
+from typing import Any
 
 from superlearner.errors import StartFailed
 from superlearner.otp import GenServer, Reply, child, supervisor
@@ -21,7 +19,6 @@ from superlearner.sandbox.protocol.calls import request_frame
 from superlearner.sandbox.protocol.frames import FrameStream
 from superlearner.sandbox.protocol.link import TO_HOST, TO_NODE, StreamToHost
 
-_Frame = TypeVar("_Frame")
 #: CPython 3.11 specialises a function after eight runs; see PEP 659.
 _RUNS = 10
 _NAME = "rehearsal"
@@ -55,7 +52,7 @@ async def _run_host(application: bytes, checkpoint: bytes | None) -> bytes:
     host = Host(lambda _title, _limits: None)
     life = asyncio.create_task(host.run(theirs))
 
-    async def wait_for(kind: type[_Frame]) -> _Frame:
+    async def wait_for[Frame](kind: type[Frame]) -> Frame:
         while not isinstance(frame := TO_NODE.decode(await frames.get()), kind):
             if isinstance(frame, starting.Failed):
                 raise StartFailed(frame.reason, "the warm-up of the fork server")

@@ -1,7 +1,5 @@
 """Copies a lesson without its solutions, as an assignment."""
 
-from __future__ import annotations
-
 import ast
 import json
 import re

@@ -1,7 +1,5 @@
 """Builds ``notebooks/NN_topic.ipynb`` from ``lessons/NN_topic/lesson.md``, reproducibly."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Static checks of a lesson's code cells: syntax, question ids and choices."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Collection, Iterator, Mapping

@@ -1,7 +1,5 @@
 """``lessons check --run``: run each lesson in a child process, on a simulated cluster and in a scratch folder."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

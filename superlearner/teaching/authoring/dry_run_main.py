@@ -1,7 +1,5 @@
 """The child process of `dry_run`: it runs one solved lesson, and appends each step, warning and problem to a report."""
 
-from __future__ import annotations
-
 import ast
 import asyncio
 import inspect

@@ -1,7 +1,5 @@
 """Plays a lesson's walkthroughs, and keeps the figures that are drawn from runs up to date."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path, PurePosixPath
 

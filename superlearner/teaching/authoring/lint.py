@@ -1,7 +1,5 @@
 """Static checks of a lesson, reported to its author with file and line."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
@@ -90,7 +88,7 @@ def _encoding_problems(lesson: Lesson) -> Iterator[str]:
         source = path.read_bytes()
         try:
             decode_source(source)
-        except (SyntaxError, UnicodeDecodeError):  # the former for the first two lines
+        except SyntaxError, UnicodeDecodeError:  # the former for the first two lines
             before, _, _ = source.decode("utf-8", errors="replace").partition("\N{REPLACEMENT CHARACTER}")
             line = before.count("\n") + 1
             yield f"{lesson.name}/{name}:{line}: this is not UTF-8: open the file in your editor and save it as UTF-8."

@@ -1,7 +1,5 @@
 """Removes the examples of mistakes from a lesson's modules: they quote the worked solution."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Collection, Iterator, Mapping
 

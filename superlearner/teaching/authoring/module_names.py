@@ -1,7 +1,5 @@
 """Tells apart the names of a lesson's modules: two modules may use one name for different things. Pure."""
 
-from __future__ import annotations
-
 import ast
 from collections import defaultdict
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """Creates a working lesson from a template."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A lesson as one zip file: a teacher packs it, and a student adds it."""
 
-from __future__ import annotations
-
 import io
 import re
 import shutil
@@ -167,7 +165,7 @@ def _read_archive(path: Path) -> dict[str, bytes]:
             members = [member for member in members if not is_ignored(member.filename)]
             _validate([(member.filename, member.file_size) for member in members])
             return {member.filename: _read_member(archive, member) for member in members}
-    except (zipfile.BadZipFile, zlib.error, EOFError, UnicodeDecodeError, NotImplementedError):
+    except zipfile.BadZipFile, zlib.error, EOFError, UnicodeDecodeError, NotImplementedError:
         raise InvalidPackage("it is not a zip file, or it is damaged. Download it again") from None
 
 

@@ -1,7 +1,5 @@
 """A lesson's text beside the notebook that the learner gets, as one web page."""
 
-from __future__ import annotations
-
 import tempfile
 from html import escape
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Plays a puzzle's solution, on its protocol and on the fixed one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

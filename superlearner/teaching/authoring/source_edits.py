@@ -1,7 +1,5 @@
 """Cuts code out of a lesson's modules, and leaves the rest as its author wrote it. Pure."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import fields

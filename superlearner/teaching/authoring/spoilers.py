@@ -1,7 +1,5 @@
 """Recognises outputs and files that show a worked solution."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import json

@@ -1,7 +1,5 @@
 """Compares a syllabus with the lessons that exist, and installs it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 

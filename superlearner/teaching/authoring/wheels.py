@@ -1,7 +1,5 @@
 """Writes wheels from installed packages, so that neither a source tree nor a build backend is needed."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import re

@@ -1,7 +1,5 @@
 """Removes the answers to predictions from a lesson's modules, and finds the text that may still give them away."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Collection, Iterator, Mapping

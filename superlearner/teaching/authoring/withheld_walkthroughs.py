@@ -1,7 +1,5 @@
 """Removes walkthroughs from a lesson's modules: the captions in their scripts explain a solution. Pure."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Collection, Iterator, Mapping
 

@@ -1,7 +1,5 @@
 """Finds the solutions that are marked outside code cells, and the markers that would withhold nothing."""
 
-from __future__ import annotations
-
 import re
 
 from superlearner.teaching.definition.lesson import MARKER, InvalidLesson, Lesson

@@ -1,7 +1,5 @@
 """Tells the debugger which step of a transaction each message of lesson 25 is, so that it can draw them on lanes."""
 
-from __future__ import annotations
-
 from typing import Any, ClassVar
 
 from superlearner.core.checking.transaction_lanes import TransactionStep, listed, word

@@ -1,7 +1,5 @@
 """A leader election: at most one leader per term, and a connected majority elects one."""
 
-from __future__ import annotations
-
 import operator
 import random
 from collections.abc import Iterator
@@ -56,7 +54,7 @@ def status_of(run: World | NetworkRun, name: str) -> Status:
         term, leader = reply
         if leader is None or leader in NODES:
             return Status(operator.index(term), leader)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         pass
     raise AssertionError(f'{name} replied {text_of(reply)} to "status", which is not a term and a leader.')
 

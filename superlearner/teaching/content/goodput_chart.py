@@ -1,7 +1,5 @@
 """The live chart of lesson 14: attempts, throughput and goodput while a scenario runs."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from IPython import get_ipython

@@ -1,7 +1,5 @@
 """The application that fails in lesson 18. Each restart of a sandbox imports this module, so it imports little."""
 
-from __future__ import annotations
-
 import errno
 from typing import Any
 

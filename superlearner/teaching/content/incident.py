@@ -4,8 +4,6 @@ Orders fail because of what they are and where they are handled, never because o
 same counts on a real and on a simulated cluster.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import random
@@ -198,7 +196,7 @@ class Incident:
         for _ in range(100):
             try:
                 await self._call(hall, process, ("seats", "nobody"), idempotent=True)
-            except (NoProcess, ProcessDied):
+            except NoProcess, ProcessDied:
                 await asyncio.sleep(0.05)
             except SuperlearnerError:
                 return

@@ -1,7 +1,5 @@
 """A future for the checks of lesson 17, whose work starts only when something waits for it."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Generator
 from concurrent.futures import Future

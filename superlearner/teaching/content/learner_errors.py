@@ -1,7 +1,5 @@
 """Describes the error with which a learner's code has crashed in a cell that tries it out."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

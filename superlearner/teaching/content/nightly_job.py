@@ -1,7 +1,5 @@
 """The nightly job of lesson 17: Dask tasks add batches of ticket sales to an actor."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """The live panel of lesson 21, for visitors who have not written their own Raft yet."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.teaching.definition.check import Exercise

@@ -1,7 +1,5 @@
 """A replicated register: five replicas, three clients, and what is required of every operation."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partialmethod
 from typing import Any

@@ -1,7 +1,5 @@
 """A small client for the REST API, over HTTP for a real cluster and in-process for a simulated one."""
 
-from __future__ import annotations
-
 import json
 import urllib.error
 import urllib.request

@@ -4,8 +4,6 @@ A payment passes through a client, an optional breaker, the network, an optional
 in one process, in the time of its cluster.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import random

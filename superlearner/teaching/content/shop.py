@@ -1,7 +1,5 @@
 """The ticket shop of the lessons, from `superlearner.examples`, and its customers."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from typing import Any, Self

@@ -1,7 +1,5 @@
 """The test rig of lesson 13: it makes a supervisor's children exit, and logs every start and exit that follows."""
 
-from __future__ import annotations
-
 import asyncio
 import textwrap
 import time

@@ -1,7 +1,5 @@
 """The timelines of lesson 13: when each of a supervisor's processes ran, cleaned up and exited."""
 
-from __future__ import annotations
-
 import math
 from base64 import b64encode
 from collections.abc import Callable, Sequence

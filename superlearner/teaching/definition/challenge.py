@@ -1,7 +1,5 @@
 """A challenge: the learner reads a small system and its claim, and writes the attack that makes the claim false."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import field
 from typing import Any

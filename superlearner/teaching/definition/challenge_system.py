@@ -1,7 +1,5 @@
 """The system of a challenge, flawed or repaired. It is read from the lesson, so editing a notebook cannot weaken it."""
 
-from __future__ import annotations
-
 import ast
 import difflib
 import re

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import field, replace
 from math import inf
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Literal
 
 from superlearner._util.immutable import immutable
 from superlearner.core.checking.operations import Operation
@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from superlearner.testing.histories import HistoryReport
     from superlearner.views.replay.recording import Recording
 
-T = TypeVar("T")
 AbortCode = Literal["no_reply"]
 Outcome = Literal["passed", "wrong", "crashed", "not tried"]
 #: The events and calls that support a verdict, oldest first.
@@ -449,11 +448,11 @@ def title_of(question: Question) -> str:
     return question.title if isinstance(question, Exercise | Puzzle) else question.question
 
 
-def read(finder: Callable[[Observation], T], seen: Observation) -> T | None:
+def read[T](finder: Callable[[Observation], T], seen: Observation) -> T | None:
     """Return the result of `finder`, or None if it fails on a reply of an unexpected type."""
     try:
         return finder(seen)
-    except (TypeError, AttributeError, KeyError, IndexError, ValueError):
+    except TypeError, AttributeError, KeyError, IndexError, ValueError:
         return None
 
 

@@ -1,7 +1,5 @@
 """Where the course's lessons are installed, and the lessons that a student has added."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from superlearner.teaching.definition.progress_path import default_path

@@ -1,7 +1,5 @@
 """One exercise of a lesson as a standalone program."""
 
-from __future__ import annotations
-
 import ast
 import linecache
 import re

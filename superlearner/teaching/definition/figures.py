@@ -1,7 +1,5 @@
 """A figure that a lesson draws with its own code, from a run that is not a walkthrough."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import KW_ONLY, dataclass
 from functools import partial

@@ -21,8 +21,6 @@ def double(n):
 The markers are nbgrader's. nbgrader itself needs a server and a database, and has no starters.
 """
 
-from __future__ import annotations
-
 import importlib.util
 import os
 import re

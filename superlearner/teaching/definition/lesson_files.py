@@ -1,7 +1,5 @@
 """The images, data and modules that a lesson's notebook needs next to it."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

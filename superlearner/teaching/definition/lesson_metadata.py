@@ -1,7 +1,5 @@
 """A lesson's topics, duration and prerequisites."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from superlearner.teaching.definition.course import BUILDS_ON, number_of

@@ -1,7 +1,5 @@
 """Makes the modules in a lesson's folder importable for a while, since another lesson may use the same names."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 jupytext itself takes seconds to load, and a learner would wait for it at their first error or hint.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any

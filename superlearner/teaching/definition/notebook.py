@@ -1,7 +1,5 @@
 """A lesson as a notebook. The same lesson always gives the same file."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re
@@ -130,7 +128,7 @@ def edited(path: Path) -> bool:
             for cell in cells
             for source in ["".join(cell["source"])]
         )
-    except (ValueError, LookupError, TypeError, AttributeError):  # not a notebook in this format
+    except ValueError, LookupError, TypeError, AttributeError:  # not a notebook in this format
         return True
 
 

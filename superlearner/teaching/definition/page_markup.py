@@ -10,8 +10,6 @@ Comments that mark a solution are for ``--without-solutions``.
 '<details> `<notebook-only>` is a tag.'
 """
 
-from __future__ import annotations
-
 import re
 
 #: A code span or a fenced block, in which a tag is ordinary text.

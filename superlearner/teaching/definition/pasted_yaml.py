@@ -1,7 +1,5 @@
 """Repairs the invisible characters that YAML gets from a web page or a word processor."""
 
-from __future__ import annotations
-
 
 def with_plain_spaces(text: str) -> str:
     r"""Replace non-breaking spaces, and the tabs that do not indent a line. YAML allows those, but PyYAML does not.

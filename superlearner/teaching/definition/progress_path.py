@@ -1,7 +1,5 @@
 """Where the progress file is. The lessons that a student has added are next to it."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

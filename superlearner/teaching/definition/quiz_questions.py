@@ -1,7 +1,5 @@
 """The questions of the quiz, which belong to no lesson."""
 
-from __future__ import annotations
-
 import tomllib
 from functools import cache
 from importlib.resources import files

@@ -3,8 +3,6 @@
 `syllabus_file` reads and stores it.
 """
 
-from __future__ import annotations
-
 import datetime as dt
 import re
 from collections.abc import Iterable

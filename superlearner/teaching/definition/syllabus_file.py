@@ -149,7 +149,7 @@ def _compose(text: str) -> Node:
     except yaml.reader.ReaderError as error:
         line = text.count("\n", 0, error.position) + 1
         raise _Mistake(line, "this has a control character. Save the file as plain text in UTF-8.") from None
-    except (ValueError, OverflowError):  # PyYAML passes the number of an escape to `chr` unchecked
+    except ValueError, OverflowError:  # PyYAML passes the number of an escape to `chr` unchecked
         raise _Mistake(
             loader.line + 1, "this escape names no character. Type the character itself."
         ) from None

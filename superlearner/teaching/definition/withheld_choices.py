@@ -4,8 +4,6 @@ An assignment does not have it: whatever lets the notebook recognise the answer 
 earlier assignments have a digest of it, which is still read.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 

@@ -1,7 +1,5 @@
 """Groups handed-in files by learner, and writes one gradebook row for each."""
 
-from __future__ import annotations
-
 import csv
 import io
 import re

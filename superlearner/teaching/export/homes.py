@@ -1,17 +1,12 @@
 """Recognises students' home folders among collected files, as from JupyterHub. Each is named after its student."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from functools import cache
 from pathlib import Path, PurePath
-from typing import TypeVar
 
 from superlearner.teaching.definition.course import course_folder
-
-P = TypeVar("P", bound=PurePath)
 
 #: The folder of notebooks, and the progress file, below a home.
 NOTEBOOKS = "superlearner"
@@ -27,7 +22,7 @@ def course_notebooks() -> frozenset[str]:
     return frozenset(path.name for path in (course_folder() / "notebooks").glob("*.ipynb"))
 
 
-def home_of_progress(file: P) -> P | None:
+def home_of_progress[P: PurePath](file: P) -> P | None:
     """Return the home whose progress file this is, if it is one.
 
     >>> home_of_progress(PurePath("home/ann/.local/share/superlearner/progress.json")).name
@@ -36,7 +31,7 @@ def home_of_progress(file: P) -> P | None:
     return file.parents[len(PROGRESS) - 1] if file.parts[-len(PROGRESS) :] == PROGRESS else None
 
 
-def homes_among(files: Iterable[P]) -> set[P]:
+def homes_among[P: PurePath](files: Iterable[P]) -> set[P]:
     """Return the folders that have a progress file, or a notebook of the course, where a home has it.
 
     >>> files = ["ann/superlearner/playground.ipynb", "teacher/superlearner/bob.ipynb"]
@@ -61,7 +56,7 @@ def login_of(account: str) -> str:
     return account.rpartition("\\")[2].removeprefix("jupyter-")
 
 
-def installed_folders(files: Iterable[P]) -> set[P]:
+def installed_folders[P: PurePath](files: Iterable[P]) -> set[P]:
     """Return the folders in which Python environments keep libraries, which are nobody's work.
 
     >>> PurePath("ann/venv/lib") in installed_folders([PurePath("ann/venv/pyvenv.cfg")])

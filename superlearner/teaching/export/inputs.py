@@ -1,7 +1,5 @@
 """Finds the handed-in files in folders and zip archives. Reads are bounded, and nothing is written or extracted."""
 
-from __future__ import annotations
-
 import io
 import os
 import re
@@ -11,7 +9,7 @@ import zlib
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path, PurePath
-from typing import IO, TypeVar
+from typing import IO
 
 from superlearner._util.immutable import immutable
 from superlearner.teaching.export.homes import (
@@ -23,8 +21,6 @@ from superlearner.teaching.export.homes import (
     is_in_any,
 )
 from superlearner.teaching.export.parsing import FILE_LIMIT
-
-P = TypeVar("P", bound=PurePath)
 
 #: The most bytes that are unpacked from one archive, including archives inside it.
 ARCHIVE_LIMIT = 64 * 2**20
@@ -115,7 +111,7 @@ class InputReader:
         if not (files or beside):
             yield Input(str(folder), problem="has no readable progress" if homes else "contains no files")
 
-    def _wanted(self, files: list[P], homes: Collection[P]) -> list[P]:
+    def _wanted[P: PurePath](self, files: list[P], homes: Collection[P]) -> list[P]:
         """With `only_progress`, reduce a home to its progress file or, without one, to what may be an export."""
         if not self._only_progress:
             return files
@@ -128,7 +124,7 @@ class InputReader:
 
         return list(filter(is_wanted, files))
 
-    def _admitted(self, parent: str, paths: list[P]) -> list[P]:
+    def _admitted[P: PurePath](self, parent: str, paths: list[P]) -> list[P]:
         """Return the paths below `parent` that may be handed-in files, and list the others as skipped."""
         installed = installed_folders(paths)
         admitted = []
@@ -164,7 +160,7 @@ class InputReader:
                 yield Input(name, problem="contains too many files")
                 return
             archive = zipfile.ZipFile(stream)
-        except (zipfile.BadZipFile, NotImplementedError, ValueError):
+        except zipfile.BadZipFile, NotImplementedError, ValueError:
             yield Input(name, problem="is not a valid zip archive")
             return
         files = [member for member in archive.infolist() if not _name_of(member).endswith("/")]
@@ -200,7 +196,7 @@ class InputReader:
         try:
             with archive.open(member) as stream:
                 return self._input(name, stream, member.date_time)
-        except (zipfile.BadZipFile, zlib.error, EOFError, NotImplementedError):
+        except zipfile.BadZipFile, zlib.error, EOFError, NotImplementedError:
             return Input(name, problem="is damaged")
 
 

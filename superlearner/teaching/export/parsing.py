@@ -1,7 +1,5 @@
 """Parses an export or a progress file, also after an editor or a spreadsheet has saved it again. Pure."""
 
-from __future__ import annotations
-
 import csv
 import io
 import json

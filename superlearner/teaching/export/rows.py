@@ -1,7 +1,5 @@
 """The rows of an export, and how several exports of one learner are merged."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 

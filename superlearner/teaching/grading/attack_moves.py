@@ -3,8 +3,6 @@
 They keep an honest learner within the rules. They are not a security boundary.
 """
 
-from __future__ import annotations
-
 import inspect
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence

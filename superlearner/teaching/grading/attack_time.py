@@ -1,7 +1,5 @@
 """Time during an attack: the clock that it sees in a simulation, and the progress that the learner sees."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager

@@ -1,7 +1,5 @@
 """The pure rules that judge the record of an attack. What the learner's function returns or prints never counts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from superlearner._util.immutable import immutable

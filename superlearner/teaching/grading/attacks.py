@@ -1,7 +1,5 @@
 """Runs an attack on a challenge's system and, if it breaks the claim, on the repaired system."""
 
-from __future__ import annotations
-
 import inspect
 from contextlib import nullcontext, suppress
 from dataclasses import replace

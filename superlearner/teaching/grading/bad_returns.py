@@ -1,7 +1,5 @@
 """Finds the line of a handler that has returned an invalid value. No traceback has it: the handler had finished."""
 
-from __future__ import annotations
-
 import ast
 import re
 

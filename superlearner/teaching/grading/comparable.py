@@ -1,7 +1,5 @@
 """Makes the values that a learner's code returns safe to compare: an array or a data frame has no plain ``==``."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from dataclasses import field
 from typing import Any

@@ -1,7 +1,5 @@
 """Hints for the errors that no known mistake of a lesson explains. Each must hold for every error that it matches."""
 
-from __future__ import annotations
-
 import re
 
 #: By a regular expression for the error's message. The first match applies.

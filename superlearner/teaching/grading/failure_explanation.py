@@ -1,7 +1,5 @@
 """Completes a verdict with what explains it: the steps of a failure, its traces, and the learner's output."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from math import inf

@@ -1,7 +1,5 @@
 """Runs a check's script under `superlearner.testing.explore`, with the exercise's verdict as the invariant."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Queries that several lessons run on an `Observation`. Each is a pure function."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import replace

@@ -4,8 +4,6 @@ They never decide whether it passes. If it fails, they come first, and replace t
 only symptoms, and would blame the design for what a slip has caused. Its hint comes second, in case they are harmless.
 """
 
-from __future__ import annotations
-
 import ast
 import linecache
 import time

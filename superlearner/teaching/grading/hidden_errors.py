@@ -1,7 +1,5 @@
 """Finds a programming error that a solution's own catch-all has hidden, so that the check saw only its symptom."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from contextlib import suppress

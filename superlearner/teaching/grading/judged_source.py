@@ -1,7 +1,5 @@
 """Finds the cells, or the file, in which a learner wrote a solution."""
 
-from __future__ import annotations
-
 import dis
 import linecache
 import re

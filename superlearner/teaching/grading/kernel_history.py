@@ -4,8 +4,6 @@ Cells may be skipped, repeated or reordered, including ``q = lesson(...)``. So t
 the notebook's variables.
 """
 
-from __future__ import annotations
-
 import re
 import traceback
 from collections import deque

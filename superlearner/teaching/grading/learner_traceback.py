@@ -1,7 +1,5 @@
 """Finds the line of the learner's own code that raised."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import linecache

@@ -1,7 +1,5 @@
 """Finds code that confuses changing a value with computing a new one."""
 
-from __future__ import annotations
-
 import ast
 import dataclasses
 import inspect

@@ -1,7 +1,5 @@
 """Finds a missing ``await`` in the learner's code."""
 
-from __future__ import annotations
-
 import ast
 import asyncio
 import inspect

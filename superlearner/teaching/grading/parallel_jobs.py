@@ -1,7 +1,5 @@
 """How many checks or kernels this machine can run concurrently."""
 
-from __future__ import annotations
-
 import psutil
 
 from superlearner._util.container import container_memory

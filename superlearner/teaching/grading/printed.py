@@ -1,7 +1,5 @@
 """What the learner's code has printed, in any process, as one text in the order of time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from operator import itemgetter
 from typing import Any

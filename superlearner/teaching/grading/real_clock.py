@@ -1,7 +1,5 @@
 """Notices when a solution reads the one clock that is not simulated, which may explain its failure."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from types import FrameType

@@ -1,14 +1,12 @@
 """Records a cluster's events and calls during a check or an experiment."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import threading
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from math import inf
-from typing import Any, Self, TextIO, TypeVar
+from typing import Any, Self, TextIO
 
 from superlearner._util.clocks import unix_time
 from superlearner._util.forwarding_stream import ForwardingStream
@@ -23,7 +21,6 @@ from superlearner.views.replay.recording import LIMIT, Recording
 from superlearner.views.stage.lesson_look import MAIN as MAIN  # noqa: PLC0414 - exported
 from superlearner.views.stage.lesson_look import without_cut_id
 
-T = TypeVar("T")
 #: Seconds to wait for events that are still in flight.
 EVENTS_TIMEOUT = 3.0
 #: After a call has timed out, a sandbox that does not reply within this many seconds is considered hung.
@@ -180,7 +177,7 @@ class ClusterRecorder:
 
         return self.wait_until(found, timeout)
 
-    def wait_until(self, read: Callable[[], T], timeout: float = EVENTS_TIMEOUT) -> T:
+    def wait_until[T](self, read: Callable[[], T], timeout: float = EVENTS_TIMEOUT) -> T:
         """Call `read` after each event and call until its result is true or time is up; return that result."""
         return wait_for(self._manager, self._changed, read, bool, timeout) or read()
 
@@ -255,7 +252,7 @@ def with_recorded_events(
     return poll_until(cluster, lambda: replace(seen, events=tuple(cluster.events(sandbox=sandbox))), enough)
 
 
-def poll_until(
+def poll_until[T](
     cluster: Any, read: Callable[[], T], enough: Callable[[T], bool], timeout: float = EVENTS_TIMEOUT
 ) -> T:
     """Call `read` after each event of `cluster` until its result is `enough` or time is up; return that result."""
@@ -267,7 +264,7 @@ def poll_until(
         unsubscribe()
 
 
-def wait_for(
+def wait_for[T](
     cluster: Any, changed: threading.Event, read: Callable[[], T], enough: Callable[[T], bool], timeout: float
 ) -> T:
     """Call `read` whenever `changed` is set, until its result is `enough` or time is up; return that result."""

@@ -1,7 +1,5 @@
 """Runs a solution: with an exercise's scripted schedules of requests and faults, then under its fault searches."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Sequence
 from dataclasses import replace

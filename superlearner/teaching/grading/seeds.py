@@ -1,7 +1,5 @@
 """Draws a check's random scenarios, from seeds that ``lessons grade --seed`` replaces by a teacher's own."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from itertools import combinations, product

@@ -1,7 +1,5 @@
 """The functions of a solution as syntax trees, in which a finding can be traced to its line."""
 
-from __future__ import annotations
-
 import ast
 import builtins
 import inspect

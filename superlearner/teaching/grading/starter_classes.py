@@ -1,7 +1,5 @@
 """Recognises the unedited starter of a design problem, which has no ``...`` to show that it is unwritten."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterable, Mapping
 from contextlib import suppress

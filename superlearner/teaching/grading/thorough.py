@@ -1,7 +1,5 @@
 """Makes the searches of a check twenty times as long, as ``q.check(..., thorough=True)`` does."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

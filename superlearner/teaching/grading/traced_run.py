@@ -3,8 +3,6 @@
 A logic error raises nothing, so no traceback leads to it. The values show where the code departs from its intent.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -60,7 +58,7 @@ def _simulate(exercise: Exercise, failed: Observation, given: Any) -> TracedRun 
     try:
         with VirtualCluster(seed=seeded()) as cluster, time_limit(STEP_TIMEOUT):
             again = tracer.run(repeat, exercise, failed, given, cluster, _ID)
-    except (Exception, NeverEnds):  # the hint is still due, whatever the simulator makes of this code
+    except Exception, NeverEnds:  # the hint is still due, whatever the simulator makes of this code
         return None
     if tracer.has_stopped or _failure(exercise, again) != _failure(exercise, failed):
         return None

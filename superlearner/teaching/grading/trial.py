@@ -4,8 +4,6 @@ Its processes run in dedicated sandboxes, on a cluster or locally, which are des
 killed. Exceptions become part of the observation; they never reach the notebook's cell.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import threading

@@ -1,7 +1,5 @@
 """Explains a `NameError` in a solution by how its source uses the name."""
 
-from __future__ import annotations
-
 import ast
 import builtins
 import sys

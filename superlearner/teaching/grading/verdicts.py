@@ -8,8 +8,6 @@
 'not tried'
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The runs that continue in this kernel after their cell has ended."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 #: For each run, the function that stops it, given the reason.

@@ -1,7 +1,5 @@
 """Acknowledges the alerts that a lesson's own faults have raised, so that they do not show up in other lessons."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

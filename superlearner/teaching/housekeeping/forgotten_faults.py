@@ -1,7 +1,5 @@
 """Finds the faults that are still active when a run begins, such as a slider left on in another notebook."""
 
-from __future__ import annotations
-
 import threading
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Finds the sandboxes left by a learner's other lessons whose last cell was not run."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """Notices that a container is about to run out of memory, as when a learner leaves many notebooks running."""
 
-from __future__ import annotations
-
 from superlearner._util.container import CGROUP, container_limit, container_memory
 from superlearner.views.text.numbers import size
 

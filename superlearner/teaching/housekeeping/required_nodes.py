@@ -1,7 +1,5 @@
 """Starts the missing nodes that lessons need, and reports any other differences."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any

@@ -5,8 +5,6 @@ JSON for each check. Lines are only added, so two files merge as their union. ``
 reads the same format.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

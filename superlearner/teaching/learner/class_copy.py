@@ -1,7 +1,5 @@
 """The copy of a learner's progress that a hub's teacher reads. `superlearner.teaching.room` is the other end."""
 
-from __future__ import annotations
-
 import getpass
 import os
 import re

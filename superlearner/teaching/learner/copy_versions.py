@@ -1,7 +1,5 @@
 """Recognises which version of a file a learner's copy is, and whether it contains any of their work."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Collection
@@ -38,7 +36,7 @@ def read_manifest(folder: Path) -> dict[str, list[str]]:
             name: list(map(str, known))
             for name, known in json.loads((folder / MANIFEST).read_bytes()).items()
         }
-    except (OSError, ValueError, AttributeError, TypeError):
+    except OSError, ValueError, AttributeError, TypeError:
         return {}
 
 
@@ -85,5 +83,5 @@ def _cells(name: str, content: bytes) -> list[tuple[str, str, Any]] | None:
     try:
         cells = json.loads(content)["cells"]
         return [(cell["cell_type"], "".join(cell["source"]), cell.get("outputs")) for cell in cells]
-    except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
+    except ValueError, LookupError, TypeError, AttributeError, RecursionError:
         return None

@@ -8,8 +8,6 @@ is the one in which the learner last edited or ran a cell. The page records that
 ``tests/teaching/learner/current_copy_cases.json``.
 """
 
-from __future__ import annotations
-
 import re
 import zlib
 from collections.abc import Iterable, Mapping, Sequence
@@ -121,7 +119,7 @@ def describe(
             checksum=zlib.crc32("\0".join(filter(None, sources)).encode(errors="replace")),
             modified=modified,
         )
-    except (LookupError, TypeError, AttributeError):
+    except LookupError, TypeError, AttributeError:
         return None
 
 

@@ -1,7 +1,5 @@
 """Learners work on copies of the notebooks. Updates replace untouched copies, and never a learner's work."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import itertools

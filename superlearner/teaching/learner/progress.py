@@ -1,7 +1,5 @@
 """The learner's progress: one small, private JSON file. See `default_path`, and `class_copy` for a hub's teacher."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import secrets

@@ -1,7 +1,5 @@
 """Finds the notebooks in a learner's folder and its subfolders, for the rule of `current_copy`."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections import deque
@@ -88,7 +86,7 @@ def _read(
     content = path.read_bytes()
     try:
         notebook = json.loads(content)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None, ""
     relative = path.relative_to(folder).as_posix()
     copy = describe(relative, notebook, lessons, modified=modified, is_edited=False)

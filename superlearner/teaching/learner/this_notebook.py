@@ -1,7 +1,5 @@
 """The notebook of this kernel: where it is, and the names that keep it apart from its copies."""
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 import json
@@ -129,5 +127,5 @@ def _saved_stamps(path: Path) -> list[tuple[str, float]]:
     try:
         stamps = stamps_in(json.loads(path.read_bytes()))
         return [(str(one["own_name"]), float(one.get("judged_at") or one["shown_at"])) for one in stamps]
-    except (OSError, ValueError, LookupError, TypeError, AttributeError, RecursionError, OverflowError):
+    except OSError, ValueError, LookupError, TypeError, AttributeError, RecursionError, OverflowError:
         return []

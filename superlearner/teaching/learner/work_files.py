@@ -1,7 +1,5 @@
 """Finds a learner's work among the files of a Jupyter server, for "Download my work" and "Import work"."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import suppress

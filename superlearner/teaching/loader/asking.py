@@ -1,7 +1,5 @@
 """Finds the cells of a lesson that only ask or judge a question. A learner who resumes need not run them again."""
 
-from __future__ import annotations
-
 import ast
 import dis
 from collections.abc import Iterator, Mapping

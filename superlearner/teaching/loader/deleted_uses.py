@@ -1,7 +1,5 @@
 """Puts a lesson's ``q.use`` statements back into a notebook that lacks them, so that deleting one costs no point."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Runs the selected statements of a submission, and obtains the solution to judge."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import io

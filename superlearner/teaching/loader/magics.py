@@ -1,7 +1,5 @@
 """Turns a cell with IPython's syntax into Python that runs no magic and no shell command."""
 
-from __future__ import annotations
-
 import ast
 from textwrap import indent
 
@@ -35,7 +33,7 @@ def _without_shell(code: str) -> str:
     """Replace the calls of ``get_ipython()``'s methods, into which IPython translates its syntax."""
     try:
         tree = parse(code, "<cell>")
-    except (SyntaxError, RecursionError, MemoryError):  # reported when the cell is compiled
+    except SyntaxError, RecursionError, MemoryError:  # reported when the cell is compiled
         return code
     replacements: dict[ast.expr, str] = {}
     for node in ast.walk(tree):

@@ -1,7 +1,5 @@
 """Chooses the statements of a submission that are run for one exercise."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

@@ -1,6 +1,5 @@
 """Reads a Python file or a notebook as top-level statements, so that a broken one does not affect the others."""
 
-from __future__ import annotations
 import __future__
 
 import ast
@@ -106,7 +105,7 @@ def saved_passes(path: Path) -> frozenset[str]:
     """Return the titles of the exercises that have passed according to a notebook's saved outputs."""
     try:
         return passes_in(json.loads(_decoded(path)))
-    except (ValueError, LookupError, TypeError, AttributeError, RecursionError):  # not a notebook
+    except ValueError, LookupError, TypeError, AttributeError, RecursionError:  # not a notebook
         return frozenset()
 
 
@@ -173,7 +172,7 @@ def _compile(text: str, cell: int, line: int, flags: int) -> list[Statement]:
         if "\N{REPLACEMENT CHARACTER}" in error.msg:
             error.msg = "this line has a letter that is not in UTF-8. Save the file as UTF-8"
         return [Statement(text, cell, error.lineno or line, error, frozenset(bound_by(text)))]
-    except (RecursionError, MemoryError):
+    except RecursionError, MemoryError:
         too_deep = SyntaxError("it is too deeply nested to compile")
         return [Statement(text, cell, line, too_deep, frozenset(bound_by(text)))]
     return found

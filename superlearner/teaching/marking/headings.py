@@ -1,7 +1,5 @@
 """Recognises an assignment's column, although a platform adds its points or its id to the heading. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 

@@ -1,7 +1,5 @@
 """What each exercise is worth, and a student's mark with its notes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 

@@ -3,8 +3,6 @@
 The columns follow ``mod/assign/gradingtable.php``, and the import follows ``feedback/offline/importgradesform.php``.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from typing import Literal

@@ -1,7 +1,5 @@
 """The words and dates of a grading worksheet. The words are those of Moodle's language packs, in ``assign.php``."""
 
-from __future__ import annotations
-
 import re
 
 from superlearner._util.immutable import immutable

@@ -4,8 +4,6 @@ Moodle silently skips a row whose grade record is newer than the row's date. Upl
 a date that is not in English counts as older than any record.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """superlearner's own table of marks. A column records what was written in each row, so that edits can be detected."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import unicodedata

@@ -1,7 +1,5 @@
 """A folder with a feedback page for each student, to which later runs add."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import re

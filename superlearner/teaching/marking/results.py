@@ -1,7 +1,5 @@
 """Collects the marks of one run, passes them on to the table and the pages, and summarises them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path

@@ -3,8 +3,6 @@
 The rules follow Canvas's ``gradebook_importer.rb``, and Moodle's ``importgradeslib.php`` and ``downloader.php``.
 """
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Iterable

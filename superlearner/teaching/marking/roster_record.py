@@ -1,7 +1,5 @@
 """The file next to a table in a roster's format. It records the last export, and the marks that were given. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import Literal
 

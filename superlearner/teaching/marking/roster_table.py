@@ -4,8 +4,6 @@ The platform's export is the truth. While it stays the same, marks are added to 
 replaces that table whole, so that an upload cannot undo what was changed on the platform.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Reads a CSV file as any spreadsheet has saved it, and writes it back in the same form."""
 
-from __future__ import annotations
-
 import csv
 import io
 import json

@@ -1,7 +1,5 @@
 """Keeps a table of marks up to date on disk, with backups, while a spreadsheet may have it open."""
 
-from __future__ import annotations
-
 import glob
 import hashlib
 from collections.abc import Callable, Iterator, Sequence

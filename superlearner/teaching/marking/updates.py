@@ -16,8 +16,6 @@ What happens to a mark in the table:
   since students may have chosen different projects. If both lessons give points, the run fails.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Keeps the steps that follow each action, before the members' logs drop them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Collection, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The part of the live panel in which an action is watched again, in the debugger."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from typing import Any

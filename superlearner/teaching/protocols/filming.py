@@ -1,7 +1,5 @@
 """Records a deployment as a `Film`, and checks rules on its members' reports."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from math import inf

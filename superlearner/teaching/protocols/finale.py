@@ -1,7 +1,5 @@
 """The finale of a lesson: a protocol serves clients on the real cluster while a member is killed and cut off."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace

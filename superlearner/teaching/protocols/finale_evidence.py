@@ -1,7 +1,5 @@
 """What a failed finale can say about its cause: crashes, backlog, handler times, and the machine's load."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The row of the live panel that shows the current goal."""
 
-from __future__ import annotations
-
 import threading
 
 import ipywidgets

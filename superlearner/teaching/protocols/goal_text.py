@@ -1,7 +1,5 @@
 """Goals as text and as HTML: one for the live panel, and all of them for wherever it has no widgets."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from html import escape

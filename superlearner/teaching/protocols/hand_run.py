@@ -1,7 +1,5 @@
 """A run that a learner drives: it starts, takes their actions in order, and ends, all in the background."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import threading

@@ -1,7 +1,5 @@
 """The live panel: a protocol's picture on the cluster, with buttons that break it, above its charts."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from functools import partial

@@ -4,8 +4,6 @@ A crash, a broken ``always`` rule and a history that violates the model are wron
 may only mean that the members have not caught up yet, so it counts only if nothing else has held them up.
 """
 
-from __future__ import annotations
-
 import re
 import traceback
 from collections.abc import Callable
@@ -115,7 +113,7 @@ def _recover(run: LiveRun) -> str:
             )
             held = _what_held(run)
             break
-        except (AssertionError, SuperlearnerError):
+        except AssertionError, SuperlearnerError:
             if is_late():
                 raise
         run.wait()

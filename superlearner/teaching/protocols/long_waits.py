@@ -1,7 +1,5 @@
 """A wait whose length follows from the solution's own timers."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection
 

@@ -1,7 +1,5 @@
 """The requirement that a protocol falls silent once it has nothing left to do."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from math import inf
 

@@ -1,7 +1,5 @@
 """Checks a learner's protocol with a few scenarios and a search, as the script of an `Exercise`."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
@@ -154,7 +152,7 @@ def _play(network: Network, scenario: DirectedRun, number: int) -> tuple[Network
         # Installed once, and not for each action. A run keeps its steps, so collections would free little.
         with installed(), gc_paused():
             return run, scenario.script(run) or {}
-    except (NoSuchMessage, StopIteration):  # the latter is from `next`
+    except NoSuchMessage, StopIteration:  # the latter is from `next`
         if run.violation is None:
             raise CheckAborted(
                 f"The check could not finish the simulated run in which {scenario.title}: after step "

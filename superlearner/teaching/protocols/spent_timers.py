@@ -1,7 +1,5 @@
 """Notices a protocol that has fallen silent because it expected its timers to repeat."""
 
-from __future__ import annotations
-
 from superlearner.core.checking.protocol_trace import ProtocolTrace
 
 SPENT_TIMERS = "Each node's timer fired once, and was not set again. To repeat it, call send_after each time."

@@ -1,7 +1,5 @@
 """Challenges: shows the verdict on an attack with the replay of its run, and after a pass the repair."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

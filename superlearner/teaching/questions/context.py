@@ -1,7 +1,5 @@
 """What all parts of `q` share: the lesson, its cluster, and what the learner has done so far."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """`Questions.load`: continues a lesson with the learner's class from the notebook of an earlier one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any

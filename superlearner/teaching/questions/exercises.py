@@ -1,7 +1,5 @@
 """Exercises: runs the learner's solution, and judges the record."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Reveals hints one at a time, and worked solutions, and records what was read."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """An experiment waits for its prediction, so that one Shift+Enter too many does not give its answer away."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial

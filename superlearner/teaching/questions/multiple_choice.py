@@ -1,7 +1,5 @@
 """Multiple-choice questions with immediate feedback: on earlier lessons, and on charts."""
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from functools import partial

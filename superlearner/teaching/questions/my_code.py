@@ -1,7 +1,5 @@
 """Keeps the code that a check has judged, gives it back, and compares it with the worked solution."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 

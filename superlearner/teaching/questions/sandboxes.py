@@ -1,7 +1,5 @@
 """The sandboxes that belong to one notebook: their ids, creation and cleanup."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -4,8 +4,6 @@ If such a cell fails, or would start a sweep, it ends with a note instead, and *
 the lesson's own cells: an exercise, a check, and any cell that the learner has changed, keep their tracebacks.
 """
 
-from __future__ import annotations
-
 import re
 from types import TracebackType
 from typing import Any

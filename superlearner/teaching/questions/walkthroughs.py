@@ -1,7 +1,5 @@
 """Shows a walkthrough in a notebook."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from html import escape

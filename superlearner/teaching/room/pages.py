@@ -1,7 +1,5 @@
 """The two pages of the live view, as data: the votes on a prediction, and the steps of a lesson."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Follows the copies of the learners' progress. Any student can put anything into that folder, so none is trusted."""
 
-from __future__ import annotations
-
 import json
 import os
 import stat
@@ -103,7 +101,7 @@ class RoomReader:
             return earlier
         try:
             return _Reading(version, is_readable=True, student=Student.of(name, _content(copy.path, status)))
-        except (OSError, ValueError, RecursionError):
+        except OSError, ValueError, RecursionError:
             return _Reading(version, is_readable=False, student=earlier.student if earlier else None)
 
 
@@ -111,7 +109,7 @@ def _own_id() -> str:
     """Return the id in the teacher's own progress; empty without one. `Progress.learner_id` would create it."""
     try:
         return str(json.loads(default_path().read_bytes())["learner"])
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return ""
 
 

@@ -1,7 +1,5 @@
 """What a class has voted, and where it is in a lesson. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Self

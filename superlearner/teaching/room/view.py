@@ -1,7 +1,5 @@
 """The widgets of `Classroom.watch`."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Finds the links and imports of a lesson that will not work on the site."""
 
-from __future__ import annotations
-
 import ast
 import posixpath
 import re

@@ -1,7 +1,5 @@
 """Builds a static site in which the lessons run without a server: JupyterLite with a Python for browsers."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

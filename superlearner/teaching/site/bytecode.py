@@ -3,8 +3,6 @@
 `bytecode.mjs` runs this file in the Python that will load the bytecode, so it uses only the standard library.
 """
 
-from __future__ import annotations
-
 import importlib.util
 import marshal
 import sys

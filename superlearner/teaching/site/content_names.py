@@ -1,7 +1,5 @@
 """Addresses that change with a file's content, so that a browser never reuses an outdated copy."""
 
-from __future__ import annotations
-
 import hashlib
 
 from superlearner._util.assets import asset

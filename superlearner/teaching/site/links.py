@@ -1,7 +1,5 @@
 """The addresses of a lesson on the site, relative to the site's root."""
 
-from __future__ import annotations
-
 from urllib.parse import quote
 
 from superlearner.teaching.definition.check import Puzzle

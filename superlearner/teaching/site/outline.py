@@ -1,7 +1,5 @@
 """The course as plain data for the Course panel, on the site and in the lab. It holds no learner's progress."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path

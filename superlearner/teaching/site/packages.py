@@ -1,7 +1,5 @@
 """The site's Python packages: Pyodide's runtime, the wheels next to it, and their index."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """What the Course panel receives, from a Jupyter server or from the site. It sends nothing back."""
 
-from __future__ import annotations
-
 from typing import Literal, NotRequired
 
 from superlearner._util.immutable import immutable

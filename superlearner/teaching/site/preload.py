@@ -1,7 +1,5 @@
 """Lets a built JupyterLite site start Python while JupyterLab loads, and check for corrected files."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from superlearner._util.assets import asset
@@ -30,7 +28,7 @@ def start_early(site: Path, version: str) -> str:
             _inserted(site / "lab/index.html", preload, before="<script>"),
             _inserted(site / "repl/index.html", preload, before="<script>"),
         ]
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return (
             "The site starts more slowly than it could, and browsers may keep outdated pages: "
             f"patching it needs JupyterLite {_TESTED}."

@@ -1,7 +1,5 @@
 """What the site says about a lesson: its part, topics, duration and prerequisites."""
 
-from __future__ import annotations
-
 from html import escape
 
 from superlearner.teaching.definition.course import PART_TITLES, TOUR, number_of

@@ -1,7 +1,5 @@
 """The pictures of the opening tour, which ``docs/tour_picture.py`` records on a real cluster."""
 
-from __future__ import annotations
-
 import struct
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Rearranges the outline of the course into the weeks of a syllabus."""
 
-from __future__ import annotations
-
 from superlearner.teaching.definition.course import number_of
 from superlearner.teaching.definition.syllabus import (
     NOT_ADDED,

@@ -1,7 +1,5 @@
 """The site's landing page: the tour, a walkthrough, the syllabus, a route to Raft, and the puzzles."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from html import escape

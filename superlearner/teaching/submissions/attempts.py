@@ -6,8 +6,6 @@ If the order is unknown, several distinct copies are graded, and `best_copy` cho
 a student who has passed may start afresh. A module can be imported even if Canvas has appended ``-1`` to its name.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

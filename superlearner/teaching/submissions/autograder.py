@@ -7,8 +7,6 @@ It is shaped by Gradescope's defaults (https://gradescope-autograders.readthedoc
 install the teacher's minor version of Python, and their versions of the direct dependencies.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import stat

@@ -1,7 +1,5 @@
 """Of a student's copies whose order is unknown, the one with the best total counts. Copies are never combined."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Grades many submissions in parallel, and keeps the finished ones until the whole class is done."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -9,7 +7,6 @@ from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
-from typing import TypeVar
 
 import superlearner
 from superlearner._util.paths import state_dir, write_private
@@ -22,7 +19,6 @@ from superlearner.teaching.submissions.grader import Grade, Grader
 #: The cores that one check on a real cluster keeps busy.
 _CORES_OF_A_REAL_CHECK = 2
 
-T = TypeVar("T")
 #: The longest wait in seconds before Ctrl-C takes effect.
 _WAIT = 0.2
 
@@ -145,7 +141,7 @@ class ClassRun:
         return []
 
 
-def _as_completed(futures: Iterable[Future[T]]) -> Iterator[Future[T]]:
+def _as_completed[T](futures: Iterable[Future[T]]) -> Iterator[Future[T]]:
     """Like `concurrent.futures.as_completed`, whose wait Ctrl-C cannot interrupt on Windows."""
     pending = list(futures)
     while pending:

@@ -1,7 +1,5 @@
 """Sorts handed-in files by student, and accounts for each of them."""
 
-from __future__ import annotations
-
 import os
 import re
 import unicodedata

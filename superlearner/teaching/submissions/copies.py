@@ -1,7 +1,5 @@
 """Recognises a solution that equals the worked one."""
 
-from __future__ import annotations
-
 import ast
 import copy
 from collections.abc import Iterable

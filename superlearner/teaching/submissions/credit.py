@@ -1,7 +1,5 @@
 """Credits an exercise when a later one that includes it has passed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from superlearner.teaching.definition.check import Exercise

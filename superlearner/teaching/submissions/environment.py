@@ -1,7 +1,5 @@
 """Which environment variables a student's code gets. It may print them, and its output goes into the feedback."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """A handed-in file, and what can be learnt about it without running it."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from pathlib import Path

@@ -4,8 +4,6 @@ For a single file on Linux, the additional runs of a protocol's thorough search 
 cluster that the grader starts for itself. A class already keeps the cores busy, so each search stays in one process.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import tempfile
@@ -204,7 +202,7 @@ class Grader:
             limit = self._supervise(tree.process, output)
         try:
             one = Grade(**json.loads(result.read_bytes()))
-        except (OSError, ValueError, TypeError):
+        except OSError, ValueError, TypeError:
             one = _unfinished(exercise, limit, tree.wait())
             with suppress(OSError), code.open(encoding="utf-8", errors="replace") as kept:
                 one = replace(one, code=within_limit(kept.read(CODE_LIMIT + 1)))

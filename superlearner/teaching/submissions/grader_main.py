@@ -1,7 +1,5 @@
 """The child process of `grader`: it loads a submission, and checks one exercise as a notebook does."""
 
-from __future__ import annotations
-
 import faulthandler
 import json
 import os

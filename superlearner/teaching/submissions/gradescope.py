@@ -4,8 +4,6 @@
 only the teacher sees, notes a failed import, a killed check, and a solution that equals the worked one.
 """
 
-from __future__ import annotations
-
 import copy
 import json
 import sys

@@ -1,7 +1,5 @@
 """The student's code behind a grade, for the feedback page."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import suppress
 from pathlib import Path

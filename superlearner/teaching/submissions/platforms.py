@@ -11,8 +11,6 @@ Where a name may not be Canvas's, as with ``cs_425_200001_lab1.py``, each file c
 Names in a zip's legacy encoding may look garbled, but stay distinct.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -264,6 +262,6 @@ def gradescope_roster(content: bytes) -> dict[str, Student]:
             names = [one[":name"] for one in entry[":submitters"]]
             ids = [one.get(":sid") or one.get(":email", "") for one in entry[":submitters"]]
             roster[folder] = Student(MEMBERS.join(names), MEMBERS.join(ids), platform="gradescope")
-    except (yaml.YAMLError, AttributeError, KeyError, TypeError):
+    except yaml.YAMLError, AttributeError, KeyError, TypeError:
         return {}
     return roster

@@ -1,7 +1,5 @@
 """The grades of a submission as JSON, as Gradescope's ``results.json``, and as a web page."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from html import escape
 from typing import Any

@@ -1,7 +1,5 @@
 """A lesson's exercises as one Python file."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Collection

@@ -3,8 +3,6 @@
 They are stock ipywidgets, so that they work in any editor. ``frontend/lab/lesson.css`` styles them in JupyterLab.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Mapping, Sequence
 from html import escape

@@ -1,7 +1,5 @@
 """Shows several pieces of code beside each other."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from html import escape
 

@@ -1,7 +1,5 @@
 """Lists what a solution has done: one call along each path through its functions, with the values."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress

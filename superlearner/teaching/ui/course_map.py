@@ -1,7 +1,5 @@
 """The course map: a learner's progress in all lessons, with export and import."""
 
-from __future__ import annotations
-
 import csv
 import io
 import sys

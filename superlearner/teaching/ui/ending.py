@@ -1,7 +1,5 @@
 """The card at the end of a lesson: what is done, and the way to the next lesson."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Mapping
 from html import escape
@@ -106,7 +104,7 @@ def _first_readable(lessons: Iterable[Lesson]) -> Lesson | None:
     for later in lessons:
         try:
             later.text()
-        except (InvalidLesson, OSError):  # a teacher may still be writing it
+        except InvalidLesson, OSError:  # a teacher may still be writing it
             continue
         return later
     return None

@@ -3,8 +3,6 @@
 Neither earlier cells nor the notebook's variables count, so the verdict holds if a cell is repeated or reordered.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, redirect_stdout
@@ -75,7 +73,7 @@ class Experiment(Observer):
         self._faults = forgotten_faults(self._cluster)
         try:
             self._begin()
-        except (SuperlearnerError, KeyboardInterrupt):
+        except SuperlearnerError, KeyboardInterrupt:
             if self._faults:  # they may have cut this notebook off from the scheduler
                 self._show_faults()
             raise

@@ -1,7 +1,5 @@
 """The recording of an experiment, which also shows the calls between the actors that its block creates."""
 
-from __future__ import annotations
-
 from typing import Self
 
 from superlearner.cluster.client.connection import call_reports

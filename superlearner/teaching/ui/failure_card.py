@@ -1,7 +1,5 @@
 """The card of a failed protocol check: what went wrong, in which situation, and the evidence. It says each once."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from html import escape
 from textwrap import indent

@@ -4,8 +4,6 @@ A kernel cannot run a cell, so the buttons only lift the hold, and ask the user 
 ``frontend/lab/held_experiments.js`` does that for them when the card gets one of the classes below.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The course map as a widget, with buttons that download and import progress."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

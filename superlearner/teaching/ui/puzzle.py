@@ -1,7 +1,5 @@
 """A puzzle in the debugger: its buttons, its score, and what is shown once it is solved."""
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace

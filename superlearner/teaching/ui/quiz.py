@@ -1,7 +1,5 @@
 """Failures to predict before each part of the course, and new situations that test the same ideas after it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any
 

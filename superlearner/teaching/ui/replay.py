@@ -1,7 +1,5 @@
 """The replays of a lesson: of a running experiment, and of a finished run at the step that decided its verdict."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace

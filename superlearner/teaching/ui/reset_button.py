@@ -1,7 +1,5 @@
 """The button "Get a fresh copy of this lesson" in a lesson's notebook."""
 
-from __future__ import annotations
-
 from html import escape
 from pathlib import Path
 from typing import Any

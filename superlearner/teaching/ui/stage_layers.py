@@ -1,7 +1,5 @@
 """The layers of the stage that each lesson has introduced, and needs for its subject."""
 
-from __future__ import annotations
-
 _TREES = ("supervisors",)
 _FAILOVER = ("checkpoints", "callers", "registry", "epochs")
 #: By lesson, or by lesson and question. All other lessons show every layer. ``seats`` keeps the seat map of a run in

@@ -1,7 +1,5 @@
 """Tells the functions that a learner has written for an exercise from those that were given, or checked before."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ A batch depends only on the network, the seed and the numbers of its runs: what 
 stays within it. So batches can be played anywhere and in any order.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, contextmanager

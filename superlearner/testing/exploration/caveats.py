@@ -1,7 +1,5 @@
 """The warnings of a search of a `Network`: why its outcome may mean less than it seems to."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from superlearner.core.checking.transactions import Transactions

@@ -5,8 +5,6 @@ also cuts out stretches of time, and may replace a rare race by a lost message. 
 few runs stay hundreds of steps long. A violation of ``eventually`` includes all steps until its deadline.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from itertools import combinations, pairwise, takewhile

@@ -6,12 +6,11 @@ import sys
 from collections.abc import Collection, Iterator
 from contextlib import closing
 from time import monotonic as wall_clock
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from superlearner.testing.exploration.report import Exploration
 
-T = TypeVar("T")
 #: Seconds between two updates of the progress line.
 _UPDATE_INTERVAL = 0.5
 
@@ -61,7 +60,7 @@ class ProgressLine:
         self._width = len(text)
 
 
-def with_progress(runs: Collection[T]) -> Iterator[T]:
+def with_progress[T](runs: Collection[T]) -> Iterator[T]:
     """Yield each run while a progress line counts them. The line is removed when the iterator is closed."""
     with closing(ProgressLine()) as line:
         for number, run in enumerate(runs, 1):

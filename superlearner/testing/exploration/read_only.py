@@ -1,7 +1,5 @@
 """Detects read-only methods that change their actor's state."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable
 from types import SimpleNamespace

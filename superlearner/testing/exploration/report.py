@@ -1,19 +1,16 @@
 """The result of an exploration: what was covered, and the counterexample if there is one."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal
 
 from superlearner.core.checking.fault_plans import to_token
 from superlearner.testing.exploration.boundaries import Injected
 from superlearner.testing.exploration.progress import in_notebook
 from superlearner.testing.exploration.run import Run, Scenario, play
 
-T = TypeVar("T")
 Outcome = Literal[
     "passed",
     "failed",
@@ -58,7 +55,7 @@ class Counterexample:
     def __repr__(self) -> str:
         return f"<Counterexample {self.token}: {self.summary}>"
 
-    def record(self, recorder: Callable[[Any], AbstractContextManager[T]]) -> tuple[T, bool]:
+    def record[T](self, recorder: Callable[[Any], AbstractContextManager[T]]) -> tuple[T, bool]:
         """Run it again with all sandboxes traced, inside ``with recorder(cluster)``.
 
         Return the value of that ``with``, and whether the run failed in the same way.

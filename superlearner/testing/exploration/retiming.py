@@ -5,8 +5,6 @@ moves the later steps to an earlier time. That changes the ids of all messages a
 message by the sender, the receiver, the tag and the time at which it is due.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain

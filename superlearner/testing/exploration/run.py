@@ -1,7 +1,5 @@
 """Plays a scenario once, on a fresh simulated cluster, with the faults of one plan."""
 
-from __future__ import annotations
-
 import contextvars
 import inspect
 import io

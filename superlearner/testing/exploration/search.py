@@ -1,7 +1,5 @@
 """`explore`: decides which plans to run, within a budget."""
 
-from __future__ import annotations
-
 import inspect
 import math
 import random

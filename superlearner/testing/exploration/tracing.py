@@ -1,7 +1,5 @@
 """The cluster of a recorded run: all its sandboxes report their messages."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.core.message_reports import TRACED

@@ -1,7 +1,5 @@
 """The nemesis's schedules: generated from a seed, as plain data."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -4,8 +4,6 @@ A paused client loses the replies to its calls in flight, as a laptop that sleep
 them when it resumes, which may be after the sandbox has forgotten their ids.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections import Counter

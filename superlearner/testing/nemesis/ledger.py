@@ -4,8 +4,6 @@ Concurrent actors are not durable, so a fault may lose acknowledged transfers. I
 one twice, or mix up their messages.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections import Counter

@@ -1,7 +1,5 @@
 """A workload of two durable sandboxes that call and cast to each other."""
 
-from __future__ import annotations
-
 import itertools
 from collections import Counter
 from contextlib import suppress

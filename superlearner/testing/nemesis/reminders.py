@@ -1,7 +1,5 @@
 """A workload that counts the effects of a durable actor's timers, and watches them through a read-only method."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time

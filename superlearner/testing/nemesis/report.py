@@ -1,7 +1,5 @@
 """The result of one nemesis run: verdicts, totals, and the history, which can be written to a file."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import field

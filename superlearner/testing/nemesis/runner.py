@@ -7,15 +7,13 @@ Faults follow a `FaultSchedule`, at fixed times, or a script: a coroutine functi
 with `Run.do`, and waits for their effects with `Run.first`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack, nullcontext, suppress
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 import dask.config
 
@@ -76,7 +74,6 @@ WORKLOADS: tuple[Callable[[Any], Workload], ...] = (
     RelayClient,
 )
 SHARED_FAULTS = frozenset({"kill_sandbox", "pause_sandbox", "migrate_sandbox", "restart_sandbox"})
-T = TypeVar("T")
 
 
 async def run_nemesis(
@@ -222,7 +219,7 @@ class Run:
             nothing_left = await self._destroy()
             return self._judge([liveness, *workloads, nothing_left], applied)
 
-    async def first(self, find: Callable[[], T | None]) -> T:
+    async def first[T](self, find: Callable[[], T | None]) -> T:
         """Wait until `find` returns a value other than None; it is called after each new event and operation."""
         while (found := find()) is None:
             self._news.clear()

@@ -1,7 +1,5 @@
 """The nemesis's faults that target state: crashing handlers, unloadable checkpoints, the loss of all nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Optional stressors of a nemesis run: a large state, a small disk that fills, and a stepped clock."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import tempfile

@@ -3,8 +3,6 @@
 Its values are large enough that a new base is being written most of the time, so most crashes interrupt one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import zlib

@@ -4,8 +4,6 @@ All three store the numbers of all operations that changed them, so the final st
 Every reply names the instance that sent it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

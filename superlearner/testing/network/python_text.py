@@ -1,7 +1,5 @@
 """Writes values and remarks into Python source, in such a way that no text in them becomes code."""
 
-from __future__ import annotations
-
 from dataclasses import fields, is_dataclass
 from enum import Enum
 from math import isfinite

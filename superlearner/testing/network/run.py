@@ -1,7 +1,5 @@
 """`NetworkRun`: a run in which you play the network."""
 
-from __future__ import annotations
-
 import os
 import weakref
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence

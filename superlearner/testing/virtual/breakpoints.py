@@ -1,7 +1,5 @@
 """Skips ``breakpoint()`` and ``pdb.set_trace()`` in code that runs many times, where no prompt could be answered."""
 
-from __future__ import annotations
-
 import bdb
 import sys
 import threading

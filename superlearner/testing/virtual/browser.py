@@ -1,7 +1,5 @@
 """`superlearner.connect` in simulated mode: in a browser, or under ``superlearner lab --simulated``."""
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

@@ -1,14 +1,12 @@
 """`VirtualCluster`: a whole cluster in this interpreter."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
 from time import monotonic as wall_clock
-from typing import Any, TypeVar, cast, overload
+from typing import Any, cast, overload
 
 from superlearner._util.call_mode import Async, Blocking, Mode, awaitable_if_async
 from superlearner._util.cpython_compat.event_loops import running_loop
@@ -33,7 +31,6 @@ from superlearner.testing.virtual.plane import Nodes, VirtualPlane
 from superlearner.testing.virtual.runaway_handlers import NeverEnds, handlers
 from superlearner.testing.virtual.world import World
 
-T = TypeVar("T")
 #: Virtual seconds after which a request times out.
 _LONGEST = 3600.0
 #: Virtual seconds between yields to the other tasks of an asynchronous program.
@@ -196,7 +193,7 @@ class VirtualRunner(Runner):
         self.asynchronous = asynchronous
         self._simulation = simulation
 
-    def run(self, work: Coroutine[Any, Any, T], limit: float = _LONGEST) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T], limit: float = _LONGEST) -> T:
         """Return the result of `work` within `limit` virtual seconds; an awaitable if `asynchronous`."""
         if self.asynchronous:
             return cast("T", self._awaited(work, limit))
@@ -218,7 +215,7 @@ class VirtualRunner(Runner):
                 work.close()
         return _result(task)
 
-    async def _awaited(self, work: Coroutine[Any, Any, T], limit: float) -> T:
+    async def _awaited[T](self, work: Coroutine[Any, Any, T], limit: float) -> T:
         if asyncio.get_running_loop() is self._simulation.loop:
             return await work
         task = self._simulation.loop.create_task(work)
@@ -242,7 +239,7 @@ class VirtualRunner(Runner):
         self._simulation.world.end()
 
 
-def _result(task: asyncio.Task[T]) -> T:
+def _result[T](task: asyncio.Task[T]) -> T:
     __tracebackhide__ = True
     if not task.done():
         raise SuperlearnerError(
@@ -292,7 +289,7 @@ class VirtualSession(Session):
         """Start the cluster, and return a transport to it."""
         return await self.simulation.open()
 
-    async def _on_client(self, work: Coroutine[Any, Any, T]) -> T:
+    async def _on_client[T](self, work: Coroutine[Any, Any, T]) -> T:
         return await cast("Awaitable[T]", self.run(work))
 
     async def open(self) -> None:

@@ -1,7 +1,5 @@
 """Comms over `Connections`: the subset of Dask's comms that `superlearner.cluster.wire.channel` uses."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """An asyncio event loop for a simulated process: it runs in virtual time and never blocks."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import inspect
@@ -15,7 +13,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextvars import Context, copy_context
 from heapq import heappop, heappush
 from math import isnan
-from typing import Any, TypeVar, TypeVarTuple
+from typing import Any
 
 from superlearner._util.coroutines import close_unstarted
 from superlearner._util.cpython_compat.event_loops import (
@@ -30,8 +28,6 @@ from superlearner.testing.virtual.environment import Environment, entered
 from superlearner.testing.virtual.memory_stream import StreamEnd
 from superlearner.testing.virtual_time import SimulatedProcess
 
-T = TypeVar("T")
-Ts = TypeVarTuple("Ts")
 #: Maximum attempts to close a coroutine that awaits during cleanup.
 _CLOSINGS = 10
 
@@ -120,7 +116,9 @@ class VirtualLoop(asyncio.BaseEventLoop):
 
     # -- The asyncio loop interface
 
-    def call_soon(self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None) -> Any:
+    def call_soon[*Ts](
+        self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
+    ) -> Any:
         """Call a function in the next turn."""
         try:
             now = self._time.now
@@ -134,13 +132,13 @@ class VirtualLoop(asyncio.BaseEventLoop):
             raise
         return call
 
-    def call_soon_threadsafe(
+    def call_soon_threadsafe[*Ts](
         self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> Any:
         """Do the same as `call_soon`: there is only one thread."""
         return self.call_soon(callback, *args, context=context)
 
-    def call_at(
+    def call_at[*Ts](
         self, when: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> Any:
         """Call a function at a time of this loop."""
@@ -154,7 +152,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
             raise
         return call
 
-    def call_later(
+    def call_later[*Ts](
         self, delay: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> Any:
         """Call a function after `delay` seconds."""
@@ -170,7 +168,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
         """Return the callbacks of the next turn."""
         return list(self._calls)
 
-    def create_task(self, coro: Coroutine[Any, Any, T], **options: Any) -> asyncio.Task[T]:  # type: ignore[override]
+    def create_task[T](self, coro: Coroutine[Any, Any, T], **options: Any) -> asyncio.Task[T]:
         """Create a task that may be destroyed while pending, as happens when its process is killed."""
         factory: Any = self.get_task_factory()
         task: asyncio.Task[T] = (
@@ -185,7 +183,9 @@ class VirtualLoop(asyncio.BaseEventLoop):
         return task
 
     @acts_for_user
-    def run_in_executor(self, executor: Any, func: Callable[[*Ts], T], *args: *Ts) -> asyncio.Future[T]:
+    def run_in_executor[*Ts, T](
+        self, executor: Any, func: Callable[[*Ts], T], *args: *Ts
+    ) -> asyncio.Future[T]:
         """Call a function synchronously: there are no other threads."""
         future: asyncio.Future[T] = self.create_future()
         try:
@@ -211,13 +211,13 @@ class VirtualLoop(asyncio.BaseEventLoop):
         if self.guard.failure is None:
             super().call_exception_handler(context)
 
-    def emit(self, effect: Callable[[*Ts], object], *args: *Ts) -> None:
+    def emit[*Ts](self, effect: Callable[[*Ts], object], *args: *Ts) -> None:
         """Perform an effect that other processes can observe."""
         effect(*args)
 
     # -- Turns
 
-    def call_first(self, callback: Callable[[*Ts], object], *args: *Ts) -> None:
+    def call_first[*Ts](self, callback: Callable[[*Ts], object], *args: *Ts) -> None:
         """Call a function in the next turn, ahead of all scheduled calls."""
         self.call_soon(callback, *args)
         self._calls.rotate()
@@ -275,7 +275,7 @@ class VirtualLoop(asyncio.BaseEventLoop):
                 if call.callback is not None:
                     try:
                         call.context.run(call.callback, *call.args)
-                    except (SystemExit, KeyboardInterrupt):
+                    except SystemExit, KeyboardInterrupt:
                         # Only the task that raised it has failed, or the process is dead.
                         if self.process.alive:
                             traceback.print_exc()

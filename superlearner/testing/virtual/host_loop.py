@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable
 from contextvars import Context
 from time import monotonic as wall_clock
-from typing import TYPE_CHECKING, Any, TextIO, TypeVar, TypeVarTuple
+from typing import TYPE_CHECKING, Any, TextIO
 
 from superlearner._util.cpython_compat.event_loops import as_new_thread
 from superlearner._util.environ import variables_set
@@ -24,8 +24,6 @@ if TYPE_CHECKING:
     from superlearner.otp.lowlevel import Kernel
     from superlearner.testing.virtual.world import World
 
-T = TypeVar("T")
-Ts = TypeVarTuple("Ts")
 #: Code that reads the clock this often without waiting is polling it: each further reading takes `POLL_TIME` seconds.
 FREE_READINGS = 1000
 POLL_TIME = 0.0001
@@ -103,14 +101,16 @@ class HostLoop(VirtualLoop):
         with self.guard:
             self._blocked_until = self.time() + seconds
 
-    def emit(self, effect: Callable[[*Ts], object], *args: *Ts) -> None:
+    def emit[*Ts](self, effect: Callable[[*Ts], object], *args: *Ts) -> None:
         """Perform an effect that other processes can observe, once the true time reaches the host's."""
         if self._blocked_until > self._time.now:
             self._time.post(self._blocked_until, self.process.run, effect, *args)
         else:
             effect(*args)
 
-    def call_soon(self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None) -> Any:
+    def call_soon[*Ts](
+        self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
+    ) -> Any:
         """Call a function in the next turn; the first context of a process reveals the kernel."""
         if self.kernel is None and context is not None:
             process = context.get(lowlevel.current)
@@ -118,7 +118,9 @@ class HostLoop(VirtualLoop):
                 self.kernel = process.kernel
         return VirtualLoop.call_soon(self, callback, *args, context=context)
 
-    def run_in_executor(self, executor: Any, func: Callable[[*Ts], T], *args: *Ts) -> asyncio.Future[T]:
+    def run_in_executor[*Ts, T](
+        self, executor: Any, func: Callable[[*Ts], T], *args: *Ts
+    ) -> asyncio.Future[T]:
         """Call a function synchronously. If it sleeps, only its result is delayed, as with a real thread."""
         began = self.time()
         self.executor = executor

@@ -1,7 +1,5 @@
 """The simulated fork server of a node, and the hosts that it starts: the real `Host`, without an OS process."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Defers interrupts of a running simulation to the end of a step, so that the cluster stays consistent."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import signal

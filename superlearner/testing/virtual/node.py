@@ -1,7 +1,5 @@
 """A simulated node: the real node agent on a simulated process."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Awaitable, Callable, Iterable, Mapping

@@ -7,8 +7,6 @@ Other libraries patch the same things, possibly while a simulation runs. Two rul
   patch creates another stand-in, so none can end up calling a wrapper of itself.
 """
 
-from __future__ import annotations
-
 import pkgutil
 import threading
 from collections.abc import Callable, Iterable

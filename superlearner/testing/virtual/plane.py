@@ -1,7 +1,5 @@
 """The control plane of a virtual cluster, and the launcher of its nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 from collections.abc import Awaitable, Callable, Collection, Mapping

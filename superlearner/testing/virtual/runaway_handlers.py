@@ -5,8 +5,6 @@ browser, which has neither, by a `sys.monitoring` callback at each loop iteratio
 signals, so there a watchdog sends them.
 """
 
-from __future__ import annotations
-
 import signal
 import sys
 import threading

@@ -3,8 +3,6 @@
 Those timers follow the date. Leases, timeouts and heartbeats follow the monotonic clock, so they do not notice.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 from superlearner.sandbox.actors.server import ActorServer

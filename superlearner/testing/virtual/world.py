@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Protocol, TextIO, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TextIO
 
 from superlearner.cluster.wire.link_faults import Endpoint
 from superlearner.core.link_faults import SCHEDULER
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from superlearner.testing.virtual.hosts import VirtualProcess
     from superlearner.testing.virtual.message_faults import MessageRule
 
-Loop = TypeVar("Loop", bound=VirtualLoop)
 #: Simulated pids are above Linux's maximum, so they never collide with real ones.
 _FIRST_PID = 5_000_001
 #: Unix time at the start of a repeatable world: midnight UTC, 1 January 2026.
@@ -99,7 +98,7 @@ class World:
         process = SimulatedProcess(self.time, f"{node}-{pid}", Clock())
         return self._keep(HostLoop(self, process, node, output, pid))
 
-    def _keep(self, loop: Loop) -> Loop:
+    def _keep[Loop: VirtualLoop](self, loop: Loop) -> Loop:
         self._loops[loop] = None
         loop.process.on_death.append(lambda: self._loops.pop(loop, None))
         return loop

@@ -3,8 +3,6 @@
 Data flows only from the kernel to the page. It is replaced whole here, and `StreamedWidget` sends what has changed.
 """
 
-from __future__ import annotations
-
 import gzip
 import json
 import sys
@@ -74,7 +72,7 @@ class _BokehJS(anywidget.AnyWidget):  # type: ignore[misc]
 
     _esm = asset("bokehjs.js")
     bundle = traitlets.Bytes().tag(sync=True)
-    _shared: ClassVar[_BokehJS | None] = None
+    _shared: ClassVar["_BokehJS | None"] = None  # noqa: UP037 - traitlets reads it before the class exists
     _sharing: ClassVar[threading.RLock] = threading.RLock()
     users = 0
 

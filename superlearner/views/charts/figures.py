@@ -4,8 +4,6 @@ A figure starts empty, with named models. `Plot.properties` fills them by name: 
 ``frontend/chart`` for the page. So a kernel without Bokeh can draw with figures that were serialised in advance.
 """
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The plots of a ticket hall: its seats, and how long its customers waited."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from typing import Any, Self

@@ -6,8 +6,6 @@ Failover: outage (s) by lease (s)
   simulated  1: 1.1, 2: 2.25
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """What the user of a view may do, and how that is recorded."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The dashboard's actions, each with its target and, if it is disabled, the reason. This module does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Literal, NamedTuple

@@ -4,8 +4,6 @@ A click carries the `turn` of the view on which it was made. Only the first clic
 double click nor a second window repeats an action. Urgent actions are always accepted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import field, replace
 from typing import Literal

@@ -1,7 +1,5 @@
 """The buttons of one view: its selection, the available actions and their outcomes."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The content of the details panel, as plain data. Reading a sandbox's details calls the cluster, and may block."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress

@@ -1,7 +1,5 @@
 """The Entities tab of a shard's details. It covers the whole collection, whichever shard is selected."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, suppress

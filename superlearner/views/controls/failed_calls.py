@@ -1,7 +1,5 @@
 """Failed calls as a notebook's table, and as the rows of the details panel."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence, Sized
 from html import escape
 from typing import Protocol

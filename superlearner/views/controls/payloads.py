@@ -3,8 +3,6 @@
 The browser's types are generated from this module, as ``generated/details.d.ts``.
 """
 
-from __future__ import annotations
-
 from typing import Literal, NotRequired
 
 from superlearner._util.typed_dict import TypedDict

@@ -3,8 +3,6 @@
 The page sends a `Question` and gets a `Reply`. Only an open panel asks, so a closed one costs the cluster nothing.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Callable

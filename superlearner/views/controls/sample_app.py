@@ -1,7 +1,5 @@
 """A shop with a counter and a printer that may jam. Sandboxes that earlier dashboards created refer to this module."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.otp import GenServer, NoReply, Reply, child, supervisor

@@ -1,8 +1,6 @@
 """What the buttons and the details panel need of a cluster. `Manager`, `Sandbox` and `Chaos` document the members."""
 # ruff: noqa: D102
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Protocol
 

@@ -1,7 +1,5 @@
 """The dashboard's buttons as plain data, and a click on one."""
 
-from __future__ import annotations
-
 from typing import NotRequired
 
 from superlearner._util.typed_dict import TypedDict

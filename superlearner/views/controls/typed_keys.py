@@ -1,7 +1,5 @@
 """The keys of entities in the dashboard's fields and links. A pasted key often has spaces around it."""
 
-from __future__ import annotations
-
 import ast
 
 from superlearner.core.durability.entity_keys import key_text, parse_key
@@ -37,6 +35,6 @@ def link_to(name: str) -> EntityLink | None:
     collection, _, written = name.removesuffix("]").partition("[")
     try:
         key = ast.literal_eval(written)
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return None
     return {"name": name, "collection": collection, "key": as_typed(key)}

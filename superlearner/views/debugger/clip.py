@@ -1,7 +1,5 @@
 """A few seconds of a deployment, to watch again: their steps, and the pictures from before and after them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

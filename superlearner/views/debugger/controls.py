@@ -1,7 +1,5 @@
 """Applies the debugger's buttons to a run, and undoes them."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Chooses the evidence that the card of a failed check shows, and writes it as text."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 

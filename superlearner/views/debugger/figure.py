@@ -1,7 +1,5 @@
 """One step of a run as an SVG image: its picture, and below it the diagram so far."""
 
-from __future__ import annotations
-
 import textwrap
 
 from superlearner.core.checking.protocol_trace import ProtocolTrace

@@ -1,7 +1,5 @@
 """The shapes of a figure, as SVG that needs no style sheet and no particular font."""
 
-from __future__ import annotations
-
 import re
 from html import escape
 

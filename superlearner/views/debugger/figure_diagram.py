@@ -1,7 +1,5 @@
 """The space-time diagram of a figure: a lane for each member, and an arrow for each message."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import replace
 from itertools import groupby

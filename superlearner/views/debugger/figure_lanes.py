@@ -1,7 +1,5 @@
 """Draws transactions on lanes as a still image. ``frontend/debugger/lanes.js`` draws the same for selecting."""
 
-from __future__ import annotations
-
 import textwrap
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Saves a protocol's run as a web page, or one of its steps as a figure."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The recording of a deployed protocol: a picture of its members' reports whenever they changed, and what was done."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """What the film of a deployed protocol exchanges with its page. Saved notebooks hold a `Replay`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from superlearner._util.typed_dict import TypedDict

@@ -1,7 +1,5 @@
 """Draws a judged history: a timeline of its operations, or the lanes of its transactions."""
 
-from __future__ import annotations
-
 import textwrap
 from base64 import b64encode
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The lanes of a run's transactions, for the card of a failed check and for a walkthrough."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace

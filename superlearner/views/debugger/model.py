@@ -1,7 +1,5 @@
 """A protocol's run as the plain data that ``frontend/debugger`` draws."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Mapping

@@ -1,7 +1,5 @@
 """What the protocol debugger's page receives and sends. Saved notebooks hold these keys, so they keep their meaning."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Literal, NotRequired
 

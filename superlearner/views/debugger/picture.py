@@ -3,8 +3,6 @@
 The debugger, its text version and the SVG figures all draw the `Grid` that this module returns.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import compress, groupby, pairwise

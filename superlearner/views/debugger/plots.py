@@ -1,7 +1,5 @@
 """The charts that replace the diagram when a run has too many members for it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import accumulate
 

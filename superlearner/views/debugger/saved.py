@@ -1,7 +1,5 @@
 """The read-only debugger, as HTML that needs no kernel."""
 
-from __future__ import annotations
-
 from math import inf
 
 from superlearner.core.checking.protocol_trace import ProtocolTrace

@@ -1,7 +1,5 @@
 """Describes each frame of a protocol's trace, for both the debugger and its text version."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Hashable, Iterable, Mapping

@@ -3,8 +3,6 @@
 A story explains what the violation says. It does not claim to contain the mistake, which no rule finds reliably.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import pairwise, takewhile

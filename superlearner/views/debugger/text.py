@@ -1,7 +1,5 @@
 """The text version of a protocol's run: what pytest, a terminal and a screen reader get."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The protocol debugger's widget."""
 
-from __future__ import annotations
-
 import json
 import threading
 import traceback

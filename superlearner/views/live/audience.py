@@ -3,8 +3,6 @@
 A paused view still follows its cluster; only its messages are held back, so it has no gap when it resumes.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """What all widgets share: a `view` trait of plain data with text and SVG versions, and how they are closed."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import Any
 

@@ -1,10 +1,8 @@
 """The base of live views: they follow a cluster's snapshot until they are closed."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Self
 
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
@@ -20,10 +18,8 @@ from superlearner.views.threads import DEBOUNCE, live
 _LIVE: dict[tuple[str, str], Board[Any]] = {}
 _LIVE_LOCK = threading.Lock()
 
-Cluster = TypeVar("Cluster", bound=LiveCluster)
 
-
-class Board(Generic[Cluster]):
+class Board[Cluster: LiveCluster]:
     """Widgets that show one subject in a cluster, kept up to date until `close`.
 
     A subclass implements `draw`, which runs on the writer thread and reads only the cluster's `LiveSnapshot`.

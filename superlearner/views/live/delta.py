@@ -4,8 +4,6 @@ It works on the text between commas, and not on the structure, so one rule cover
 slides, and rows that change places. ``frontend/shared/stream.js`` decodes it.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 

@@ -4,8 +4,6 @@ A kernel handles them on a subshell, as if each were a cell. That fires IPython'
 matplotlib's takes the running cell's figures, and it redirects what that cell's threads print.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What all live widgets exchange with their pages: the frames of a stream, and heartbeats."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from superlearner._util.typed_dict import TypedDict

@@ -1,7 +1,5 @@
 """The base of every widget that runs a script of ours in the page."""
 
-from __future__ import annotations
-
 from typing import Any
 from uuid import uuid4
 

@@ -4,8 +4,6 @@ A page starts from a keyframe, which has the whole values, and requests another 
 waits for an acknowledgement: it may not receive one while a cell runs, and any number of pages may be listening.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import threading

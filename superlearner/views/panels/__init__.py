@@ -1,7 +1,5 @@
 """Panels with Bokeh charts. They need the ``lab`` extra; Bokeh is imported when the first one opens."""
 
-from __future__ import annotations
-
 from superlearner.views.charts.chart import Chart
 from superlearner.views.charts.plot import Band, Plot, Series
 from superlearner.views.panels.series import SeriesPanel, series_panel

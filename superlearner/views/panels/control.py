@@ -1,7 +1,5 @@
 """`control_panel`: sliders for load, link delay and loss on a running cluster, with charts of their effect."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import suppress

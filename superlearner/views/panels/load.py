@@ -1,7 +1,5 @@
 """A load generator for one process, with delay and loss on the link that its calls take."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections import deque

@@ -1,7 +1,5 @@
 """Collects a cluster's samples and events as time series and bands, in bounded memory."""
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace

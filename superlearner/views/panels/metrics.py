@@ -1,7 +1,5 @@
 """The metrics of a cluster that can be charted, and the plot of each."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from math import inf

@@ -1,7 +1,5 @@
 """What panels built from ipywidgets controls share: their style, how they are displayed, and how they close."""
 
-from __future__ import annotations
-
 import atexit
 import sys
 from html import escape

@@ -1,7 +1,5 @@
 """The dashboard's Bokeh charts, which follow its selection."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

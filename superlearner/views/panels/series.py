@@ -1,7 +1,5 @@
 """Bokeh charts of a cluster's metrics, live or from a recorded run."""
 
-from __future__ import annotations
-
 import math
 import threading
 from collections import deque

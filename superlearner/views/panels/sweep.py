@@ -1,7 +1,5 @@
 """`sweep`: controls that run an experiment, and Bokeh charts of its results."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import threading

@@ -1,7 +1,5 @@
 """The controls of a sweep: the widgets that ``ipywidgets.interact`` would create."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
@@ -160,7 +158,7 @@ def _widget(name: str, abbreviation: Any, default: Any) -> Any:
     try:
         empty = isinstance(abbreviation, list | dict | range) and not abbreviation
         widget = None if empty else ipywidgets.interactive.widget_from_abbrev(abbreviation, default)
-    except (ValueError, TypeError, traitlets.TraitError):
+    except ValueError, TypeError, traitlets.TraitError:
         widget = None
     if widget is None:
         raise InvalidSpec(

@@ -1,7 +1,5 @@
 """The points of a sweep whose function raised an error, and how they are reported."""
 
-from __future__ import annotations
-
 import traceback
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """The points of a sweep as plots, one for each metric, and as text."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -117,7 +115,9 @@ def plots(
         lines = list(drawn(curves, "line", "dashed"))
         series = list(lines)
         for line in lines:  # each ends in a marker to click on
-            if known := [mark for mark in map(_Datum, line.x, line.y, line.keys) if mark.y is not None]:
+            if known := [
+                mark for mark in map(_Datum, line.x, line.y, line.keys, strict=False) if mark.y is not None
+            ]:
                 end = known[-1]
                 point = points[known[-1].key]
                 marker = series_of("", [end], "diamonds" if point.real else "points", line.color)

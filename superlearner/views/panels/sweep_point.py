@@ -1,7 +1,5 @@
 """Measures one point of a sweep, on a cluster of its own."""
 
-from __future__ import annotations
-
 import inspect
 import io
 import math
@@ -223,7 +221,7 @@ def checked(metrics: Any) -> dict[str, Any]:
     for name, value in metrics.items():
         try:
             plottable(value)
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             raise InvalidSpec(
                 f"The metric {name!r} is {reprlib.repr(value)}, so no point was added. Return a number, a string, "
                 f"or a list or dict of at most {MAX_SERIES_LENGTH:,} numbers."

@@ -1,7 +1,5 @@
 """``with cluster.record():`` traces the sandboxes that a block uses, and shows them in its cell."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from typing import Self
 

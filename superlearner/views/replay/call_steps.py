@@ -1,7 +1,5 @@
 """Describes each call as steps. An arrow is drawn when its message arrives."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Callable, Container, Iterable, Iterator

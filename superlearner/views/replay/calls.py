@@ -1,7 +1,5 @@
 """Joins what callers and callees have reported into calls."""
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Puts the detailed states that traced processes have reported on the stage, with the changed fields first."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator, Sequence
 from itertools import takewhile
@@ -84,7 +82,7 @@ def _from_change(text: str, old: str) -> str:
     '[…, 29]'
     """
     extended = f"{old[:-1]}, "  # so that an appended item is the first difference
-    same = sum(takewhile(bool, map(eq, text, extended)))
+    same = sum(takewhile(bool, map(eq, text, extended, strict=False)))
     start = text.rfind(", ", 0, same)
     return f"{text[0] * (text[0] in '[{(')}…{text[start:]}" if start > _PREVIEW_LENGTH // 2 else text
 

@@ -1,7 +1,5 @@
 """Chooses the events that are steps of a replay, and labels them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Finds the steps of a replay that show given events and calls."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

@@ -7,8 +7,6 @@
    summary of a fold counts the failures and the held or undelivered messages that it hides.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Sequence

@@ -1,12 +1,9 @@
 """What a recording lacks, and how one that is too large loses its middle: first states, then calls, and faults last."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from superlearner.core.history import Event, is_routine
 from superlearner.core.message_reports import MessageReport
@@ -15,7 +12,6 @@ from superlearner.errors import MissedEvents
 from superlearner.views.replay.calls import STORED, join
 from superlearner.views.replay.events import is_fault
 
-T = TypeVar("T")
 #: How many of the first and the last items outrank all others.
 KEPT_AT_EACH_END = 50
 
@@ -44,7 +40,7 @@ class Gaps:
             yield "The recording stopped waiting for messages in flight, so later steps may be missing."
 
 
-def most_important(items: Sequence[T], count: int, rank: Callable[[T], int]) -> set[int]:
+def most_important[T](items: Sequence[T], count: int, rank: Callable[[T], int]) -> set[int]:
     """Return the indexes of `count` items: both ends, then by rank, and within a rank from the outside in.
 
     >>> sorted(most_important("....!....", 5, lambda item: item == "!"))

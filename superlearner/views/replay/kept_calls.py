@@ -1,7 +1,5 @@
 """Finds the stored calls and timers that have raised and were kept, so that each failure is one step."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from superlearner.core.history import Event

@@ -1,7 +1,5 @@
 """The rows of a sequence diagram: one for each participant, under a name that tells it from the others."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence

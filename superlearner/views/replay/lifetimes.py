@@ -1,7 +1,5 @@
 """Relates calls to the starts and exits of their callees, so that no arrow touches a process that is not running."""
 
-from __future__ import annotations
-
 from bisect import bisect
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence

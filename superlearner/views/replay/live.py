@@ -1,7 +1,5 @@
 """Displays a run in the current cell while it is being recorded, and then leaves its replay there."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """What a replay's page receives. It sends nothing back: stepping and playing need no kernel."""
 
-from __future__ import annotations
-
 from typing import NotRequired
 
 from superlearner._util.typed_dict import TypedDict

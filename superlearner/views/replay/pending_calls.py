@@ -3,8 +3,6 @@
 They come from the recorded calls, since the nodes' periodic samples are out of date at most steps.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """The ``placement`` layer of a replay: why a sandbox started on its node, and why a node is empty."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any

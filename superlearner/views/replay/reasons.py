@@ -1,7 +1,5 @@
 """The few words below an event in the sequence diagram, which say why it happened."""
 
-from __future__ import annotations
-
 import re
 
 from superlearner.core.history import Event

@@ -1,7 +1,5 @@
 """Says which messages a restored checkpoint is too old for, so that a replay explains a lost write."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from math import inf

@@ -1,7 +1,5 @@
 """The seat maps of a replay of the ticket shop, from what its halls replied and what reached its customers."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence

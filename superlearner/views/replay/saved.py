@@ -1,7 +1,5 @@
 """A replay that needs neither a kernel nor the widget libraries."""
 
-from __future__ import annotations
-
 from math import inf
 
 from superlearner.views.replay.payloads import ReplayView

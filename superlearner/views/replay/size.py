@@ -1,7 +1,5 @@
 """Shrinks a replay that is too large for a notebook; see `superlearner.views.replay.gaps` for the order."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from itertools import pairwise

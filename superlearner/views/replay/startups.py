@@ -3,8 +3,6 @@
 The log has a process's start only when its ``init`` has returned, and a sandbox's only when all its processes run.
 """
 
-from __future__ import annotations
-
 from bisect import bisect, insort
 from collections import defaultdict
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence

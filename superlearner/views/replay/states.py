@@ -4,15 +4,13 @@ Events arrive in the order of the log, but steps are in the order of time: a cal
 events that preceded it. So each event's changes are computed in the order of the log, and applied in the order of time.
 """
 
-from __future__ import annotations
-
 from bisect import bisect, insort
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from math import inf
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from superlearner.core import link_faults
 from superlearner.core.history import Event
@@ -28,7 +26,6 @@ from superlearner.views.stage.payloads import TABLES, ChangedRows, ProcessRow, R
 from superlearner.views.stage.playback import difference, untyped
 from superlearner.views.stage.recent import RecentEvents, place_of
 
-T = TypeVar("T")
 #: An event that arrives more than this many seconds late changes the stage at its arrival.
 _LATE_AFTER = 1.0
 #: A checkpoint that is reported within this many seconds is shown from when it was taken.
@@ -305,7 +302,7 @@ def _with_sandbox(state: State, id: str, own: State) -> State:
     }
 
 
-def _as_of(history: Sequence[tuple[float, T]], at: float) -> T:
+def _as_of[T](history: Sequence[tuple[float, T]], at: float) -> T:
     return next(value for since, value in reversed(history) if since <= at)
 
 

@@ -1,7 +1,5 @@
 """The steps of a replay."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal, NamedTuple
 

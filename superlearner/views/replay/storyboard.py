@@ -1,7 +1,5 @@
 """Assembles a replay: the steps of a recording, the stage after each, and the lanes of its sequence diagram."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter, defaultdict
@@ -213,7 +211,7 @@ class Storyboard:
             states[1:] = with_tasks(steps, states[1:], self._tasks, name)
             states[0] |= {"tasks": []}
         start, *later = with_ties(states, self._stage.get("notes", {}))
-        return start, list(map(Moment, steps, later))
+        return start, list(map(Moment, steps, later, strict=False))
 
     def _plain_steps(
         self,

@@ -1,8 +1,6 @@
 """What a recording needs of its cluster. `Manager` documents the members."""
 # ruff: noqa: D102
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any, Protocol
 

@@ -1,7 +1,5 @@
 """A recording that follows the Dask tasks of its block, and traces the sandboxes that their messages reach."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from contextlib import ExitStack, suppress

@@ -1,7 +1,5 @@
 """The runs of Dask tasks in a replay. A run is known from its first call, and is drawn on its node until it ends."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass

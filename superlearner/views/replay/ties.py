@@ -1,7 +1,5 @@
 """The links and monitors between the processes of a sandbox, at each step of a replay."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Literal, NamedTuple
 

@@ -3,8 +3,6 @@
 It logs a kill before the node has the order, and a sandbox's start only when the node has reported it.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Finds the messages whose departure and arrival are separate steps, because something came between them."""
 
-from __future__ import annotations
-
 from bisect import bisect
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence

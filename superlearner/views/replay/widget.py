@@ -1,7 +1,5 @@
 """The replay widget: a compact stage, a sequence diagram, and one sentence per step."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

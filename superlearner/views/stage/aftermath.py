@@ -1,10 +1,8 @@
 """What failures and migrations leave behind on the stage: old instances, restores, and former values."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field, replace
-from typing import Literal, TypeVar
+from typing import Literal
 
 from superlearner._util.immutable import immutable
 from superlearner.core.history import Event
@@ -16,7 +14,6 @@ from superlearner.core.snapshot.trees import Path, Tree
 from superlearner.views.stage.payloads import Fate, OldInstanceRow
 from superlearner.views.text.sentences import was_intended
 
-T = TypeVar("T")
 #: The maximum number of processes shown of an old instance, and of dead ones remembered for a sandbox.
 MAX_PROCESSES = 6
 #: Seconds for which a dashboard says how a sandbox was restored or migrated.
@@ -154,6 +151,6 @@ class Aftermath:
         return replace(self, exited={**self.exited, id: dict(newest)})
 
 
-def without(mapping: Mapping[str, T], key: str) -> dict[str, T]:
+def without[T](mapping: Mapping[str, T], key: str) -> dict[str, T]:
     """Return a copy without a key."""
     return {other: value for other, value in mapping.items() if other != key}

@@ -3,8 +3,6 @@
 ``frontend/stage/words.js`` builds the same ones for the browser, and ``tests/views/test_stage_words.py`` compares them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from superlearner.core.link_faults import SCHEDULER

@@ -3,8 +3,6 @@
 A value is shown only for the very checkpoint with which it was taken.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from superlearner.core.history import Event

@@ -1,7 +1,5 @@
 """The stage's headline: the state of a cluster in one sentence, and what to do."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import NotRequired

@@ -9,8 +9,6 @@ alpha: up
 scheduler: reaches 1 of 1 nodes
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, cast
 

@@ -1,7 +1,5 @@
 """How the live views of a lesson's kernel show its sandboxes: under short names, and with the lesson's layers."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Sequence

@@ -7,8 +7,6 @@
 [(['alpha'], '1 of 3 nodes', 'no majority'), (['beta', 'gamma'], '2 of 3 nodes', 'a majority')]
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator, Sequence
 
 from superlearner.core.link_faults import CLIENT, SCHEDULER, FaultRecord, Link

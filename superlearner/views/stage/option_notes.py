@@ -1,7 +1,5 @@
 """The stage's notes on options that decide what happens to a sandbox, but that no snapshot has."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

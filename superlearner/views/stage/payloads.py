@@ -3,8 +3,6 @@
 Times are Unix times in seconds. Saved notebooks and pages have these keys, so a new one must be optional.
 """
 
-from __future__ import annotations
-
 from typing import Literal, NotRequired
 
 from superlearner._util.typed_dict import TypedDict

@@ -1,7 +1,5 @@
 """A run as an initial stage and the changes since, which the browser plays live or afterwards."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

@@ -1,7 +1,5 @@
 """A run of a cluster as plain data: an initial stage, and the changes since. Saved pages have these keys."""
 
-from __future__ import annotations
-
 from typing import NotRequired
 
 from superlearner._util.typed_dict import TypedDict

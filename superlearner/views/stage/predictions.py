@@ -1,7 +1,5 @@
 """The learner's predictions about processes, which the stage shows beside them."""
 
-from __future__ import annotations
-
 from superlearner.views.stage.words import PREDICTION_WORDS
 
 #: By sandbox and process name. Live views read this on every redraw.

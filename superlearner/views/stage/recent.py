@@ -1,7 +1,5 @@
 """What the stage remembers of recent events, because a snapshot shows it late or never."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import field, replace
 from math import inf

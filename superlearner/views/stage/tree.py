@@ -10,8 +10,6 @@ shop (real)
 └─ ● counter  worker  waiting  <alpha.shop.2>  1 restart
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import asdict
 from typing import Any

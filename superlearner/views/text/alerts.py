@@ -11,8 +11,6 @@ It is the mean of its nodes: 2 of 2 are scored.
 ✕ critical since 12:03:04.120: Node beta cannot be reached. [node_failure-1]
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import asdict
 from datetime import tzinfo

@@ -1,7 +1,5 @@
 """Explains why an action failed, and why a view may be stale."""
 
-from __future__ import annotations
-
 from superlearner.errors import SuperlearnerError
 from superlearner.views.subjects import LiveState
 from superlearner.views.text.numbers import clock

@@ -7,8 +7,6 @@
 12:03:04.120 ▲ node alpha is frozen for 5 s [pause_node-1]
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict
 from datetime import tzinfo

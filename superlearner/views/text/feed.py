@@ -8,8 +8,6 @@ What happened (real)
 12:03:04.120 ✕ shop/counter died (killed).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import asdict
 from datetime import tzinfo

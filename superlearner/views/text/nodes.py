@@ -8,8 +8,6 @@ node   status  health     lease  cpu    memory  uptime      sandboxes
 alpha  ● up    ● healthy  –      3.0 %  –       1 min 15 s  shop
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import asdict
 from datetime import tzinfo

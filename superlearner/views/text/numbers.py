@@ -1,7 +1,5 @@
 """Formats numbers given in their base unit (bytes, seconds). A missing value shows as "–", never as 0."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime, tzinfo

@@ -1,7 +1,5 @@
 """A sandbox's options as text, under the names by which a program passes them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

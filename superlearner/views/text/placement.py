@@ -7,8 +7,6 @@ beta   █████████  0.890  the freest
 gamma             –      it ran there
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from superlearner.core.history import Event

@@ -8,8 +8,6 @@ sandbox  status     node   epoch  lease  restarts  memory  cpu  checkpoint  age 
 shop     ▶ running  alpha  2      –      1         –       –    none yet    10.0 s  –
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import asdict
 from datetime import tzinfo

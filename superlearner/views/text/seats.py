@@ -1,7 +1,5 @@
 """Which customers hold which seat, judging by the replies that they got."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence

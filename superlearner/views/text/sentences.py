@@ -1,7 +1,5 @@
 """Describes each event in one sentence that a learner understands: who, what, and why."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sized
 from dataclasses import replace

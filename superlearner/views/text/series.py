@@ -16,8 +16,6 @@ at,kind,name,cpu,memory,network,delay,calls,latency,utc
 <BLANKLINE>
 """
 
-from __future__ import annotations
-
 import csv
 import io
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """A symbol, a word and a tone for each status, so that no meaning depends on colour alone."""
 
-from __future__ import annotations
-
 from typing import Literal, NamedTuple
 
 Tone = Literal["good", "busy", "warn", "bad", "quiet"]

@@ -10,8 +10,6 @@ The story of shop (real), from 00:01:40.000
   +1.500 s  ✕ shop/counter died (killed).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import tzinfo
 

@@ -1,7 +1,5 @@
 """The served page takes its access levels and its audit records from the arsenal's operations."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The dashboard on a server: any number of pages share one record of the cluster, and each has buttons of its own."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

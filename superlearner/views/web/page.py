@@ -1,7 +1,5 @@
 """The dashboard as one HTML page, without a kernel: a recorded run, or a server's live cluster."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """What the dashboard's page exchanges with a kernel or a server, besides clicks and the details panel's requests."""
 
-from __future__ import annotations
-
 from typing import Literal, NotRequired
 
 from superlearner._util.typed_dict import TypedDict

@@ -1,7 +1,5 @@
 """Embeds a recorded run in HTML that needs neither a kernel nor the widget libraries."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import json

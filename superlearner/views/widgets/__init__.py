@@ -1,7 +1,5 @@
 """The live widgets. They need the ``lab`` extra."""
 
-from __future__ import annotations
-
 from superlearner.views.widgets.stage import (
     Dashboard,
     SandboxPanel,

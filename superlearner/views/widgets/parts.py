@@ -1,7 +1,5 @@
 """Single parts of a dashboard, such as ``dashboard.nodes``, as live text."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

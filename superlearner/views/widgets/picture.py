@@ -1,7 +1,5 @@
 """The live stage of one sandbox without a headline, a time axis or buttons, as the tour shows it."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 

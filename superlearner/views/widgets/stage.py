@@ -1,7 +1,5 @@
 """The stage as a live widget with its time axis and its buttons: of a whole cluster, or of one sandbox."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, cast
 

@@ -1,7 +1,5 @@
 """One table of actor patterns, on a real cluster and under `explore`: both agree, or `explore` says it cannot tell."""
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import contextlib

@@ -1,7 +1,5 @@
 """An actor's futures are `concurrent.futures.Future`s, and quick calls behave like all others."""
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures as cf
 import pickle

@@ -1,7 +1,6 @@
 """``__actor_start__`` and ``__actor_stop__``, and the reports of what an actor loses, on a simulated cluster."""
 
 # ruff: noqa: T201 - the output of a sandbox outlives its objects
-from __future__ import annotations
 
 import asyncio
 import time

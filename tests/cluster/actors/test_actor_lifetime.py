@@ -1,7 +1,5 @@
 """An unnamed actor finishes its calls, lives while its creator holds it, and is always destroyed afterwards."""
 
-from __future__ import annotations
-
 import copy
 import time
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Common mistakes with actors and their futures are explained, and code that works stays as it is."""
 
-from __future__ import annotations
-
 import collections
 import dataclasses
 import datetime as dt

@@ -1,7 +1,5 @@
 """The declaration of an actor's options, and how they are told from the keywords of its class."""
 
-from __future__ import annotations
-
 import re
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Patterns that users of Dask's and Ray's actors rely on, on a simulated cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import contextvars

@@ -1,7 +1,5 @@
 """Actors that hold files, connections, threads and data frames keep their state, or report its loss."""
 
-from __future__ import annotations
-
 import logging
 import sqlite3
 import threading

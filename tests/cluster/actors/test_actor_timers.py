@@ -1,7 +1,6 @@
 """`call_later`: timers that are part of an actor's state."""
 
 # ruff: noqa: T201 - the output of a sandbox shows effects outside its state
-from __future__ import annotations
 
 import asyncio
 import enum

@@ -1,7 +1,5 @@
 """Actors made from ordinary classes, used like Dask's actors."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import os

@@ -1,7 +1,5 @@
 """What an actor gets from its Dask worker and its OS process: a client, worker resources, environment variables."""
 
-from __future__ import annotations
-
 import os
 import sys
 

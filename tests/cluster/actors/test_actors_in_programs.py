@@ -1,7 +1,5 @@
 """Actors in situations that only real processes show: imports, forks, threads and Dask data."""
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import gc

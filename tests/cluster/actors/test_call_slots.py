@@ -1,7 +1,5 @@
 """The calls that a client queues behind those in flight to a durable actor keep their order, and always end."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from pathlib import Path

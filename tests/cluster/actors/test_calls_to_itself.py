@@ -1,7 +1,5 @@
 """An undelayed call through an actor's own proxy is a stored call like any other, while ``self.method`` is a timer."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Closing a connection drops no call that is still on its way."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

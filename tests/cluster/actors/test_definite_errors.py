@@ -1,7 +1,5 @@
 """An error that has passed through the user's code is never ``definite``: that code may have changed something."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 

@@ -1,7 +1,5 @@
 """An undo is as good as a restore: it parts no shared objects, leaks nothing, and does not depend on neighbours."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import random

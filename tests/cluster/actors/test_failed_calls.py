@@ -1,7 +1,5 @@
 """Stored calls that fail are kept, and can be retried or discarded."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

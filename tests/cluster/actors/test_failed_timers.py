@@ -1,7 +1,5 @@
 """A durable actor's timer fails as a stored call does."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

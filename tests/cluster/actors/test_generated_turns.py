@@ -3,8 +3,6 @@
 The plain object is undone by `copy.deepcopy`, so it shares no code with savepoints.
 """
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import itertools

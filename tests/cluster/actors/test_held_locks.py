@@ -1,7 +1,5 @@
 """After a crash, what an interrupted call held is free, and what a finished call has acquired stays acquired."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import suppress

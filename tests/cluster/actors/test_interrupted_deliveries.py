@@ -1,7 +1,5 @@
 """Stored and failed calls whose sender or holder is restarted, restored, reloaded or killed."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from dataclasses import dataclass

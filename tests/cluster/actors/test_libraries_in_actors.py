@@ -1,7 +1,5 @@
 """Ordinary libraries work in an actor as they do in a plain process."""
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import random

@@ -1,7 +1,5 @@
 """With ``max_concurrency``, a plain method runs only while the async ones are at an ``await``."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """The savepoint with which a call ends is its checkpoint, and begins the next call, unless other code may have run."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pandas as pd

@@ -1,7 +1,5 @@
 """A periodic job has one chain of timers, in an actor and in an entity."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """A proxy uses the cluster that returned it, although a backup has the same cluster id."""
 
-from __future__ import annotations
-
 import copy
 import pickle
 import shutil

@@ -1,7 +1,5 @@
 """``@read_only`` methods: no checkpoint and no stored reply, yet they never show a write that may be lost."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import time

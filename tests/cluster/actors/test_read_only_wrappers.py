@@ -1,7 +1,5 @@
 """``@read_only`` applies to the function that it decorates, and to no wrapper of it."""
 
-from __future__ import annotations
-
 import functools
 
 import cloudpickle

@@ -1,7 +1,5 @@
 """A durable actor's calls are turns: they hold back no earlier reply, and can be undone."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import pickle

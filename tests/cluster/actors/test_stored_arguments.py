@@ -1,7 +1,5 @@
 """A reload converts the arguments of every stored call and timer, even if their classes exist only in pickles."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import json

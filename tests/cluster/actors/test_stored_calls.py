@@ -1,7 +1,5 @@
 """Stored calls: ``call_later`` with the method of another durable actor."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import logging

@@ -1,7 +1,5 @@
 """Checkpoints of an actor's timers, in real processes: from other threads, and in forked children."""
 
-from __future__ import annotations
-
 import os
 import threading
 import time

@@ -1,7 +1,5 @@
 """A durable call that changes nothing takes no checkpoint, yet its reply never shows what may be lost."""
 
-from __future__ import annotations
-
 import asyncio
 from unittest.mock import MagicMock, Mock
 

@@ -1,7 +1,5 @@
 """An undo multiplies no thread, puts back class attributes and globals, and says what it has left."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 

@@ -1,7 +1,5 @@
 """Unnamed actors are destroyed with the client that owns them, even if it dies."""
 
-from __future__ import annotations
-
 import asyncio
 
 from superlearner.cluster.control.unnamed_actors import UnnamedActors

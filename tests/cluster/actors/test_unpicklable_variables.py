@@ -1,7 +1,5 @@
 """A call that leaves a global or a class attribute unpicklable is undone, like one that leaves an attribute so."""
 
-from __future__ import annotations
-
 import pytest
 
 import superlearner as sl

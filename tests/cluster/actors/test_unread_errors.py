@@ -1,7 +1,5 @@
 """An exception that no caller retrieves is logged, at a limited rate; a script's standard output stays its own."""
 
-from __future__ import annotations
-
 import gc
 import subprocess
 import sys

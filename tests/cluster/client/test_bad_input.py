@@ -1,7 +1,5 @@
 """Common mistakes: each error is one sentence and says whether anything happened, and no state is lost."""
 
-from __future__ import annotations
-
 import ctypes
 import dataclasses
 import enum

@@ -1,7 +1,5 @@
 """In a real Jupyter kernel, the running cell shows what sandboxes print, their unread exceptions and warnings."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

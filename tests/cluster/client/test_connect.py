@@ -1,7 +1,5 @@
 """Connecting to a cluster with Dask's objects and options, from a script, a notebook or a task."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import subprocess

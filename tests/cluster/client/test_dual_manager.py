@@ -1,7 +1,5 @@
 """The dual manager: falling back to the local machine, and promoting a sandbox to the cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

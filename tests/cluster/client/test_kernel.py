@@ -1,7 +1,5 @@
 """In a real kernel: interrupts return immediately, and notebook definitions reach the cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import queue
 import time

@@ -1,7 +1,5 @@
 """The local manager: unsupported operations, and what its state directory keeps."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The contract that every manager fulfils."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 

@@ -1,7 +1,5 @@
 """The examples of the manual that use a cluster, on a running one."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

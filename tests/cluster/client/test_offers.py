@@ -1,7 +1,5 @@
 """Functions that a client offers by name to other clients, for as long as it is connected."""
 
-from __future__ import annotations
-
 import pytest
 
 import superlearner as sl

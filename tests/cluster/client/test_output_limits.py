@@ -1,7 +1,5 @@
 """The limits on sandboxes' output, at the node and in the cell."""
 
-from __future__ import annotations
-
 import asyncio
 
 from hypothesis import given

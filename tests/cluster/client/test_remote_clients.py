@@ -1,7 +1,5 @@
 """Clients that reach only the scheduler, or reach it under another address; proxies across clusters."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 

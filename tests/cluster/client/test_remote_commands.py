@@ -1,7 +1,5 @@
 """The commands with ``--address`` or ``--scheduler-file``, on a Dask cluster with TLS."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

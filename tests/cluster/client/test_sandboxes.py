@@ -1,7 +1,5 @@
 """Features of a local cluster beyond the contract that it shares with the other managers."""
 
-from __future__ import annotations
-
 import asyncio
 import operator
 import os
@@ -352,7 +350,7 @@ def test_unchanged_rows_are_parsed_once_and_lists_are_not_shared(cluster, fresh)
 
     def read_once() -> bool:
         first, second = cluster.sandboxes(), cluster.sandboxes()
-        same = all(map(operator.is_, first, second))
+        same = all(map(operator.is_, first, second, strict=False))
         first.clear()
         return same and bool(second)
 

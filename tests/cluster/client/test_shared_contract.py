@@ -1,7 +1,5 @@
 """The contract that real managers share with the simulator, which makes its findings apply to them."""
 
-from __future__ import annotations
-
 import pytest
 
 import superlearner as sl

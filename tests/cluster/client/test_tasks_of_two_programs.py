@@ -1,7 +1,5 @@
 """Two programs with different settings share the workers of a cluster, and their tasks call the same actor."""
 
-from __future__ import annotations
-
 import pytest
 
 pytestmark = pytest.mark.slow

@@ -1,7 +1,5 @@
 """Two programs, each in its own process, use the same definitions with the same actors."""
 
-from __future__ import annotations
-
 import itertools
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,5 @@
 """The static types of a manager's methods follow its ``asynchronous=`` argument."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

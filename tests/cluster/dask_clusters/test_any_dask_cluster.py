@@ -1,7 +1,5 @@
 """Externally managed clusters: actors keep their state while workers are scaled, retired, restarted and killed."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import threading

@@ -1,7 +1,5 @@
 """Dask's internals: each exists, and without it superlearner either falls back or refuses with a clear error."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import logging

@@ -1,7 +1,5 @@
 """A real Dask Gateway with its local backend, on loopback. Its proxy leads only to the scheduler."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Dask's own commands as containers run them: on uvloop, and stopped with SIGTERM."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

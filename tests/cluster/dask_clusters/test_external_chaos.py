@@ -1,7 +1,5 @@
 """Fault injection on an externally started Dask cluster."""
 
-from __future__ import annotations
-
 import pytest
 
 import superlearner as sl

@@ -1,7 +1,5 @@
 """The manual's first program on externally started Dask clusters, with TLS and over SSH."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """superlearner as a guest on a Dask cluster: environment, logs, scaling down and uninstalling."""
 
-from __future__ import annotations
-
 import logging
 import os
 

@@ -5,8 +5,6 @@ It needs root, `ip`, and a kernel with network namespaces, veth and bridges::
     pytest -m network tests/cluster/dask_clusters/test_networks.py
 """
 
-from __future__ import annotations
-
 import contextlib
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """What Dask is told about the workers that sandboxes need. `test_batch_jobs` follows whole jobs."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """A client on a real network that has a route to the scheduler, and none to the worker."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 
 import pytest

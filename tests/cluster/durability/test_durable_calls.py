@@ -1,7 +1,5 @@
 """Nodes are killed during durable calls: acknowledged calls survive, and calls with an id take effect once."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import shutil
@@ -87,7 +85,7 @@ class Client:
             while entry not in self.answered:
                 try:
                     self.answered[entry] = await self._ask(entry)
-                except (sl.NoConnection, sl.ProcessDied, sl.CallTimeout, NotDurable):
+                except sl.NoConnection, sl.ProcessDied, sl.CallTimeout, NotDurable:
                     if not self._again:  # it may have taken effect, and must not do so twice
                         break
             self._news.set()

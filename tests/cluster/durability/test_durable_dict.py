@@ -1,7 +1,5 @@
 """`DurableDict` in real sandboxes; test_guarantees.py takes one through the table of faults."""
 
-from __future__ import annotations
-
 import dataclasses
 from contextlib import suppress
 from pathlib import Path

@@ -3,8 +3,6 @@
 The nodes are simulated; `test_cluster_managers` and `test_batch_jobs` have Dask's own managers.
 """
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """With a state directory, an externally managed Dask cluster recovers all durable state."""
 
-from __future__ import annotations
-
 import os
 import shutil
 

@@ -3,8 +3,6 @@
 There is a sandbox for each column. Its state is the word that the table uses if that state is the one that survives.
 """
 
-from __future__ import annotations
-
 import shutil
 import warnings
 from contextlib import ExitStack, suppress

@@ -1,7 +1,5 @@
 """``chaos.hold`` steps through a migration or a failover, and no order is lost or repeated at any of its steps."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """A reload cannot replace an installed package, and says so; a restart does."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Replication of large states to other nodes and to the state directory."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import gc

@@ -1,7 +1,5 @@
 """Large states on a real cluster do not make leases expire, and survive the loss of their node."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import zlib

@@ -1,7 +1,5 @@
 """Restarts and old clients after a package's upgrade, on a real cluster. With ``-s``, the histories print counts."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections import Counter

@@ -1,7 +1,5 @@
 """Durable calls take effect once and in order, across crashes and pauses of their client."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import pickle

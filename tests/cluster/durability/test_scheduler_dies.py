@@ -1,7 +1,5 @@
 """Stored state is recovered after the scheduler, or every process of the machine, is killed."""
 
-from __future__ import annotations
-
 import contextlib
 import signal
 import socket

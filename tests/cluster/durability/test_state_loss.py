@@ -1,7 +1,5 @@
 """On real clusters, state either survives or its loss is reported."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import time

@@ -1,7 +1,5 @@
 """Real clusters that restart after a package or Python has changed."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

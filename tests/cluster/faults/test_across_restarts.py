@@ -1,7 +1,5 @@
 """Output, timers, queued messages and metrics, while and after a sandbox gets another OS process."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Blocked workers and schedulers cause no restarts, and machines can be replaced."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import signal

@@ -1,7 +1,5 @@
 """A busy scheduler delays the messages between sandboxes, and fails none."""
 
-from __future__ import annotations
-
 import asyncio
 
 import dask.config

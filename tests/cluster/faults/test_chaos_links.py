@@ -1,7 +1,5 @@
 """Link faults on a real cluster: only the affected nodes are unreachable, and healing restores them."""
 
-from __future__ import annotations
-
 import threading
 import time
 

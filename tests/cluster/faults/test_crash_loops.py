@@ -1,7 +1,5 @@
 """Crash loops of OS processes and aborted migrations, on a real cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

@@ -1,7 +1,5 @@
 """A frozen node is replaced when its lease expires and fenced when it wakes; a minority decides nothing."""
 
-from __future__ import annotations
-
 import time
 from contextlib import contextmanager
 

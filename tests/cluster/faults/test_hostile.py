@@ -1,7 +1,5 @@
 """Misbehaving sandboxes on a real cluster: neighbours keep working, events name the cause, and nothing leaks."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import threading

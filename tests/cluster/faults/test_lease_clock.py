@@ -1,7 +1,5 @@
 """A node's side of its lease, with a manual clock."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 

@@ -1,7 +1,5 @@
 """How the control plane handles a broken connection while it sends an order to an instance."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

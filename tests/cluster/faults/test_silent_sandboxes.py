@@ -1,7 +1,5 @@
 """What is reported when a sandbox or the scheduler falls silent."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.testing import VirtualCluster

@@ -1,7 +1,5 @@
 """A local cluster is found, and stops, whatever happens to clocks, host names, pids and the process that started it."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

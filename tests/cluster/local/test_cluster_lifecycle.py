@@ -1,7 +1,5 @@
 """Starting and stopping clusters: asynchronous, shared by several clients, and on an existing Dask cluster."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

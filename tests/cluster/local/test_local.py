@@ -1,7 +1,5 @@
 """Connection files, names, the journal and the settings."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os

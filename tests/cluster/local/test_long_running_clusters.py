@@ -1,7 +1,5 @@
 """Long-running clusters: key expiry, cleanup of old temporary files, and clock adjustments."""
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import os

@@ -1,7 +1,5 @@
 """What only the start method ``spawn`` has. CI also runs the tests of the guarantees with it."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Alerts and scores on a real cluster: failures alert immediately, and recovery resolves the alert."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 

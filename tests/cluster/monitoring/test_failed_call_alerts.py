@@ -1,7 +1,5 @@
 """A failed call has one alert, for its own actor, from the failure until the repair."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import closing

@@ -1,7 +1,5 @@
 """What the dashboard's details panel asks of a cluster: inspections, typed calls, and examples to create."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import time

@@ -1,7 +1,5 @@
 """An unwritable or damaged journal does not affect the cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """A snapshot built from a cluster's events matches the control plane's own."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import threading

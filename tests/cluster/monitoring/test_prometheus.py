@@ -1,7 +1,5 @@
 """The Prometheus endpoint of Dask's scheduler includes nodes and sandboxes."""
 
-from __future__ import annotations
-
 import urllib.error
 import urllib.request
 

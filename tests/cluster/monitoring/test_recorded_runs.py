@@ -1,7 +1,5 @@
 """A recorded run can be inspected at any point in time, even after the cluster has stopped."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

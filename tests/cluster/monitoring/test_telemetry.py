@@ -1,7 +1,5 @@
 """What a node measures of its memory, its event loop, and the calls of its sandboxes."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

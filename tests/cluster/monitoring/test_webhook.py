@@ -1,7 +1,5 @@
 """Alerts are posted to a URL once and in order, and failed posts are reported."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import queue

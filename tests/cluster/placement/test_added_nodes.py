@@ -1,7 +1,5 @@
 """Nodes that are added while the cluster runs."""
 
-from __future__ import annotations
-
 import threading
 
 import pytest

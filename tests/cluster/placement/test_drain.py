@@ -1,7 +1,5 @@
 """Draining and rebalancing under load lose, duplicate and reorder no call."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Groups of sandboxes, labels and placement rules, on a real cluster."""
 
-from __future__ import annotations
-
 import dask
 import pytest
 

@@ -1,7 +1,5 @@
 """The control plane's cost per event, counted in instructions, is independent of the cluster's size."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from types import SimpleNamespace

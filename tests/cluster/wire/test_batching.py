@@ -1,7 +1,5 @@
 """Calls that are sent together are batched into one message if that does not change their meaning."""
 
-from __future__ import annotations
-
 import asyncio
 
 from distributed.core import Server

@@ -1,7 +1,5 @@
 """Calls, messages and monitors between sandboxes on different nodes of a real cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

@@ -1,7 +1,5 @@
 """A connection attempt that is cancelled or times out closes its socket, in whichever loop iteration that happens."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import socket

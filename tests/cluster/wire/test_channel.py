@@ -1,7 +1,5 @@
 """The pipelined channel, over real comms between two ends in one loop."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import socket

@@ -1,7 +1,5 @@
 """The fault-injecting transport, with two named endpoints in one event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import tomllib

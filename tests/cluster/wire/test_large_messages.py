@@ -1,7 +1,5 @@
 """Large arguments and results: as shared memory on one machine, in chunks over TLS and through the relay."""
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import os
@@ -127,7 +125,7 @@ def test_large_values_of_every_kind_arrive_in_order(client):
     futures = [store.echo(value) for value in values]
     assert [future.result() for future in futures] == values
     arrays = [matrix, matrix.T, matrix[::2], matrix[:15], matrix[:15].T, matrix[0]]
-    assert all(map(np.array_equal, store.echo(arrays).result(), arrays))
+    assert all(map(np.array_equal, store.echo(arrays).result(), arrays, strict=False))
     rows, function = store.echo((Batch(matrix), lambda: 7)).result()
     assert (np.array_equal(rows.rows, matrix), rows.rows.flags.writeable, function()) == (True, True, 7)
     store.double(matrix), store.double(np.ones(1))

@@ -1,7 +1,5 @@
 """Senders and inboxes in one event loop: refused messages are resent in order, possibly delivered ones are not."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 

@@ -1,7 +1,5 @@
 """TLS connections: their keys, and that one connection's error is not attributed to another."""
 
-from __future__ import annotations
-
 import os
 import pickle
 import select

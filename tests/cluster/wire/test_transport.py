@@ -1,7 +1,5 @@
 """A client's transport when its control plane or a node becomes unreachable."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 

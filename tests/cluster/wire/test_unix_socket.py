@@ -1,7 +1,5 @@
 """The Unix socket of a node: only clients and nodes on the same machine use it, and link faults apply to it."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from contextlib import asynccontextmanager

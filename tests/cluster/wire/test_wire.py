@@ -1,7 +1,5 @@
 """The fast path for Dask's wire format, over real sockets and compared with Dask's own code."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Messages between processes of two sandboxes, through their hosts and instances on one event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import threading

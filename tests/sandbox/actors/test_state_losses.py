@@ -1,7 +1,5 @@
 """State survives a process crash and a restore, or the loss is reported. These run the real host in virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

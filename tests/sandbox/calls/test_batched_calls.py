@@ -1,7 +1,5 @@
 """Batched calls: each has the same properties as a single call."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

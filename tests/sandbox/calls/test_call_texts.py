@@ -1,7 +1,5 @@
 """An actor's arguments and results are described from their pickles, without running any of their code."""
 
-from __future__ import annotations
-
 import enum
 from collections import Counter
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Durable replies, and requests with ids, through real processes."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 

@@ -1,7 +1,5 @@
 """A bare GenServer class in a durable sandbox keeps its state, however many bad requests it gets."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Large states go from a host to its node, and back, as files."""
 
-from __future__ import annotations
-
 import gc
 import itertools
 import math

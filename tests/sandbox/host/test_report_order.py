@@ -1,7 +1,5 @@
 """A host sends its reports before a later response; the end of a recording relies on that."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

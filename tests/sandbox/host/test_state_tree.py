@@ -1,7 +1,5 @@
 """The summary of a state is bounded, and runs none of the application's code."""
 
-from __future__ import annotations
-
 import datetime as dt
 import enum
 import os

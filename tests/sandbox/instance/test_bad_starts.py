@@ -1,7 +1,5 @@
 """One bad start erases nothing: on a simulated cluster, whose only store is its replicas."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """The exit event of a sandbox's process has its last output, and the stack of a fatal error."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 

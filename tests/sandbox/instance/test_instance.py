@@ -1,7 +1,5 @@
 """A sandbox's guarantees when processes die, tested with real processes."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -1,7 +1,5 @@
 """A sandbox whose stored code does not fit its checkpoint fails and keeps it, until a reload brings other code."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.core.spec import Checkpoint

@@ -1,7 +1,5 @@
 """Unresponsive hosts are detected, whatever blocks them, and restarted if the spec says so."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import closing

@@ -3,8 +3,6 @@
 During each accident, another sandbox of the same node and fork server keeps replying.
 """
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import contextlib

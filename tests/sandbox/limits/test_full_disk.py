@@ -1,7 +1,5 @@
 """A sandbox that fills the disk affects only those that write to it."""
 
-from __future__ import annotations
-
 import errno
 import subprocess
 import tempfile

@@ -1,7 +1,5 @@
 """Each limit is exceeded once, and the exit reason names it."""
 
-from __future__ import annotations
-
 import asyncio
 import mmap
 import multiprocessing

@@ -1,7 +1,5 @@
 """A notebook's code works the same after it was sent, and after each checkpoint."""
 
-from __future__ import annotations
-
 import fnmatch
 import pickle
 from unittest import mock

@@ -1,7 +1,5 @@
 """Each exception of a chain arrives with its own frames."""
 
-from __future__ import annotations
-
 import sys
 import threading
 import traceback

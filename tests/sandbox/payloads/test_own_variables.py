@@ -1,7 +1,5 @@
 """A class attribute or global that a sandbox has changed is never overwritten by a sender's."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.sandbox.payloads import changed_classes

@@ -1,7 +1,5 @@
 """Serialisation of values, by reference or by value."""
 
-from __future__ import annotations
-
 import importlib
 import pickle
 import subprocess

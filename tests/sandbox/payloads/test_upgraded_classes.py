@@ -1,7 +1,5 @@
 """A restore is refused if an upgraded package would misread the checkpoint, which stays even if it is not durable."""
 
-from __future__ import annotations
-
 import sys
 from types import ModuleType
 

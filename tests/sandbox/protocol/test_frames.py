@@ -1,7 +1,5 @@
 """Frames arrive whole, in order, within their limit."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import resource

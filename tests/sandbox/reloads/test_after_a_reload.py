@@ -1,7 +1,5 @@
 """After a reload, checkpoints stay small and alerts stay quiet."""
 
-from __future__ import annotations
-
 import contextlib
 import gc
 

@@ -1,7 +1,5 @@
 """What a sandbox keeps on a class or in a global survives a reload, unless an accepted edit replaces it."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.errors import ReloadFailed

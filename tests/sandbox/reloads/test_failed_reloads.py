@@ -1,7 +1,5 @@
 """A reload that fails undoes what it has changed in place, and the next one starts from the old state."""
 
-from __future__ import annotations
-
 import pytest
 
 import superlearner as sl

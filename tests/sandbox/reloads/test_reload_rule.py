@@ -1,7 +1,5 @@
 """A reload gives objects the identity, sharing and classes that pickle would. With ``-s``, it counts the refusals."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -1,7 +1,5 @@
 """Reloads and rollbacks of the children from `start_child`, which no version of the application lists."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """A reload of an application that the sandbox has run before."""
 
-from __future__ import annotations
-
 import pytest
 
 import superlearner as sl

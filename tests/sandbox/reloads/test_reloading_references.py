@@ -1,7 +1,5 @@
 """What a state refers to after a reload: callbacks, objects that pickle cannot copy, and classes under other names."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

@@ -1,7 +1,5 @@
 """A GenServer's state keeps its version through reloads, restarts and restores."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.errors import CheckpointFailed, MoveFailed, ReloadFailed, StartFailed

@@ -1,7 +1,5 @@
 """The fork server: hosts start quickly, and nothing of them is left behind."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

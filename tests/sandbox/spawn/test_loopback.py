@@ -1,7 +1,5 @@
 """The connection of a spawned host: both sides authenticate, and large messages arrive in chunks."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -1,7 +1,5 @@
 """A sandbox's output: it is limited, survives its host, and never slows down the node."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import sys

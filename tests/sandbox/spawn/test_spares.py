@@ -1,7 +1,5 @@
 """Spare hosts: there are as many as wanted, any sandbox can use them, and none is left behind."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """The fork server suspends hosts while the lease is expired, and resumes them with their memory."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """Fork servers forked from the template behave like those started as new interpreters."""
 
-from __future__ import annotations
-
 import os
 import signal
 

@@ -1,7 +1,5 @@
 """The warm-up of the fork server."""
 
-from __future__ import annotations
-
 import threading
 from unittest import mock
 

@@ -1,7 +1,5 @@
 """Shared by the tests of the arsenal: examples of operations, and three ways to run one."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

@@ -1,7 +1,5 @@
 """All routes with all methods, and a fast way to request them."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import json

@@ -1,7 +1,5 @@
 """Examples of the operations on many sandboxes at once."""
 
-from __future__ import annotations
-
 from tests.support.arsenal.arsenal_kit import Example, World
 
 COUNTER = "superlearner.cli.demo_app:Counter"

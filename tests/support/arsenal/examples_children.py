@@ -1,7 +1,5 @@
 """Examples of the operations on the children of supervisors."""
 
-from __future__ import annotations
-
 from tests.support.arsenal.arsenal_kit import Example, World
 from tests.support.arsenal.examples_supervisors import desk
 

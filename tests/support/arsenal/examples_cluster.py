@@ -1,7 +1,5 @@
 """Examples of the operations on the cluster."""
 
-from __future__ import annotations
-
 import superlearner as sl
 from tests.support.arsenal.arsenal_kit import Example, World, nothing
 

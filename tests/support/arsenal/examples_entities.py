@@ -1,7 +1,5 @@
 """Examples of the operations on collections and entities."""
 
-from __future__ import annotations
-
 from tests.support.arsenal.arsenal_kit import Example, World
 from tests.support.cluster.entities import Cart
 

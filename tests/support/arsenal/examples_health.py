@@ -1,7 +1,5 @@
 """Examples of the operations on metrics, health and alerts."""
 
-from __future__ import annotations
-
 import queue
 
 from tests.support.arsenal.arsenal_kit import Example, World, nothing

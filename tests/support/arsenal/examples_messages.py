@@ -1,7 +1,5 @@
 """Examples of the operations on messages and states."""
 
-from __future__ import annotations
-
 from superlearner.examples.catalog import Counter
 from tests.support.arsenal.arsenal_kit import Example, World
 from tests.support.arsenal.examples_processes import clerk

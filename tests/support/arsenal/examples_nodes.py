@@ -1,7 +1,5 @@
 """Examples of the operations on nodes."""
 
-from __future__ import annotations
-
 from tests.support.arsenal.arsenal_kit import Example, World, nothing
 
 

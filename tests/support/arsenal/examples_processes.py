@@ -1,7 +1,5 @@
 """Examples of the operations on processes."""
 
-from __future__ import annotations
-
 import pytest
 
 import superlearner as sl

@@ -1,7 +1,5 @@
 """Examples of the operations on sandboxes."""
 
-from __future__ import annotations
-
 import pytest
 
 import superlearner as sl

@@ -1,7 +1,5 @@
 """Examples of the operations on stored calls."""
 
-from __future__ import annotations
-
 import os
 
 import superlearner as sl

@@ -1,7 +1,5 @@
 """Examples of the operations on traces."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.errors import NoTrace

@@ -3,8 +3,6 @@
 Each kind of request lists its variants, one per line.
 """
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """A supervision tree for the examples of operations inside sandboxes; nodes import it, or get it by value."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """Applications for cluster tests; they are pickled by value, like those of a notebook."""
 
-from __future__ import annotations
-
 import os
 import time
 

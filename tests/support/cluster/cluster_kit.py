@@ -1,7 +1,5 @@
 """Helpers for cluster tests: waiting for an event, running a coroutine, and starting a Dask cluster manually."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

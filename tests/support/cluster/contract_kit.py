@@ -1,7 +1,5 @@
 """Helpers for the contract of managers: the five kinds of manager, and an application that records messages."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager

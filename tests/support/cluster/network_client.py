@@ -4,8 +4,6 @@ An expression knows ``cluster``, ``sl``, ``shop`` and ``wait(kind, seconds, **fi
 that came after the last ``mark()``, and returns its time.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import threading

@@ -4,8 +4,6 @@ All names start with this process's pid, and `Network.close` removes everything.
 separate process (``network_client.py``), which evaluates the expressions that it is sent.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import json

@@ -1,7 +1,5 @@
 """A control plane without a cluster: it makes decisions, but nothing executes them."""
 
-from __future__ import annotations
-
 from superlearner.cluster.control.driver import ControlDriver
 from superlearner.cluster.control.known_node import KnownNode
 from superlearner.core.control.events import (

@@ -1,7 +1,5 @@
 """A client in a process of its own, which runs the code that a test sends it."""
 
-from __future__ import annotations
-
 import json
 import pickle
 import subprocess

@@ -1,7 +1,5 @@
 """The application for the tests of messages between sandboxes."""
 
-from __future__ import annotations
-
 import asyncio
 
 from superlearner.otp import GenServer, NoReply, Reply, Stop, child, reply, spawn, supervisor

@@ -1,7 +1,5 @@
 """The tiny cluster of `driver`, with the machine's invariants checked after each event."""
 
-from __future__ import annotations
-
 import itertools
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ It uses only the machine's public interface, so it can drive any machine with th
 `core_sim`, and the random schedules in `random_schedules`.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections import Counter
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Runs the rules of an instance without a node: each decision gets its outcome from a table."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.core.control.instructions import StartInstance

@@ -1,7 +1,5 @@
 """Random schedules of events for the control machine."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from dataclasses import replace

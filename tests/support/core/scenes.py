@@ -1,7 +1,5 @@
 """Short scenarios for the control machine, for situations that random schedules rarely or never reach."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from superlearner.core.control.events import CreateRequested, InstanceStopped, NodeJoined, RegistryRestored

@@ -1,7 +1,5 @@
 """A fake runtime that executes the instructions of a supervisor machine."""
 
-from __future__ import annotations
-
 from collections import deque
 
 from superlearner.core.childspec import ChildSpec

@@ -12,8 +12,6 @@ The text that is digested holds the names of events, of instructions and of thei
 its default value is left out, so that a new field alone changes nothing. Other classes, and modules, may be renamed.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import io

@@ -1,7 +1,5 @@
 """What the learner has done, and so what must still be there. Nothing here asks the product."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from tests.support.learner_ledger.course import STAGES, STARTER, is_right

@@ -1,7 +1,5 @@
 """The ledger's lesson, whose checks take milliseconds, and the code that its learner writes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from superlearner.teaching import Lesson

@@ -1,7 +1,5 @@
 """Places in Chromium: `superlearner lab`, and the static site. Nothing is saved except as a learner would save it."""
 
-from __future__ import annotations
-
 import base64
 import json
 import time

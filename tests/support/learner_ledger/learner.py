@@ -1,7 +1,5 @@
 """The everyday acts of a learner. Each one is done in a `Place`, and entered into the books."""
 
-from __future__ import annotations
-
 import json
 import random
 import re

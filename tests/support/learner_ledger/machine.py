@@ -1,7 +1,5 @@
 """A learner's files on a computer, where `course_lab.running_lab` expects them."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """The end of the ledger: the teacher marks what the learner has, and the mark is that of the best copy."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import tempfile

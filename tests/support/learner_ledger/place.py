@@ -1,7 +1,5 @@
 """What a learner can do in any place where the course runs."""
 
-from __future__ import annotations
-
 from typing import Any, Protocol
 
 

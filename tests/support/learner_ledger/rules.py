@@ -1,7 +1,5 @@
 """What must hold, whatever the learner does. Each rule takes the `Learner`, and asserts."""
 
-from __future__ import annotations
-
 import json
 from textwrap import dedent
 

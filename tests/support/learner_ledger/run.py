@@ -1,7 +1,5 @@
 """Plays one seed."""
 
-from __future__ import annotations
-
 from tests.support.learner_ledger import in_browser, marking, rules, without_browser
 from tests.support.learner_ledger.learner import Learner
 from tests.support.learner_ledger.place import Place

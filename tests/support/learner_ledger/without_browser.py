@@ -4,8 +4,6 @@ This module stands in for JupyterLab's editor, and saves after every change, so 
 For speed the server keeps running: a start only repeats what `superlearner lab` does to the folder.
 """
 
-from __future__ import annotations
-
 import base64
 import io
 import json

@@ -1,7 +1,5 @@
 """Test the control plane against seeded faults in virtual time; shrink failures for replay."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from typing import Any, NamedTuple

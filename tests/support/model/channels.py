@@ -1,7 +1,5 @@
 """Requests and responses over simulated connections, and a pool with one channel per address."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.testing.connections import ConnectionEnd, Connections

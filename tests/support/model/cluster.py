@@ -1,7 +1,5 @@
 """A whole cluster in virtual time: the control machine, leases and stores are real, everything else is simulated."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """A lock for the model's coroutines."""
 
-from __future__ import annotations
-
 from collections import deque
 
 from superlearner.testing.virtual_time import Promise

@@ -1,7 +1,5 @@
 """A simulated cluster with the interface of a real one; virtual time passes only during requests."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Coroutine, Sequence
 from typing import Any

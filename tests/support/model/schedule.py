@@ -1,7 +1,5 @@
 """Schedules of a simulated cluster: client requests and faults with their times, as data that can be replayed."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

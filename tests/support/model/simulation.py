@@ -1,7 +1,5 @@
 """Runs schedules on the simulated cluster, and shrinks failing ones."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import field

@@ -7,8 +7,6 @@
 ...     assert simulate(schedule).ok
 """
 
-from __future__ import annotations
-
 from hypothesis import strategies as st
 
 from superlearner.core.fault_kinds import Step

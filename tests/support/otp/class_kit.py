@@ -1,7 +1,5 @@
 """Processes that exchange pickles within one interpreter, each with its own classes and its own ``__main__``."""
 
-from __future__ import annotations
-
 import sys
 import types
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Scriptable servers, in a plain and an async version, and a log of starts and exits."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 

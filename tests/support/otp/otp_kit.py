@@ -1,7 +1,5 @@
 """Helpers: run a function as a process, wait for its messages, and check that nothing is left."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 from typing import Any

@@ -1,7 +1,5 @@
 """Programs and Dask workers within one interpreter, each with its own state in cloudpickle."""
 
-from __future__ import annotations
-
 import inspect
 import itertools
 import pickle

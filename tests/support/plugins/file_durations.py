@@ -1,7 +1,5 @@
 """``pytest -p tests.support.plugins.file_durations``: list the test files that took longest, with their fixtures."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -3,8 +3,6 @@
 Every worker imports each module and builds each case before ``-m`` selects any, and two cases in five are long tests.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Sets up nbval for this project: notebooks get a private cluster, and only reproducible output is compared."""
 
-from __future__ import annotations
-
 import re
 import sys
 import tempfile

@@ -4,8 +4,6 @@ Those are the tests that name the lesson in a parameter, in their own code, or i
 folder, or, in ``tests/teaching``, by its number in quotes.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from functools import cache

@@ -3,8 +3,6 @@
 CI installs everything that the tests need, so a test that skips for a missing package or program has found a fault.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

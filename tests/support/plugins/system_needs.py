@@ -1,7 +1,5 @@
 """Skips the default tests whose mechanism this system lacks, as listed in ``system_needs.toml``."""
 
-from __future__ import annotations
-
 import os
 import sys
 import tomllib

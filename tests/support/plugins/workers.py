@@ -3,8 +3,6 @@
 It is a plugin because pytest does not load ``tests/conftest.py`` for the doctests in the package.
 """
 
-from __future__ import annotations
-
 import os
 
 import pytest

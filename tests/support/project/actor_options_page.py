@@ -3,8 +3,6 @@
 ``python -m tests.support.project.actor_options_page`` regenerates it after an option was added or changed.
 """
 
-from __future__ import annotations
-
 from itertools import groupby
 
 from superlearner.cluster.client.actors.options import DEFAULTS, OPTIONS, Refused

@@ -1,7 +1,5 @@
 """The classes and functions that the API reference documents."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 import pkgutil

@@ -6,8 +6,6 @@ A schema has the public classes and type aliases that its module defines. It als
 as the ``const`` of its properties. The constant ``CSS`` maps selectors to their declarations.
 """
 
-from __future__ import annotations
-
 import ast
 import json
 import subprocess

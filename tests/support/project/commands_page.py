@@ -3,8 +3,6 @@
 ``python -m tests.support.project.commands_page`` regenerates it after one of them was added or changed.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from superlearner.arsenal.registry import Registry, by_group, load

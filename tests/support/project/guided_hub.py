@@ -4,8 +4,6 @@ The guide's accounts and folders must not exist beforehand, and are removed afte
 tests, are added to its configuration.
 """
 
-from __future__ import annotations
-
 import grp
 import json
 import os

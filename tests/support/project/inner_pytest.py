@@ -1,7 +1,5 @@
 """Runs pytest from within a test, with the hooks and fixtures of `tests/conftest.py`."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -3,8 +3,6 @@
 ``python -m tests.support.teaching.refresh LESSON`` adds them to its page, or brings them up to date.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

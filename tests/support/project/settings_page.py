@@ -3,8 +3,6 @@
 ``python -m tests.support.project.settings_page`` regenerates them after a setting was added or changed.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What the site keeps in a learner's browser: recorded in Chromium, and given back to a later site."""
 
-from __future__ import annotations
-
 import json
 import tempfile
 import time

@@ -3,8 +3,6 @@
 Additions break nobody. A changed default does: a call that leaves the parameter out would mean something else.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator, Mapping

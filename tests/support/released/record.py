@@ -3,8 +3,6 @@
 ``python -m tests.support.released.record VERSION`` writes the folder ``tests/released/VERSION``.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """The releases that are recorded beside this module, a folder each."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

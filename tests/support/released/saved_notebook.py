@@ -3,8 +3,6 @@
 It runs on every release, so each cell shows its view only if the release has it.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import tempfile

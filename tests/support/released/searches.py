@@ -1,7 +1,5 @@
 """Searches that fail. `record.py` stores their replay tokens, so the code here must keep its behaviour."""
 
-from __future__ import annotations
-
 import random
 
 from superlearner.otp import GenServer, cast, self_, send_after

@@ -1,7 +1,5 @@
 """Starts clusters on an existing state directory or bucket, and kills them so that their state remains."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import subprocess

@@ -3,8 +3,6 @@
 It is made of plain values, so that it can be recorded as JSON. `narrowing.lost` compares two of them.
 """
 
-from __future__ import annotations
-
 import ast
 import dataclasses
 import importlib

@@ -1,7 +1,5 @@
 """Real hosts behind real sockets, but in the caller's thread, where a trace function sees both ends of a call."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -5,8 +5,6 @@ sandbox does not, and must either agree with the reference or refuse. It must no
 manual calls safe.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import itertools
 import random

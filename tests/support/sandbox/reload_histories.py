@@ -4,8 +4,6 @@ The reference imports the same source from a file. At each change of version, it
 one loads it. It departs from pickle only where a reload is meant to: see `Reference`.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import enum
 import functools

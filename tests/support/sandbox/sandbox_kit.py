@@ -1,7 +1,5 @@
 """A small real node for tests: with its own fork server and store, and simulated peers."""
 
-from __future__ import annotations
-
 import asyncio
 import collections
 import dataclasses

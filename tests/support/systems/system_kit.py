@@ -1,7 +1,5 @@
 """Runs Python as a user of another system would: in CPython for Windows under Wine, or in an imitation on Linux."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from dataclasses import dataclass, field

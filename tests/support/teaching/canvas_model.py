@@ -1,7 +1,5 @@
 """A model of Canvas's gradebook, after ``lib/gradebook_importer.rb`` in instructure/canvas-lms."""
 
-from __future__ import annotations
-
 import re
 
 STUDENT_COLUMNS = ["Student", "ID", "SIS Login ID", "Section"]

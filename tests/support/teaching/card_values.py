@@ -3,8 +3,6 @@
 The states are read from the run's members and messages, and never from the picture or the check's records.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import pairwise
 from typing import Any

@@ -1,7 +1,5 @@
 """A hub's class folder, with learners who save their progress into it."""
 
-from __future__ import annotations
-
 import itertools
 import time
 from pathlib import Path

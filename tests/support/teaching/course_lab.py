@@ -1,7 +1,5 @@
 """`superlearner lab` with its own copy of the course, and what is in view in its notebooks."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

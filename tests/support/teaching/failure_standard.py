@@ -1,7 +1,5 @@
 """The standard that every failed check of the course must meet."""
 
-from __future__ import annotations
-
 import re
 
 from superlearner.teaching.definition.check import Exercise, Observation, known_at

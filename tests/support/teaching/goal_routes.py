@@ -4,8 +4,6 @@ A route takes a `hand`, which is a simulated run or a browser: it can `press` bu
 `keep_sending`, and read the `rows` of the picture.
 """
 
-from __future__ import annotations
-
 #: Seconds between two clicks.
 PAUSE = 2
 

@@ -7,8 +7,6 @@ A .toml file describes a cell as a change to a sibling: ``base`` names that file
 ``old`` text, which must occur once, and the ``new`` one.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import re

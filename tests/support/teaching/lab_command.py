@@ -1,7 +1,5 @@
 """`superlearner lab` as a process that a test can signal."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The cells of a lesson, and their verdicts."""
 
-from __future__ import annotations
-
 import re
 
 from superlearner import examples

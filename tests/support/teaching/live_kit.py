@@ -4,8 +4,6 @@
 solutions, and prints their verdicts.
 """
 
-from __future__ import annotations
-
 import random
 import sys
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The live panel in a browser."""
 
-from __future__ import annotations
-
 #: Defines the worked Raft as the learner's own, except that a leader commits its entries without waiting.
 HASTY_RAFT = """\
 from superlearner.teaching.definition.exercise_script import standalone

@@ -1,7 +1,5 @@
 """Marks that are made directly, for tests of tables and pages that need no download."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from superlearner.teaching.marking.marks import Mark, Scheme

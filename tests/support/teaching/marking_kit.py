@@ -1,7 +1,5 @@
 """Helpers for the tests of marking a class. They work in the current directory."""
 
-from __future__ import annotations
-
 import csv
 import io
 import tempfile

@@ -3,8 +3,6 @@
 Either strengthen the check, or add the printed line with a reason to solutions/LESSON/equivalent_mutants.toml.
 """
 
-from __future__ import annotations
-
 import argparse
 import ast
 import copy
@@ -119,7 +117,7 @@ def _difference(source: str, mutant: str) -> str:
 
 def _common(one: list[str], other: list[str]) -> int:
     """Return the length of the common prefix."""
-    return sum(takewhile(bool, map(operator.eq, one, other)))
+    return sum(takewhile(bool, map(operator.eq, one, other, strict=False)))
 
 
 def mutants_of(lesson: Lesson) -> dict[str, dict[str, str]]:

@@ -3,8 +3,6 @@
 A message stays deliverable once it has been sent, which covers delay, loss and duplication. Timers fire at any time.
 """
 
-from __future__ import annotations
-
 from ast import literal_eval
 from functools import cache
 from itertools import count

@@ -3,8 +3,6 @@
 ``python -m tests.support.teaching.refresh LESSON --experiments`` renews a lesson's.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

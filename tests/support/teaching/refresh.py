@@ -4,8 +4,6 @@ That is its figures, its notebook, the generated sections of its notes, its expe
 experiments. Review the diff: the expected output defines what is correct.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

@@ -3,8 +3,6 @@
 It reads the card's words and the diagram's marks, and never the evidence that the check has chosen.
 """
 
-from __future__ import annotations
-
 import re
 
 from superlearner.teaching.definition.check import Observation, Verdict

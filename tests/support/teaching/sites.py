@@ -1,7 +1,5 @@
 """Builds each site once per run of pytest, whichever workers and modules need it."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Callable

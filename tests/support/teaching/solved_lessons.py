@@ -3,8 +3,6 @@
 ``python -m tests.support.teaching.refresh LESSON`` rewrites a lesson's file in ``tests/teaching/outputs``.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from pathlib import Path

@@ -12,8 +12,6 @@ solution, with these keys:
     exercise   another exercise than the rule's
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tomllib

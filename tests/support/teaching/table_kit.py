@@ -1,7 +1,5 @@
 """Helpers for the tests of tables of marks. The checks are replaced: a file states its own verdict."""
 
-from __future__ import annotations
-
 import codecs
 import csv
 import io

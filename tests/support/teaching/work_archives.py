@@ -1,7 +1,5 @@
 """Presses "Download my work" and "Import work", on the site or in JupyterLab."""
 
-from __future__ import annotations
-
 import io
 import zipfile
 

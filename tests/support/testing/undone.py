@@ -1,7 +1,5 @@
 """Deliberate mistakes in parts of the simulation: an invariant must detect each of them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from superlearner.core.control import transitions

@@ -1,7 +1,5 @@
 """A store of lists whose transactions read a snapshot and never abort, and a run of it with write skew."""
 
-from __future__ import annotations
-
 from superlearner.otp import GenServer, Reply, call
 from superlearner.testing import Network, Transactions
 

@@ -1,7 +1,5 @@
 """Checks of WCAG 2.2 AA in a browser: axe-core, and what it cannot judge."""
 
-from __future__ import annotations
-
 from typing import Any
 
 THEMES = ("light", "dark")

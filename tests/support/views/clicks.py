@@ -1,7 +1,5 @@
 """A double click whose outcome does not depend on the machine's speed."""
 
-from __future__ import annotations
-
 from typing import Any
 
 

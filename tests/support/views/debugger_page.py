@@ -1,7 +1,5 @@
 """A debugger's widget on a plain page, whose buttons reach Python without JupyterLab."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.views.web.page import document

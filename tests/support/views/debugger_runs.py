@@ -1,7 +1,5 @@
 """Runs and failed checks to show in the debugger."""
 
-from __future__ import annotations
-
 import pytest
 
 import superlearner as sl

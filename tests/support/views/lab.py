@@ -1,7 +1,5 @@
 """A real JupyterLab and a headless Chromium, for the browser tests."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os
@@ -117,7 +115,7 @@ def wait_for_server(server: subprocess.Popen[bytes], url: str, log: Path) -> Non
         try:
             with urllib.request.urlopen(url, timeout=5):
                 return
-        except (urllib.error.URLError, ConnectionError, TimeoutError):
+        except urllib.error.URLError, ConnectionError, TimeoutError:
             assert server.poll() is None, f"JupyterLab ended: {log.read_text('utf-8')[-2000:]}"
             assert time.monotonic() < deadline, (
                 f"JupyterLab does not answer: {log.read_text('utf-8')[-2000:]}"

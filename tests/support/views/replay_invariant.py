@@ -1,7 +1,5 @@
 """The rule that every replay must keep: nothing that is drawn as frozen, dead or not yet started acts."""
 
-from __future__ import annotations
-
 import re
 
 from superlearner.views.replay.storyboard import transcript, unfolded

@@ -1,7 +1,5 @@
 """A TCP proxy on loopback with the latency and bandwidth of a slow connection, and with outages."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from concurrent.futures import Future

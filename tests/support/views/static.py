@@ -1,7 +1,5 @@
 """A static web server, as any host of web pages has."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import http.server

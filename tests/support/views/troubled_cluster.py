@@ -1,7 +1,5 @@
 """Sixty sandboxes with traffic, five of which have a bug."""
 
-from __future__ import annotations
-
 import itertools
 import threading
 import time

@@ -1,7 +1,5 @@
 """Drives the system's Firefox and WebKitGTK by WebDriver. Playwright drives only its own builds of them."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

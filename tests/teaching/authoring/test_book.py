@@ -1,7 +1,5 @@
 """The pages read as a book: no runs of blank starters, no missing buttons, and charts that answer their questions."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import re

@@ -1,7 +1,5 @@
 """What `superlearner lessons check` finds in the code of a lesson without running it."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

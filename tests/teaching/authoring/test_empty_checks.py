@@ -1,7 +1,5 @@
 """``lessons check --run`` tells an author when a check tests too little, and why a solution fails it."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

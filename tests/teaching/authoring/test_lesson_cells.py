@@ -1,7 +1,5 @@
 """What the builder and the kernel do for a lesson's cells in any editor."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.otp import GenServer, Reply

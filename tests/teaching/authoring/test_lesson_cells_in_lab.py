@@ -3,8 +3,6 @@
 With ``--basetemp DIR``, a screenshot of each explanation stays in that directory.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -3,8 +3,6 @@
 The exercises run in real local sandboxes, which record the same events as a cluster.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re

@@ -1,7 +1,5 @@
 """A teacher's own lesson: checked, packed, added by a student, and updated."""
 
-from __future__ import annotations
-
 import json
 import re
 import stat

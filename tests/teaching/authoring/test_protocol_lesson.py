@@ -1,7 +1,5 @@
 """A teacher's protocol lesson: its template, and the check of its puzzles."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

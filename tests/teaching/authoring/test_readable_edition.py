@@ -1,7 +1,5 @@
 """Each lesson as a web page: what it shows, what it keeps back, and how it works without Python."""
 
-from __future__ import annotations
-
 import re
 import socket
 from contextlib import ExitStack

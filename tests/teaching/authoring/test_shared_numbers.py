@@ -1,7 +1,5 @@
 """A teacher's lesson keeps working when the course takes its number, and the two are never confused."""
 
-from __future__ import annotations
-
 import json
 import re
 import zipfile

@@ -1,7 +1,5 @@
 """Lessons that are shared without their solutions: nothing of them is left, and everything else still works."""
 
-from __future__ import annotations
-
 import ast
 import asyncio
 import gzip

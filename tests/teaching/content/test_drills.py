@@ -1,7 +1,5 @@
 """The incident and the REST client of 18_on_call, and the refusal to simulate lessons 17 and 18."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

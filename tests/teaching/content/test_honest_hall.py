@@ -1,7 +1,5 @@
 """The tour of 00_start_here, through its buttons, on a simulated and on a real cluster."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import ipywidgets

@@ -3,8 +3,6 @@
 13_write_a_supervisor and 14_survive_a_retry_storm use them.
 """
 
-from __future__ import annotations
-
 from xml.etree import ElementTree as ET
 
 import pytest

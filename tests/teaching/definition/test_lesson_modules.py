@@ -1,7 +1,5 @@
 """A lesson whose cells and checks import modules from its folder."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A syllabus as a teacher writes it: what is accepted, what is refused with its line, and the shipped examples."""
 
-from __future__ import annotations
-
 import datetime as dt
 import json
 import re

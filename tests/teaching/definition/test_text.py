@@ -1,7 +1,5 @@
 """A lesson's text has the same cells as in jupytext, which authors can use to open it as a notebook."""
 
-from __future__ import annotations
-
 import ast
 import gc
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Verdicts from observations written by hand: nothing runs here."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

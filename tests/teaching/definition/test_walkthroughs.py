@@ -1,7 +1,5 @@
 """Walkthroughs: what a notebook shows of them, their figures, and what an author is told about a broken one."""
 
-from __future__ import annotations
-
 from xml.etree import ElementTree as ET
 
 import pytest

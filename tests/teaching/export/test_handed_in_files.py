@@ -1,7 +1,5 @@
 """Progress files as students really hand them in, the gradebook, and importing progress."""
 
-from __future__ import annotations
-
 import csv
 import io
 import json

@@ -1,7 +1,5 @@
 """``sl.progress().load`` passes the cases that "Import work" passes in ``frontend/tests/progress.test.js``."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import fields, replace
 from pathlib import Path

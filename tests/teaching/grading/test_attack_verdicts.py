@@ -1,7 +1,5 @@
 """What the run on the repaired system decides about an attack that has broken the flawed one."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

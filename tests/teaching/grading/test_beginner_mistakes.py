@@ -1,7 +1,5 @@
 """A beginner's slip is named where it was made, and no advice leads away from it."""
 
-from __future__ import annotations
-
 import pytest
 
 import superlearner as sl

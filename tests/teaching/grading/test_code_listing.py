@@ -1,7 +1,5 @@
 """After a failed check, a hint lists the learner's lines that ran, with their values."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from itertools import count

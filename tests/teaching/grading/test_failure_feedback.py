@@ -1,7 +1,5 @@
 """What a learner gets with a failed check: the values that decide it, a picture, their output, and a rerun."""
 
-from __future__ import annotations
-
 import linecache
 import re
 from contextlib import closing

@@ -1,7 +1,5 @@
 """A failed check leads with a slip and its line, and a forgotten fault is not blamed on the learner."""
 
-from __future__ import annotations
-
 import pytest
 
 import superlearner as sl

@@ -1,7 +1,5 @@
 """A learner's code that never returns is reported after a few seconds, and stopped."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

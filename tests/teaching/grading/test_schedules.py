@@ -1,7 +1,5 @@
 """A check injects faults at every step, and explains a failure by the simplest one, in a few true steps."""
 
-from __future__ import annotations
-
 import signal
 import threading
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """What a check script can do with a learner's code, and what it records."""
 
-from __future__ import annotations
-
 import linecache
 
 import pytest

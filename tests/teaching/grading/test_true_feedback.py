@@ -1,7 +1,5 @@
 """What a failed check says holds for the code at hand, and its hint follows from the error."""
 
-from __future__ import annotations
-
 import gc
 from weakref import WeakSet
 

@@ -1,7 +1,5 @@
 """Which functions the debugger lists first in a failed check."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from superlearner.core.checking.protocol_trace import TracedSource

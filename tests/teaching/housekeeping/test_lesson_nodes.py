@@ -1,7 +1,5 @@
 """A lesson gets the nodes that it needs, whatever was done to the cluster before."""
 
-from __future__ import annotations
-
 import threading
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Which checks of an exercise count as versions of its code."""
 
-from __future__ import annotations
-
 from superlearner.teaching.learner.checked_code import CheckedCode, last_pass
 from superlearner.teaching.learner.progress import Progress
 

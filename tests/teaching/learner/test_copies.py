@@ -1,7 +1,5 @@
 """Learners' copies are created atomically, updated while untouched, and never overwrite their work."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os

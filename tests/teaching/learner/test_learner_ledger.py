@@ -1,7 +1,5 @@
 """A few seeds of the learner's ledger. `tests.support.learner_ledger` describes it, and runs more."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

@@ -1,7 +1,5 @@
 """A lesson's edits reach its file within seconds, or the page says so. No other tab or file operation loses them."""
 
-from __future__ import annotations
-
 import json
 import signal
 from pathlib import Path

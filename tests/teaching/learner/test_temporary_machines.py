@@ -1,7 +1,5 @@
 """What a learner is told in a container, and which of their files count as work."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

@@ -1,7 +1,5 @@
 """A learner takes their work from Binder to another machine, and is warned before they lose it."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import zipfile

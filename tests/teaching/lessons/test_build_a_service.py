@@ -1,7 +1,5 @@
 """The end of "Build a service": the finale on a real cluster, and the project that the learner takes home."""
 
-from __future__ import annotations
-
 import base64
 import io
 import os

@@ -1,7 +1,5 @@
 """What the lessons and the manual say about the course: plans, durations, terms, and claims that need a condition."""
 
-from __future__ import annotations
-
 import heapq
 import random
 import re

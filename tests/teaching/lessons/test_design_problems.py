@@ -1,7 +1,5 @@
 """The problems of part four accept different designs, and no starter passes by a change of its constants."""
 
-from __future__ import annotations
-
 import ast
 import copy
 import os

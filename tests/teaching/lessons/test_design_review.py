@@ -1,7 +1,5 @@
 """The changes under review are as safe or unsafe as their checks say, and the notebook does not say which."""
 
-from __future__ import annotations
-
 import difflib
 import re
 from dataclasses import replace

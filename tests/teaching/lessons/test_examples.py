@@ -1,7 +1,5 @@
 """The examples are the worked solutions of the lessons, with types and docstrings; their doctests run them."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 from importlib import import_module

@@ -1,7 +1,5 @@
 """The predictions of lesson 1, on the record of a notebook whose cells are run in any order."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The tour and the playground in JupyterLab on a small laptop: Shift + Enter, Run All, and accessibility."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

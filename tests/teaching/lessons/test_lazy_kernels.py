@@ -1,7 +1,5 @@
 """Browsing the course starts no kernels. A lesson gets one when it needs one, and keeps it."""
 
-from __future__ import annotations
-
 import json
 import shutil
 

@@ -1,7 +1,5 @@
 """Every lesson has a Bokeh chart that ipywidgets sliders drive, and a question about it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """The lessons on the simulated cluster, as in a browser: they get the verdicts that a real one gives."""
 
-from __future__ import annotations
-
 import ast
 import linecache
 import time

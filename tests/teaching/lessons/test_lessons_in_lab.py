@@ -3,8 +3,6 @@
 With ``--basetemp DIR``, screenshots of each experiment and chart stay in that directory.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Lessons on a real cluster: untouched, with typical mistakes, with cells out of order, and twice with an edit."""
 
-from __future__ import annotations
-
 import ast
 import asyncio
 import random

@@ -1,7 +1,5 @@
 """The directed runs of lesson 21 reach their situations, whatever the messages of a correct solution look like."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Lesson 22 builds on the Raft in the learner's notebook of lesson 21, and says when it does not."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

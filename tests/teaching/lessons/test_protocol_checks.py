@@ -1,7 +1,5 @@
 """What a learner sees when a check of lesson 15 or 16 fails, and what a pass costs."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import closing
 

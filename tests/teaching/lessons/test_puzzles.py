@@ -1,7 +1,5 @@
 """The puzzles of "Break it" and "Classic problems": their pars, their fixes, and what solving one records."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The quiz before and after the course."""
 
-from __future__ import annotations
-
 import ipywidgets
 import pytest
 

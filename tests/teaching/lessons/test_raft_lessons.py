@@ -1,7 +1,5 @@
 """The pictures of lessons 21 and 22, and the hints of their later stages."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.teaching.definition.exercise_script import run_source, standalone

@@ -1,7 +1,5 @@
 """Verdicts on recorded experiments, whatever the order in which a learner predicts, runs and checks."""
 
-from __future__ import annotations
-
 import csv
 import itertools
 import time

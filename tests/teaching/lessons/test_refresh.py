@@ -1,7 +1,5 @@
 """The command that refreshes a changed lesson."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The step at which each experiment of part one rests, and what is in view there."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

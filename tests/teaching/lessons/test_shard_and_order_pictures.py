@@ -1,7 +1,5 @@
 """The pictures of lessons 23 and 24 draw any correct design and mark a violation, and their figures are true."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 
@@ -90,5 +88,7 @@ def test_the_figure_of_virtual_nodes_has_the_real_shares(ring, points):
     for index, (end, name) in enumerate(ends):
         arcs[name] += (end - ends[index - 1][0]) % 1
     shares = [f"{arcs[name]:.0%}" for name in servers]
-    assert " ".join(map("{} {}".format, servers, shares)) in " ".join(texts_in(lesson, "23_points.svg"))
+    assert " ".join(map("{} {}".format, servers, shares, strict=False)) in " ".join(
+        texts_in(lesson, "23_points.svg")
+    )
     assert "their shares are {}, {} and {}.".format(*shares) in lesson.text()

@@ -1,7 +1,5 @@
 """A learner can skip any exercise, and can begin a later sitting in a new kernel, as the lesson says."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from contextlib import nullcontext

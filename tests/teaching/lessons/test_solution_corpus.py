@@ -1,7 +1,5 @@
 """The checks give the right verdict on the solutions in solutions/, and on mutants of the worked solutions."""
 
-from __future__ import annotations
-
 import ast
 import os
 import tomllib

@@ -1,7 +1,5 @@
 """Each solved lesson runs under nbval on a real cluster, with its proof cells and compared output."""
 
-from __future__ import annotations
-
 import nbformat
 import pytest
 

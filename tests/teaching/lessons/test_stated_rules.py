@@ -1,7 +1,5 @@
 """A solution that breaks a rule of a protocol lesson fails by design, and not by the luck of the search."""
 
-from __future__ import annotations
-
 import ast
 
 import pytest

@@ -1,7 +1,5 @@
 """What the explanation of each goal in the live panel says happens, with two seconds between clicks."""
 
-from __future__ import annotations
-
 import re
 from contextlib import contextmanager
 

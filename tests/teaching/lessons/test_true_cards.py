@@ -1,7 +1,5 @@
 """The card of a failed check shows what happened in the learner's run, with the evidence for its headline."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

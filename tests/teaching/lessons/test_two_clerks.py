@@ -1,7 +1,5 @@
 """Lesson 25: its picture, its rule on aborts, its exercise on write skew, and the answers to its questions."""
 
-from __future__ import annotations
-
 import re
 from copy import deepcopy
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The checks judge behaviour: differently built correct solutions pass, and subtly wrong ones fail."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The worked solutions keep their lessons' promises in situations that the checks do not reach."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

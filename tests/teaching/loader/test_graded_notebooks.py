@@ -1,7 +1,5 @@
 """A graded notebook gets the verdict that its author saw, and so does a leftover ``...``."""
 
-from __future__ import annotations
-
 import json
 import sys
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A feedback page replaces only an outdated one of the same student, and never contradicts their mark."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

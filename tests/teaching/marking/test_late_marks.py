@@ -1,7 +1,5 @@
 """An upload changes only the marks that were just given, and marking one student never clears another."""
 
-from __future__ import annotations
-
 import contextlib
 import copy
 import re

@@ -1,7 +1,5 @@
 """Marks reach Moodle's students, or the run says why not. The worksheets have the shape of Moodle 5.0's."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

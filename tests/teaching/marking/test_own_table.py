@@ -1,7 +1,5 @@
 """superlearner's own table over several runs: which row takes a mark, what is kept, and how the file is saved."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Marking into a roster: which cell takes a mark, and what becomes of it as exports come and go."""
 
-from __future__ import annotations
-
 import csv
 import json
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Marking into an existing table or a roster. The checks themselves are replaced: a file states its own verdict."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import shutil

@@ -1,7 +1,5 @@
 """Predictions about a simulated protocol, and its finale on a real cluster."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

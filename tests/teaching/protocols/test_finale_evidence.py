@@ -1,7 +1,5 @@
 """What a failed finale says about crashes, backlog, handler times and the machine."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """The goals of the live panel, on a simulated cluster."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

@@ -1,7 +1,5 @@
 """Every goal of every lesson, with the buttons of a small window in JupyterLab, on a real cluster."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """The live panel in JupyterLab, on a real cluster."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

@@ -1,7 +1,5 @@
 """Runs by hand: what is reported, how they are judged, and how they end."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 import random

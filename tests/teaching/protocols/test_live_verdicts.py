@@ -1,7 +1,5 @@
 """Whom the verdict of a live run blames, and when it must not pass."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """`outlast_timers` adapts to a solution's timers, and does not make a correct one fail."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import time

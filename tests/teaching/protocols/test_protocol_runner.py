@@ -1,7 +1,5 @@
 """What every check on a `Network` guarantees: enough runs, the search's warnings, and no verdict without assertions."""
 
-from __future__ import annotations
-
 import asyncio
 import datetime as dt
 import os

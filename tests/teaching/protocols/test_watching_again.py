@@ -1,7 +1,5 @@
 """The live panel shows how a change happened: its trace, and the steps that followed each action."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

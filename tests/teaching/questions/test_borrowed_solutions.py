@@ -1,7 +1,5 @@
 """`q.use` does not repeat a check that has just failed, and a debugger names the worked solution that it runs."""
 
-from __future__ import annotations
-
 import sys
 from unittest.mock import Mock
 

@@ -1,7 +1,5 @@
 """An exercise with a budget, a starter that runs, and a folded walkthrough."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.otp import GenServer, cast

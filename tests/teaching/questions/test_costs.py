@@ -1,7 +1,5 @@
 """After a pass, the learner's costs are shown beside those of the worked solution."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.teaching import Lesson, Progress, Questions

@@ -1,7 +1,5 @@
 """In a real kernel, an experiment waits for its prediction, and an answered question keeps its answer."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 

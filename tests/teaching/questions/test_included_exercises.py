@@ -1,7 +1,5 @@
 """Passing an exercise also earns the earlier one that it includes: in progress, and in every kind of marking."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from itertools import product

@@ -1,7 +1,5 @@
 """Running an answered question again shows its answer and its feedback."""
 
-from __future__ import annotations
-
 import ipywidgets
 import pytest
 

@@ -1,7 +1,5 @@
 """Any code that a check has judged can be got back, and after a pass it can be compared with the worked solution."""
 
-from __future__ import annotations
-
 import json
 import os
 import runpy

@@ -1,7 +1,5 @@
 """The object `q`, on a lesson made for the test: nothing is run, events are given."""
 
-from __future__ import annotations
-
 import textwrap
 import time
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A cell that tries out the learner's code shows its whole error, with the line that raised it."""
 
-from __future__ import annotations
-
 import ast
 import re
 import traceback

@@ -1,7 +1,5 @@
 """The copies of progress in a class folder: how learners write them, and how little the teacher's view trusts them."""
 
-from __future__ import annotations
-
 import json
 import os
 import stat

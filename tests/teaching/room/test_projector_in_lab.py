@@ -1,7 +1,5 @@
 """What a teacher projects, in a real JupyterLab: the class's votes, and cards and replays in Presentation Mode."""
 
-from __future__ import annotations
-
 import json
 import time
 

@@ -1,7 +1,5 @@
 """What `Classroom.watch` counts, and what it keeps from the projector."""
 
-from __future__ import annotations
-
 import shutil
 import time
 from unittest.mock import Mock

@@ -1,7 +1,5 @@
 """With a syllabus, the Course panel, Continue, Next lesson, the course map and the site follow its weeks."""
 
-from __future__ import annotations
-
 import html
 import json
 import os

@@ -1,7 +1,5 @@
 """The outline that the Course panel shows."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

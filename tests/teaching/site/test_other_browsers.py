@@ -1,7 +1,5 @@
 """The site in Firefox and WebKit."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.teaching.definition.lesson import find_lesson

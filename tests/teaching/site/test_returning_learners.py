@@ -1,7 +1,5 @@
 """A learner who returns to the site has lost nothing, and gets its corrections."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

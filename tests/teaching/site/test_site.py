@@ -1,7 +1,5 @@
 """The site without a server: it is built from packages, and its lessons run in a browser that reaches no other host."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """The site's pages meet WCAG 2.2 AA: a sample of them, and in the full run all of them."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.teaching.definition.check import Puzzle

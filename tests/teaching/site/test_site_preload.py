@@ -1,7 +1,5 @@
 """The patch of JupyterLite's files is applied completely or not at all."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.teaching.site.preload import start_early

@@ -1,7 +1,5 @@
 """Whose upload a file is, which of a student's uploads is graded, and what the teacher is told about the others."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """``lessons autograder``, in an imitation of Gradescope's folders."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -1,7 +1,5 @@
 """``lessons grade`` for a class: whose files are whose, the run, and the marks."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Grading one stage of a lesson: when a worked solution stands in, is recognised as a copy, or is withheld."""
 
-from __future__ import annotations
-
 import json
 import sys
 

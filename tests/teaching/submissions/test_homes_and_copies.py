@@ -1,7 +1,5 @@
 """The right work is marked for the right student: home folders, and several copies of a lesson."""
 
-from __future__ import annotations
-
 import csv
 import json
 import shutil

@@ -1,7 +1,5 @@
 """The files of each platform and of the site, and the feedback pages that go back to the students."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

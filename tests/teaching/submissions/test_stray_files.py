@@ -1,7 +1,5 @@
 """A file beside a class's folder does not make that folder one student."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.teaching.marking_kit import CODE, collect, write, zipped

@@ -1,7 +1,5 @@
 """``lessons starter`` and ``lessons grade``: exercises done in a Python file or a notebook."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

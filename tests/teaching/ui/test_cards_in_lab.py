@@ -1,7 +1,5 @@
 """A question's options in JupyterLab: a radio group that works with the keyboard, and while the kernel is busy."""
 
-from __future__ import annotations
-
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.learner.progress import Progress
 from tests.support.pace import scaled

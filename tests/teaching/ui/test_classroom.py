@@ -1,7 +1,5 @@
 """A class's progress on one page, from exported files."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

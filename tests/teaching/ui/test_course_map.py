@@ -1,7 +1,5 @@
 """The map of the course: what is done, and the same as a table."""
 
-from __future__ import annotations
-
 import csv
 import re
 import shutil

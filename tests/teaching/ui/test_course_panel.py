@@ -1,7 +1,5 @@
 """The Course panel in a real JupyterLab."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import time

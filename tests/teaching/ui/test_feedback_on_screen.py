@@ -1,7 +1,5 @@
 """What a learner sees of a verdict: in a laptop's window after Shift + Enter, and in VS Code's dark theme."""
 
-from __future__ import annotations
-
 import pytest
 
 from superlearner.teaching.definition.lesson import find_lesson

@@ -1,7 +1,5 @@
 """The card at the end of a lesson, and its link to the next one."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

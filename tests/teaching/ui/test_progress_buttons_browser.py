@@ -1,7 +1,5 @@
 """The course map's download and import buttons, and the class chart, in a real JupyterLab."""
 
-from __future__ import annotations
-
 import nbformat
 import pytest
 

@@ -1,7 +1,5 @@
 """The button that makes a fresh copy of a lesson, as a Python object."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

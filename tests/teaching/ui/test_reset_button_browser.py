@@ -3,8 +3,6 @@
 Skipped where there is no Chromium, except in CI, where a missing browser is a failure.
 """
 
-from __future__ import annotations
-
 import json
 
 import pytest

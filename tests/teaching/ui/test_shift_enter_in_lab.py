@@ -3,8 +3,6 @@
 With ``--basetemp DIR``, screenshots stay in that directory.
 """
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

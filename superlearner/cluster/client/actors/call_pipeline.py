@@ -1,7 +1,5 @@
 """The fast path of actor calls from a client: no task per call, and one wake-up of the event loop per burst."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Coroutine, Mapping

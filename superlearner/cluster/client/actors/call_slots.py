@@ -1,7 +1,5 @@
 """Limits a client's calls in flight to one durable actor, and shares that limit among the entities of a shard."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import OrderedDict, deque
 from collections.abc import Hashable

@@ -4,8 +4,6 @@ The control plane knows only the shards. So that an interrupted creation can be 
 is marked as *complete* once all exist, and before the program gets a proxy.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import inspect

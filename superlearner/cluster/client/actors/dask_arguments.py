@@ -10,14 +10,13 @@ import sys
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from concurrent.futures import Future as CallFuture
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from superlearner.cluster.client.connection.cancelled_calls import queued_in_client
 
 if TYPE_CHECKING:
     from distributed import Future
 
-T = TypeVar("T")
 _CONTAINERS = (dict, list, set, tuple)
 
 
@@ -87,7 +86,7 @@ class HeldCalls:
         self.unsent: set[object] = set()
         self._turn = asyncio.Lock()
 
-    def send(
+    def send[T](
         self,
         future: CallFuture[Any],
         prepare: Callable[[], Awaitable[Any]],

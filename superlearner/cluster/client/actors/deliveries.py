@@ -1,7 +1,5 @@
 """Implements `Manager.wait_for_deliveries`."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Collection

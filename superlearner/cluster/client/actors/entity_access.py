@@ -5,8 +5,6 @@ Unlike a `Collection`, this needs none of the application's classes, and works w
 
 # ruff: noqa: SLF001 - a shard is reached through its sandbox's handle
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """Implements `Manager.failed_calls`."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import logging

@@ -15,7 +15,7 @@ import threading
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Hashable
 from concurrent.futures import CancelledError, InvalidStateError
 from functools import partial
-from typing import TYPE_CHECKING, Any, NoReturn, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, NoReturn, Protocol
 
 from superlearner._util.cpython_compat.event_loops import running_loop
 from superlearner._util.cpython_compat.stdlib import (
@@ -48,7 +48,6 @@ from superlearner.sandbox.payloads.parcel import LARGE, Payload
 if TYPE_CHECKING:
     from superlearner.cluster.client.connection.session import Transport
 
-T = TypeVar("T")
 #: Seconds that an actor has to confirm a cancellation or an acknowledgement.
 _COMMAND_TIMEOUT = 5.0
 #: The least and the most seconds for finding the reason of a timeout, and their share of that timeout.
@@ -112,7 +111,7 @@ async def blocking_calls(calls: ActorCalls, sandbox: str, seconds: float) -> str
     return ""
 
 
-class ActorFuture(InterruptibleFuture[T]):
+class ActorFuture[T](InterruptibleFuture[T]):
     """The future of one method call: a `concurrent.futures.Future` that can also be awaited.
 
     It works with ``wait`` and ``as_completed`` of `concurrent.futures` and of Dask, and with ``Client.gather``.

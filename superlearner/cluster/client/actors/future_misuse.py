@@ -4,8 +4,6 @@ Python's own errors are explained after their traceback. Operators that raise be
 works: with ``__iter__`` or ``__len__``, libraries would take a future for a collection.
 """
 
-from __future__ import annotations
-
 import atexit
 import re
 import sys

@@ -1,7 +1,5 @@
 """Splits the keywords of `Manager.actor` into options and arguments for the class, and refuses the ambiguous ones."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Collection, Mapping
 from typing import Any
@@ -118,7 +116,7 @@ def check_arguments(cls: Any, args: tuple[Any, ...], kwargs: Mapping[str, Any]) 
 def _signature(cls: Any) -> inspect.Signature:
     try:
         return signature_of(cls)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return _TAKES_ANYTHING
 
 

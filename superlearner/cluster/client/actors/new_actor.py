@@ -1,7 +1,5 @@
 """Turns the arguments of `Manager.actor` into the application and the options of a sandbox."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 import re

@@ -7,8 +7,6 @@ stored, and compared on a redeclaration.
 
 # ruff: noqa: D102 - a docstring here would hide the method's docstring
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Mapping
 from typing import Annotated, Any, Literal, NamedTuple, Protocol

@@ -1,7 +1,5 @@
 """The client's part in the lifetime of actors: calls in flight, and keeping and releasing unnamed actors."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import os

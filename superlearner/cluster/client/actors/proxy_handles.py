@@ -1,7 +1,5 @@
 """Lets an actor's proxy stand for the handle of its sandbox."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.cluster.client.actors.proxy import Actor

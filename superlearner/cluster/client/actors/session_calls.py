@@ -1,7 +1,5 @@
 """`SessionCalls`: how a client's session sends calls to actors."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import threading
@@ -9,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Callable, Coroutine, Hashable, Iterator
 from contextlib import contextmanager
 from functools import partial
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from superlearner.cluster.client.actors.call_pipeline import CallPipeline
 from superlearner.cluster.client.actors.call_slots import CallSlots
@@ -23,8 +21,6 @@ from superlearner.cluster.client.connection.transport import ClusterTransport, c
 from superlearner.errors import SuperlearnerError, in_words
 from superlearner.sandbox.actors.server import PROCESS, Invoke, MethodResult
 from superlearner.sandbox.calls.actor_messages import INTERNAL
-
-T = TypeVar("T")
 
 
 class SessionCalls:
@@ -141,7 +137,9 @@ class SessionCalls:
         body = validation.serialized_message(((argument,), {}))
         return await self.session.transport.request("command", sandbox, verb, body, timeout=None)
 
-    async def _in_turn(self, sandbox: str, entity: Hashable, send: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    async def _in_turn[T](
+        self, sandbox: str, entity: Hashable, send: Callable[[], Coroutine[Any, Any, T]]
+    ) -> T:
         """Send a call of a durable actor once it has a slot."""
         cluster = self.cluster_id
         slots = self._slots[sandbox]

@@ -1,7 +1,5 @@
 """Logs the exceptions of actor calls that no caller has retrieved, as asyncio does for its futures."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import math

@@ -1,7 +1,5 @@
 """Reports this client's messages to the recordings of their cluster; see `superlearner.core.message_reports`."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import os

@@ -5,8 +5,6 @@ An attempt that is in flight is left alone, since its reply may still arrive. Ev
 `superlearner.cluster.node.message_sender.MessageSender.stop_sending`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Event handlers registered with ``subscribe``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from superlearner._util.running_cell import CellLogger

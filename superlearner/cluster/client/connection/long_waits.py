@@ -1,7 +1,5 @@
 """Logs why a request without a timeout is still waiting for its sandbox."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """A hook for watching, and interrupting, the clusters that a piece of code uses."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -1,7 +1,5 @@
 """Runs the handlers that this client has offered to others; see `superlearner.core.offers`."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Awaitable, Callable, Coroutine, Iterator

@@ -3,16 +3,11 @@
 Its cluster's id is not enough: a backup has the id of the cluster that it was copied from.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextvars import ContextVar
-from typing import Protocol, TypeVar, TypeVarTuple
+from typing import Protocol
 
 from superlearner.cluster.wire.addresses import location
-
-T = TypeVar("T")
-Ts = TypeVarTuple("Ts")
 
 
 class Origin(Protocol):
@@ -38,7 +33,7 @@ def address_of(transport: Origin | None, cluster_id: str | None) -> str:
     return location(transport.address)
 
 
-def returned_by(transport: Origin | None, unpickle: Callable[[*Ts], T], *args: *Ts) -> T:
+def returned_by[*Ts, T](transport: Origin | None, unpickle: Callable[[*Ts], T], *args: *Ts) -> T:
     """Call `unpickle`; the proxies that it creates remember `transport`."""
     token = origin.set(transport)
     try:

@@ -1,7 +1,5 @@
 """How long a client waits for a Dask scheduler, and what it says meanwhile."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

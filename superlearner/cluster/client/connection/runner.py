@@ -1,13 +1,11 @@
 """Runs coroutines for synchronous callers, on one background event loop per cluster object."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import threading
 from collections.abc import Coroutine
 from concurrent.futures import CancelledError
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from superlearner._util.cpython_compat.stdlib import release_import_lock
 from superlearner._util.interrupts import (
@@ -22,7 +20,6 @@ from superlearner.cluster.client.connection.observer import current_observer
 from superlearner.errors import ClusterClosed, SuperlearnerError
 from superlearner.pickling.classes import copies as class_copies
 
-T = TypeVar("T")
 #: Seconds between two calls of an observer during a wait.
 _OBSERVE_INTERVAL = 0.1
 
@@ -70,7 +67,7 @@ class Runner:
                 "nothing was done."
             )
 
-    def run(self, work: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Return the result of `work`, or in asynchronous mode `work` itself."""
         if self.asynchronous:
             return cast("T", work)

@@ -5,8 +5,6 @@ So a request is sent only when no earlier one is unsent, or unanswered at anothe
 also keep their order when they are retried after a crash; see `superlearner.sandbox.protocol.frames.Envelope`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from bisect import insort
 from collections import deque

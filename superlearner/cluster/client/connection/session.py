@@ -1,7 +1,5 @@
 """A session: the transport that a cluster object and its sandbox handles share, and how they run work on it."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import math
@@ -110,7 +108,7 @@ class Transport(Protocol):
         """Withdraw an offer."""
 
 
-async def _await_steps(steps: Steps[T]) -> T:
+async def _await_steps[T](steps: Steps[T]) -> T:
     try:
         work = next(steps)
         while True:
@@ -304,11 +302,11 @@ class Session:
         finally:
             self.runner.close()
 
-    def run(self, work: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Return the result of `work`, or in asynchronous mode `work` itself."""
         return self.runner.run(work)
 
-    def run_steps(self, steps: Steps[T]) -> T:
+    def run_steps[T](self, steps: Steps[T]) -> T:
         """Run the coroutines that `steps` yields, and the code between them in the caller's thread.
 
         Pickling imports modules, so the connection's thread would wait forever for one that the caller is importing.
@@ -327,7 +325,7 @@ class Session:
         except StopIteration as stop:
             return cast("T", stop.value)
 
-    def run_prepared(
+    def run_prepared[T](
         self, first: Coroutine[Any, Any, Any], then: Callable[[Any], Coroutine[Any, Any, T]]
     ) -> T:
         """Run ``then(await first)``, but call `then` in the caller's thread, as `run_steps` does."""

@@ -1,7 +1,5 @@
 """Warns a program when a sandbox that it uses has lost or may lose state, is overloaded or stuck, or lacks a limit."""
 
-from __future__ import annotations
-
 import logging
 import warnings
 from collections import deque

@@ -6,8 +6,6 @@ ahead of this client's next message, so that no call waits for the control plane
 sandbox's own messages; see `superlearner.sandbox.instance.lifecycle.Instance.trace`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Coroutine

@@ -5,8 +5,6 @@ sandbox) is retried at the sandbox's current address until its timeout. One that
 taken effect, so it is retried only if it is idempotent or has a request id.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import os

@@ -1,7 +1,5 @@
 """Checks and serialises requests before they are sent; a refusal here means that nothing happened."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Shows in a notebook's running cell what is printed by the sandboxes that its kernel has created or called."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import threading

@@ -1,7 +1,5 @@
 """Fetches the output of followed sandboxes from their nodes; `cluster/node/output_feed.py` has the protocol."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

@@ -1,7 +1,5 @@
 """What a session does with the output of sandboxes; `cell_output.py` and `script_output.py` show it."""
 
-from __future__ import annotations
-
 import codecs
 import time
 from collections.abc import Awaitable, Iterator

@@ -1,7 +1,5 @@
 """Writes to a script's standard error what is printed by the sandboxes that it has declared."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import math

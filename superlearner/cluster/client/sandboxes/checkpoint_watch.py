@@ -1,7 +1,5 @@
 """Asks a sandbox to take values with its checkpoints; see `superlearner.core.snapshot.saved_values`."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import Any

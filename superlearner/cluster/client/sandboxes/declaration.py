@@ -3,12 +3,10 @@
 Pickling and unpickling must happen in the caller's thread, so most methods here are steps for `Session.run_steps`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Coroutine, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import Any, Literal, TypeVar, cast
+from typing import Any, Literal, cast
 
 from superlearner import setting
 from superlearner._util.interrupts import raise_if_interrupt, suppress_errors
@@ -38,7 +36,6 @@ from superlearner.sandbox.actors.server import ActorClass, setup_of, with_class
 from superlearner.sandbox.payloads import imported_code, payload
 from superlearner.sandbox.payloads.by_value import objects_in
 
-T = TypeVar("T")
 #: Seconds that a sandbox has to describe its code: for a warning, and for the decision to reload.
 _WARNING_TIMEOUT = 2.0
 _RELOAD_TIMEOUT = 60.0
@@ -62,7 +59,7 @@ class Declaration:
     #: The names of the classes whose doubtful edits are meant.
     accepted: Sequence[str] = ()
 
-    def apply(self, create: Callable[[], Coroutine[Any, Any, T]]) -> Steps[T | None]:
+    def apply[T](self, create: Callable[[], Coroutine[Any, Any, T]]) -> Steps[T | None]:
         """Return the result of `create`, or None if the existing sandbox stays."""
         created: T
         try:
@@ -106,7 +103,7 @@ class Declaration:
 
     # -- Replacing
 
-    async def _replace(self, create: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    async def _replace[T](self, create: Callable[[], Coroutine[Any, Any, T]]) -> T:
         with suppress(NoSandbox):  # another program was faster
             await self._check_placement()
             await self.session.transport.ask("destroy", sandbox=self.spec.id)

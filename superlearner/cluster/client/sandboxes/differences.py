@@ -1,7 +1,5 @@
 """Names the differences between a declaration and an existing sandbox. Values may be secrets, and are never shown."""
 
-from __future__ import annotations
-
 import argparse
 import datetime as dt
 import decimal
@@ -140,7 +138,7 @@ def _outline(spec: SupervisorSpec) -> list[Any]:
 def _parameters(code: Any) -> Mapping[str, inspect.Parameter]:
     try:
         return signature_of(code).parameters
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return {}
 
 
@@ -185,7 +183,7 @@ def _differ(old: Any, new: Any) -> bool:
     if _both(_NAMESPACES, old, new):
         return _differ(vars(old), vars(new))
     if _both((list, tuple), old, new):
-        return len(old) != len(new) or any(map(_differ, old, new))
+        return len(old) != len(new) or any(map(_differ, old, new, strict=False))
     if _both(dict, old, new):
         before = {_literal(key): value for key, value in old.items()}
         after = {_literal(key): value for key, value in new.items()}

@@ -1,7 +1,5 @@
 """Makes an existing actor durable, and keeps its state."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

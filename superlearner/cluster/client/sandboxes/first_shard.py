@@ -4,8 +4,6 @@ Each declaration goes through the shards in order. So whichever has changed the 
 others, and an earlier one must change no more of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -1056,7 +1056,7 @@ def _pickled_arguments(arguments: Any) -> bytes:
     file = io.BytesIO()
     try:
         _LiteralPickler(file).dump(arguments)
-    except (pickle.PicklingError, ValueError, RecursionError):  # not literals, or they contain themselves
+    except pickle.PicklingError, ValueError, RecursionError:  # not literals, or they contain themselves
         return payload.dumps(arguments, "the arguments", cached=False)
     return file.getvalue()
 

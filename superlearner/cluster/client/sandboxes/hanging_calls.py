@@ -4,12 +4,10 @@ The reload would wait for that call, and an ordinary restart would repeat it wit
 restarted with its stored calls and timers paused. The pause is a lease, which expires if this program dies.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from superlearner import setting
 from superlearner.cluster.client.connection.session import Session, Steps
@@ -17,7 +15,6 @@ from superlearner.core.durability.stored_calls import MAX_BACKOFF
 from superlearner.errors import ReloadFailed, SuperlearnerError
 from superlearner.sandbox.payloads import payload
 
-T = TypeVar("T")
 Work = Coroutine[Any, Any, Any]
 #: Seconds that a pause lasts unless it is renewed.
 PAUSE_LEASE = 20.0
@@ -43,11 +40,11 @@ class HangingCalls:
         self.blocks_a_fix = False
         self._deadline: float | None = None
 
-    def watched(self, steps: Steps[T]) -> Steps[T]:
+    def watched[T](self, steps: Steps[T]) -> Steps[T]:
         """Take the steps; raise `Hanging` if the actor keeps them waiting."""
         return _wrapped(steps, self._unless_hanging)
 
-    def after_restart(self, steps: Steps[T]) -> Steps[T]:
+    def after_restart[T](self, steps: Steps[T]) -> Steps[T]:
         """Restart the actor, and take the steps before it gets any stored call or timer."""
         yield self._ask("pause_stored_calls", PAUSE_LEASE)
         try:
@@ -114,7 +111,7 @@ async def _meanwhile(work: Work, repeated: Callable[[], Work], *, first: float) 
         await asyncio.gather(task, return_exceptions=True)
 
 
-def _wrapped(steps: Steps[T], wrap: Callable[[Work], Work]) -> Steps[T]:
+def _wrapped[T](steps: Steps[T], wrap: Callable[[Work], Work]) -> Steps[T]:
     """Take the steps, with each of their coroutines passed through `wrap`."""
     try:
         work = next(steps)

@@ -1,7 +1,5 @@
 """Calls whose arguments a person has typed, as in the dashboard. The text is parsed as literals, and never run."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Callable
 from functools import partial
@@ -106,7 +104,7 @@ def _as_call(text: str) -> ast.Call:
         with gc_paused():  # see `garbage.parse`
             call = ast.parse(f"f({text}\n)", mode="eval").body  # noqa: TID251
         ast.unparse(call)  # refuses an integer that is too long to print
-    except (SyntaxError, ValueError, RecursionError, MemoryError):
+    except SyntaxError, ValueError, RecursionError, MemoryError:
         call = None
     # The text may close the parenthesis itself, as in ``1)(2``.
     if not (isinstance(call, ast.Call) and isinstance(call.func, ast.Name)):
@@ -117,5 +115,5 @@ def _as_call(text: str) -> ast.Call:
 def _literal(node: ast.expr) -> Any:
     try:
         return ast.literal_eval(node)
-    except (ValueError, TypeError, OverflowError, RecursionError):
+    except ValueError, TypeError, OverflowError, RecursionError:
         raise InvalidSpec(f"The input is not a literal; nothing was sent. {_ADVICE}") from None

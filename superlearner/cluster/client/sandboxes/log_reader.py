@@ -1,7 +1,5 @@
 """Reads a sandbox's output piece by piece, across restarts and migrations."""
 
-from __future__ import annotations
-
 import codecs
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The names that callers pass: handles and proxies in place of ids, and filters that match nothing that exists."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection
 from typing import Any

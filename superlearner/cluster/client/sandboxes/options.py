@@ -1,7 +1,5 @@
 """The options that `Manager.create_sandbox` and `Manager.actor` share, and the spec that they make."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Literal, cast, get_args

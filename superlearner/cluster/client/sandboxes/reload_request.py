@@ -1,7 +1,5 @@
 """Builds the request for a reload: the application, and what the names in the stored state refer to in this program."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any
 
@@ -20,7 +18,7 @@ def reload_request(application: Any, names: Iterable[tuple[str, str]], **options
     definitions = _definitions(names)
     try:
         return serialized_application(((application, definitions, checksums), options))
-    except (NotSerializable, MessageTooLarge):
+    except NotSerializable, MessageTooLarge:
         definitions = {name: found for name, found in definitions.items() if _can_send(found)}
     return serialized_application(((application, definitions, checksums), options))
 
@@ -50,6 +48,6 @@ def _is_class_in(pickled: bytes, definition: Any) -> bool:
 def _can_send(definition: Any) -> bool:
     try:
         serialized_application(definition)
-    except (NotSerializable, MessageTooLarge):
+    except NotSerializable, MessageTooLarge:
         return False
     return True

@@ -1,7 +1,5 @@
 """Converts the entities of a shard for a reload, and names the one at which that fails."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What a shard tells an operator about its entities. Like the inspector that calls it, this only reads."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.core.durability.entity_keys import KeyPage, KeysRequest, key_text, page_of, twin_of

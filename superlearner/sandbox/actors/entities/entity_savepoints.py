@@ -4,8 +4,6 @@ An entity's record in the `DurableDict` is such a copy. But an entity that somet
 no record: it is *inline*, and can change between its calls. So its `Savepoint` from its latest call is kept here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any

@@ -4,8 +4,6 @@ An entity's savepoint is its record in the `DurableDict`, so the checkpoint does
 of a call only when that ends, so a checkpoint until then has the record as it was.
 """
 
-from __future__ import annotations
-
 import traceback
 import weakref
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 Its application is that of an actor with the entities' class, so declarations and reloads treat it like one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import inspect

@@ -4,10 +4,8 @@ A turn that may change them begins with a savepoint of them. Its undo puts them 
 changed them, or can hold an object that a copy would replace.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from superlearner.errors import NotSerializable
 from superlearner.pickling.savepoints.pickler import Constants
@@ -16,8 +14,6 @@ from superlearner.pickling.savepoints.sharing import mutable_parts
 from superlearner.pickling.savepoints.unpicklable import repair_variables
 from superlearner.pickling.savepoints.variables import Variables
 from superlearner.sandbox.actors.turns.turn import Turn, refusal_for_variable
-
-K = TypeVar("K")
 
 
 class SharedVariables:
@@ -128,7 +124,7 @@ class SharedVariables:
             self._are_held = bool(self.linked(dict(enumerate(others)), before))
         return None if self._are_held else before
 
-    def linked(self, values: dict[K, Any], before: Savepoint) -> dict[K, Any]:
+    def linked[K](self, values: dict[K, Any], before: Savepoint) -> dict[K, Any]:
         """Return the values that hold an object of a variable, other than those that a savepoint keeps."""
         if not (values and before.has_data):
             return {}

@@ -10,8 +10,6 @@ A crash counts against every waiting method, but must end only the one that caus
 the node is told whose code is running. `superlearner.core.instance.waiting_calls` decides from that.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import inspect
@@ -334,7 +332,7 @@ class WaitingEntities:
 
 
 @types.coroutine
-def _step_aside() -> Generator[Any, None, None]:
+def _step_aside() -> Generator[Any]:
     yield _ASIDE
 
 

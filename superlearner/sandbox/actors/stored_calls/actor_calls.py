@@ -1,7 +1,5 @@
 """Saves, restores and converts an actor's outbox and inbox together."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.otp.lowlevel import ServerProcess

@@ -1,7 +1,5 @@
 """Limits the events about failures: an outage must not flood every client, or displace the cluster's history."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 from collections.abc import Callable

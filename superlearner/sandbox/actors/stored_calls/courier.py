@@ -1,7 +1,5 @@
 """Sends the stored calls of one actor to one receiver, as its `Lane` decides."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """The failed calls that one actor holds; see `superlearner.core.durability.failed_calls`."""
 
-from __future__ import annotations
-
 import bisect
 import uuid
 from collections import OrderedDict

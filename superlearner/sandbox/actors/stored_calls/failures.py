@@ -1,7 +1,5 @@
 """Keeps the stored calls and timers of one actor that fail, and reports them."""
 
-from __future__ import annotations
-
 import sys
 import traceback
 from collections.abc import Callable

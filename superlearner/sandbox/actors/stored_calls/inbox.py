@@ -1,7 +1,5 @@
 """An actor as the receiver of stored calls: it runs each once, and in its sender's order."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from functools import cached_property

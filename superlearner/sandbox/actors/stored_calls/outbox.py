@@ -4,8 +4,6 @@ As with timers, any thread may store a call, even while a checkpoint is being ta
 event loop numbers it and adds it to the table.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import heapq

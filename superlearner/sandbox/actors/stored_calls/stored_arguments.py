@@ -1,13 +1,11 @@
 """The arguments of stored calls. They are checked when a call is made: later, there is no caller to tell."""
 
-from __future__ import annotations
-
 import inspect
 import io
 import sys
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import cloudpickle
 
@@ -25,7 +23,6 @@ from superlearner.sandbox.payloads import by_value
 from superlearner.sandbox.payloads.parcel import Payload
 from superlearner.sandbox.payloads.payload import dumps, has_local_code, loads
 
-K = TypeVar("K")
 #: The stored name of the module of proxies, which is in a higher layer.
 _PROXY_MODULE = "superlearner.cluster.client.actor"
 #: Occurs in every pickle that contains an actor proxy, whose signatures a reload clears.
@@ -138,7 +135,7 @@ class PickledCode(NamedTuple):
         return cls(list(classes.values()), functions)
 
 
-def converted(pickles: Mapping[K, bytes], conversion: Conversion) -> dict[K, bytes]:
+def converted[K](pickles: Mapping[K, bytes], conversion: Conversion) -> dict[K, bytes]:
     """Return the arguments that a reload may change, with its classes. Those that do not load are left out."""
     values = {}
     for key, data in pickles.items():
@@ -148,7 +145,7 @@ def converted(pickles: Mapping[K, bytes], conversion: Conversion) -> dict[K, byt
     return {key: serialize(*value) for key, value in conversion.convert(values).items()}
 
 
-def converted_if_possible(
+def converted_if_possible[K](
     pickles: Mapping[K, bytes], conversion: Conversion
 ) -> tuple[dict[K, bytes], dict[K, str]]:
     """As `converted`, but return why the others do not fit instead of raising: they must not prevent the fix."""

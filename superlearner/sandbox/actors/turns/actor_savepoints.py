@@ -4,8 +4,6 @@ The one with which a turn ends is stored by the checkpoint, and begins the next 
 run since: no other message, thread, task or callback.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any

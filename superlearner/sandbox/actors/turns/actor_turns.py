@@ -5,8 +5,6 @@ would part shared objects, or run a ``__setstate__`` that could start such work 
 unpicklable values, timers and stored calls.
 """
 
-from __future__ import annotations
-
 import traceback
 from collections.abc import Callable
 from contextlib import suppress

@@ -5,8 +5,6 @@ while it is open, and the replies of the finished calls do not wait for it. It e
 is undone if that fails, or if it raises and has no caller: it is then offered for a retry, which must count once.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Executor

@@ -1,7 +1,5 @@
 """One call of a durable actor or an entity; `superlearner.sandbox.actors.turns.runner` runs it."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future

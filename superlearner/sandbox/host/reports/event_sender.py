@@ -5,8 +5,6 @@ and stops processes in a loop would overload all of them, and push the events of
 above the limit are dropped and counted; ``events_dropped`` reports the count. Message reports have their own limit.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from dataclasses import replace

@@ -3,8 +3,6 @@
 Only the libraries' own classes are read: a subclass could run code of the application.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, NamedTuple
 

@@ -3,8 +3,6 @@
 This may run in a signal handler, in the middle of any other code. So it only reads, and takes no lock.
 """
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 import traceback

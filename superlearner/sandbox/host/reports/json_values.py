@@ -3,8 +3,6 @@
 A state is converted in its sandbox. Unpickling it elsewhere would load its model there, and later run its ``__del__``.
 """
 
-from __future__ import annotations
-
 import math
 import re
 import sys

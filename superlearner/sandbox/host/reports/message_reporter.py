@@ -1,7 +1,5 @@
 """Reports the messages of a traced sandbox as they happen; see `superlearner.core.message_reports`."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 They travel as message reports, so they are never stored, and a ``read`` token does not see them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections import deque

@@ -10,8 +10,6 @@ No code of the application runs; see `superlearner._util.value_parts`.
   'pear' 27
 """
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Container

@@ -1,7 +1,5 @@
 """Reports changes of a sandbox's process tree, with a limited share of the host's time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any

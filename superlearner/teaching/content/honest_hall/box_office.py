@@ -1,7 +1,5 @@
 """Plays the tour's shows on a cluster: opens the hall, sends customers, injects faults and heals them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The tour's screen: buttons, a caption, the stage, the seat map, the waiting times and the results."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from html import escape
 from typing import Any

@@ -1,7 +1,5 @@
 """The record of one show: a new hall, its customers, and at most one fault."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """What the tour says: the headline, the sentence below it, and the table of results."""
 
-from __future__ import annotations
-
 from typing import NamedTuple, get_args
 
 from superlearner.teaching.content.honest_hall.box_office import BoxOffice

@@ -1,7 +1,5 @@
 """The panel of the finale: buttons that act on a `Sale`, and charts of its progress."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

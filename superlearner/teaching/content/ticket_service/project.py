@@ -1,7 +1,5 @@
 """Makes a project of the code that has passed the lesson's checks, and tests it before it is offered."""
 
-from __future__ import annotations
-
 import ast
 import builtins
 import io

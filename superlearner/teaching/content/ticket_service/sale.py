@@ -1,7 +1,5 @@
 """The learner's shop on a cluster: its customers, the faults that can strike it, and an audit of its books."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Builds the pages with Sphinx, which adds navigation and search."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

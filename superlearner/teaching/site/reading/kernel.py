@@ -3,8 +3,6 @@
 It changes superlearner's own classes, so it is loaded only into a kernel that does nothing else.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Turns what a cell has output into HTML."""
 
-from __future__ import annotations
-
 import json
 import re
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """Writes a lesson's page, and the pages of its puzzles, as MyST Markdown."""
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Splits the learner's version of a lesson into text, code, and the requests that its cells make of `q`."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace

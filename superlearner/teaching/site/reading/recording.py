@@ -1,7 +1,5 @@
 """Runs the learner's version of each lesson on a simulated cluster, and keeps the outputs."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import threading

@@ -1,7 +1,5 @@
 """Finds the cells that use a blank starter, by the global names that each statement reads and binds."""
 
-from __future__ import annotations
-
 import ast
 import dis
 from collections.abc import Iterable

@@ -325,7 +325,7 @@ class Deployment:
                 status, token = await self._poll_status(member, [member])
                 if status == "idle" and member.wanted:
                     await self._start_member(member, token)
-            except (NoSandbox, ClusterClosed):
+            except NoSandbox, ClusterClosed:
                 return
             except StartFailed as error:
                 self._warn(str(error))

@@ -4,8 +4,6 @@ As in the simulator, the member has a kernel of its own, which is never checkpoi
 between the sandboxes' `MemberHost` processes, so a peer that is down or cut off is silent.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import math

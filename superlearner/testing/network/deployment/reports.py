@@ -1,7 +1,5 @@
 """A deployed member's report: its state and its replies to some calls, taken without any effect on the member."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 import random

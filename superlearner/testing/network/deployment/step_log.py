@@ -4,8 +4,6 @@ A line is written before its effect can be seen, so the log survives a SIGKILL. 
 they are seconds since the start, and a delivery is always later than its send.
 """
 
-from __future__ import annotations
-
 import json
 import traceback
 from bisect import bisect_left

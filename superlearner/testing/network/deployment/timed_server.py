@@ -1,7 +1,5 @@
 """The server of a deployed member, which reports when each handler begins and ends."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any

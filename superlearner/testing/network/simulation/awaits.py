@@ -1,7 +1,5 @@
 """Observes what a member leaves for later steps: messages that are queued behind an ``await``, tasks and timers."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable
 from itertools import takewhile

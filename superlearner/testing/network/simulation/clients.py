@@ -1,7 +1,5 @@
 """The clients of a protocol: ordinary objects, whose method calls are the operations of a history."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from superlearner.core.checking.operations import Operation

@@ -4,8 +4,6 @@ Its text will not do, which is rounded and shortened. Nor will its pickle, which
 equal one, or its own ``==``, which is often identity.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator
 from dataclasses import is_dataclass
 from types import FunctionType, ModuleType, NoneType

@@ -12,7 +12,7 @@ from functools import partial
 from heapq import heappop, heappush
 from math import inf
 from types import FrameType, TracebackType
-from typing import TYPE_CHECKING, Any, Literal, NoReturn, TypeVarTuple
+from typing import TYPE_CHECKING, Any, Literal, NoReturn
 
 from superlearner._util.cpython_compat.event_loops import set_running_loop
 from superlearner._util.forwarding_stream import ForwardingStream
@@ -47,7 +47,6 @@ from superlearner.testing.virtual_time import Clock, SimulatedProcess, VirtualTi
 if TYPE_CHECKING:
     from superlearner.testing.network.simulation.world import World
 
-Ts = TypeVarTuple("Ts")
 #: The Unix time at which a member's clock shows 0.
 _BEGAN = 1_700_000_000.0
 #: Seconds by which timers are late; as in reality, they are never early.
@@ -162,7 +161,9 @@ class _Loop(VirtualLoop):
     def time(self) -> float:
         return self.member.world.time + self.member.offset
 
-    def call_soon(self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None) -> Any:
+    def call_soon[*Ts](
+        self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
+    ) -> Any:
         try:
             call = _Call(callback, args, copy_context() if context is None else context)
             self._calls.append(call)
@@ -171,7 +172,7 @@ class _Loop(VirtualLoop):
             raise
         return call
 
-    def call_at(
+    def call_at[*Ts](
         self, when: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> Any:
         call = _Call(callback, args, copy_context() if context is None else context, when)
@@ -331,7 +332,7 @@ class Instance(_Loop, MemberGateway[Message]):
         self.run()
         self._spins = self._spins + 1 if self._spun else 0
 
-    def call_at(
+    def call_at[*Ts](
         self, when: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
     ) -> Any:
         """Set a timer."""

@@ -1,12 +1,10 @@
 """How a member's `otp` kernel is set up and exchanges messages, in the simulator and in a deployment alike."""
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable
 from functools import partial
-from typing import Any, Generic, Literal, Protocol, TypeVar
+from typing import Any, Literal, Protocol
 
 from superlearner.core.history import Event
 from superlearner.core.supervision.restart import is_normal
@@ -26,7 +24,6 @@ class _Header(Protocol):
 
 
 #: The type that describes a message in transit.
-Header = TypeVar("Header", bound=_Header)
 
 
 class Addresses(dict[str, SandboxAddress]):
@@ -43,7 +40,7 @@ class Addresses(dict[str, SandboxAddress]):
         return super().get(name, default)
 
 
-class MemberGateway(ABC, Generic[Header]):
+class MemberGateway[Header: _Header](ABC):
     """One start of a member, as its kernel's `Gateway`. A subclass carries the messages between members."""
 
     kernel: Kernel

@@ -1,7 +1,5 @@
 """A message on a simulated network."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, Literal
 

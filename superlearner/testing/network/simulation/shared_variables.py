@@ -3,8 +3,6 @@
 A package may rely on its variables in ways that no copy preserves, so they are only watched, and never swapped.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import deque
 from collections.abc import Collection, Iterator
@@ -79,4 +77,4 @@ class SharedVariables:
 
 
 def _same(now: list[Any], before: list[Any] | None) -> bool:
-    return before is not None and len(now) == len(before) and all(map(is_, now, before))
+    return before is not None and len(now) == len(before) and all(map(is_, now, before, strict=False))

@@ -1,7 +1,5 @@
 """Shows a member's state as named variables, whatever its type."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from itertools import islice
 from typing import Any

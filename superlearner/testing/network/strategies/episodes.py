@@ -8,8 +8,6 @@ The one guess about a protocol is that a member which answers a message with a b
 wrong guess makes the search less efficient, and never changes a verdict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import chain, pairwise
 from math import inf

@@ -4,8 +4,6 @@ Frequent small faults seldom let a protocol finish a failover, and so hide what 
 separates a few members from the others for a long time, while both sides get requests.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from heapq import heapify

@@ -1,7 +1,5 @@
 """Episodes for a network with clients: operations that stall halfway, and others that probe what they have left."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from superlearner.testing.network.simulation.world import World

@@ -9,8 +9,6 @@ each run draws one, so a repeated value is more likely. A seed's run depends on 
 those whose result is not used.
 """
 
-from __future__ import annotations
-
 import random
 from abc import ABC, abstractmethod
 from collections import Counter

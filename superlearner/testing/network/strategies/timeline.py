@@ -1,7 +1,5 @@
 """A random run in time order: timers fire when they are due, and faults strike in between."""
 
-from __future__ import annotations
-
 import itertools
 from heapq import heappop, heappush
 from math import inf

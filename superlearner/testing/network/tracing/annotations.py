@@ -4,8 +4,6 @@ All this comes from executing the run again, in worlds of their own. So neither 
 run, and a run that nobody looks at does not pay for them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace

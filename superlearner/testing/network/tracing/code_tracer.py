@@ -1,7 +1,5 @@
 """Records which of the user's functions run during a step, with their lines and values."""
 
-from __future__ import annotations
-
 import inspect
 import linecache
 import sys
@@ -11,7 +9,7 @@ from pathlib import PurePath
 from textwrap import dedent, shorten
 from tokenize import TokenError
 from types import CodeType, FrameType
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from superlearner._util.clocks import unix_time
 from superlearner._util.cpython_compat.event_loops import running_loop
@@ -45,7 +43,6 @@ _MAX_TEXT = 160
 #: A module or a class sets this to stay out of the code view.
 _HIDE = "__codeviewhide__"
 
-_Result = TypeVar("_Result")
 _Trace = Callable[[FrameType, str, Any], Any]
 
 
@@ -86,7 +83,7 @@ class StepTracer:
         self.names: FieldNames | None = None
         self._stack: list[_Activation] = []
 
-    def run(self, function: Callable[..., _Result], *arguments: Any) -> _Result:
+    def run[Result](self, function: Callable[..., Result], *arguments: Any) -> Result:
         """Trace a call. A debugger or a coverage tool is suspended, and continues afterwards.
 
         This is not a context manager, since the other tool would see its frames begin, but not end. The garbage
@@ -375,7 +372,7 @@ def _source_of(code: CodeType, file: str) -> TracedSource:
     lines = linecache.getlines(file)[code.co_firstlineno - 1 :]
     try:
         block = inspect.getblock(lines)
-    except (SyntaxError, TokenError):  # the file has changed since
+    except SyntaxError, TokenError:  # the file has changed since
         block = []
     stem = PurePath(file).stem
     is_cell = file.startswith("<") or stem.isdigit()

@@ -4,8 +4,6 @@ A deployed member has no source code to follow, so it logs a tuple's fields by p
 are delivered again, to a simulated member, and `FieldNames` sees which variables receive the fields.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from collections import Counter
@@ -119,5 +117,5 @@ def _values(texts: Iterable[str]) -> Iterable[Any]:
                     yield ast.literal_eval(literal)
                 case _:
                     yield text
-        except (SyntaxError, ValueError, TypeError):
+        except SyntaxError, ValueError, TypeError:
             yield text

@@ -4,8 +4,6 @@ A name counts only if the code binds it to that position: equal values alone pro
 through the receiver's syntax tree, along the lines that run: unpacking assignments, ``match`` patterns, and calls.
 """
 
-from __future__ import annotations
-
 import ast
 import dataclasses
 import inspect
@@ -149,7 +147,7 @@ class FieldNames:
                 whole = self._origin(value, frame)
                 try:
                     return whole[_constant_index(index)] if isinstance(whole, tuple) else None
-                except (ValueError, TypeError, IndexError):
+                except ValueError, TypeError, IndexError:
                     return None
         return None
 
@@ -251,7 +249,7 @@ class _Statements:
         self.calls: dict[int, list[ast.Call]] = {}
         try:
             tree = parse(source)
-        except (SyntaxError, ValueError):
+        except SyntaxError, ValueError:
             return
         for node in ast.walk(tree):
             match node:

@@ -1,7 +1,5 @@
 """What the code view needs to know about bytecode, which differs between versions of Python."""
 
-from __future__ import annotations
-
 import dis
 import inspect
 from collections.abc import Mapping
