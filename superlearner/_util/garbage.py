@@ -1,6 +1,5 @@
 """Code that the garbage collector must not interrupt."""
 
-import ast
 import gc
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -17,9 +16,3 @@ def gc_paused() -> Iterator[None]:
         yield
     finally:
         gc.enable()
-
-
-@gc_paused()
-def parse(source: str | bytes, filename: str = "<unknown>") -> ast.Module:
-    """Parse Python source. On Python 3.11, `ast.parse` raises SystemError if a finalizer parses meanwhile."""
-    return ast.parse(source, filename)  # noqa: TID251

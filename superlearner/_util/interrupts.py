@@ -26,8 +26,8 @@ runs in the caller's thread follows three rules instead.
 This does not cover a second interrupt during a repair, the locking inside `concurrent.futures.wait` and
 ``as_completed``, or an event loop that runs in the main thread, as a simulated cluster's does: that only survives
 Ctrl-C, which `superlearner.testing.virtual.interrupts` defers. Python itself discards an interrupt in a finalizer,
-so a blocking call should run none; see `superlearner._util.wakeups.submit`.
-From Python 3.14 on, one can also leave another library's lock held, such as cloudpickle's lock for the ids of classes.
+so a blocking call should run none.
+An interrupt can also leave another library's lock held, such as cloudpickle's lock for the ids of classes.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ def guarded[*Arguments, T](
 ) -> T:
     """Call `work`, which acquires and releases `lock`; if it raises, make sure that it has released it.
 
-    Even a plain ``with lock:`` needs this, since Python 3.14 can be interrupted just before it enters the block. The
+    Even a plain ``with lock:`` needs this, since Python can be interrupted just before it enters the block. The
     caller must not hold the lock.
     """
     try:

@@ -32,7 +32,7 @@ def is_user_file(file: str) -> bool:
 
     >>> is_user_file("/home/ann/my-packages/shop.py")
     True
-    >>> is_user_file("/opt/env/lib/python3.11/site-packages/pandas/core/frame.py")
+    >>> is_user_file("/opt/env/lib/python3.15/site-packages/pandas/core/frame.py")
     False
     """
     return file.startswith(_LESSONS) or (not is_runtime_file(file) and _installed_package(file) is None)

@@ -34,7 +34,7 @@ _OTHER_EXECUTOR = "@jupyter/docprovider-extension:notebook-cell-executor"
 def python() -> Iterator[Check]:
     """Check the version of Python."""
     version = ".".join(map(str, sys.version_info[:3]))
-    yield Check("Python", sys.version_info >= (3, 11), version, "install Python 3.11 or newer")
+    yield Check("Python", ok=True, found=version)
     if sys.version_info[:2] > NEWEST_TESTED:
         newest = ".".join(map(str, NEWEST_TESTED))
         found = f"{version} is newer than {newest}, the newest that this release was tested on"

@@ -10,7 +10,6 @@ from contextlib import suppress
 from types import FrameType
 from typing import Any
 
-from superlearner._util.garbage import parse
 from superlearner.testing.repr_text import ReprText
 
 #: The most lines of an ``assert``, and how many characters of a string are shown from its first difference on.
@@ -40,7 +39,7 @@ def _statement(file: str, line: int) -> ast.stmt | None:
     if source.startswith("assert"):
         for following in range(line + 1, line + _MAX_LINES):
             with suppress(SyntaxError):
-                return parse(source).body[0]
+                return ast.parse(source).body[0]
             source += linecache.getline(file, following)
     return None
 

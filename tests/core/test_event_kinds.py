@@ -6,7 +6,6 @@ from pathlib import Path
 import pytest
 
 import superlearner
-from superlearner._util.garbage import parse
 from superlearner.core.event_kinds import KINDS, validate_filter
 from superlearner.errors import InvalidSpec
 from superlearner.testing import VirtualCluster
@@ -16,7 +15,7 @@ PACKAGE = Path(superlearner.__file__).parent
 
 def made_kinds(file: Path):
     """Yield the kind of each event that a file creates."""
-    for node in ast.walk(parse(file.read_text(encoding="utf-8"))):
+    for node in ast.walk(ast.parse(file.read_text(encoding="utf-8"))):
         if isinstance(node, ast.Call) and node.args and isinstance(node.args[0], ast.Constant):
             function = node.func
             name = getattr(function, "attr", None) or getattr(function, "id", None)

@@ -8,7 +8,7 @@ from unittest import mock
 import pytest
 
 from superlearner.otp._runtime import snapshot
-from superlearner.pickling.classes import bytecode, fingerprints, identity
+from superlearner.pickling.classes import fingerprints, identity
 from superlearner.testing import VirtualCluster
 from tests.support.otp.class_kit import Side
 
@@ -53,17 +53,14 @@ def program(source):
 
 def released_checkpoint(source, change="pass"):
     """Return a checkpoint with the ids of release 0.3.0."""
-    fingerprints.code_hash.cache_clear()
-    with (
-        mock.patch.object(identity, "FUSES_INSTRUCTIONS", False),
-        mock.patch.object(bytecode, "FUSES_INSTRUCTIONS", False),
+    definition = fingerprints.definition
+    with mock.patch.object(
+        identity, "definition", lambda *args, **options: definition(*args, **options | {"legacy": True})
     ):
         side = program(source)
         side.run(change)
         with side.active():
-            checkpoint = snapshot.dumps(side("Seat(), Counted()"))
-    fingerprints.code_hash.cache_clear()
-    return checkpoint
+            return snapshot.dumps(side("Seat(), Counted()"))
 
 
 @pytest.mark.slow_after(1)
@@ -90,20 +87,12 @@ def test_released_ids_still_match(source, change, restored_first):
     assert sandbox("tuple(map(type, state)) == got")
 
 
-#: What release 0.3.0 computes for ``Seat``, by version of Python. Python 3.13.0 compiles it differently.
-RELEASED_DEFINITIONS = {
-    (3, 11): {"a844a4d461c597c8abf7ebcc"},
-    (3, 13): {"9cd9d33dcad2ace3249fcf2a", "c2a28949b61439efb8d61bba"},
-    (3, 14): {"03a9541fa70e3148d14d689d"},
-}
-
-
-@pytest.mark.skipif(sys.version_info[:2] not in RELEASED_DEFINITIONS, reason="no id was recorded")
+@pytest.mark.skipif(sys.version_info[:2] != (3, 14), reason="no id was recorded")
 def test_released_id_is_reproduced():
     side = Side(ONE_LINE)
     with side.active():
         record = identity.identify(side("Seat"))
-    assert (record.legacy_id or record.id).definition in RELEASED_DEFINITIONS[sys.version_info[:2]]
+    assert (record.legacy_id or record.id).definition == "03a9541fa70e3148d14d689d"  # from release 0.3.0
 
 
 TILL = """
@@ -131,7 +120,6 @@ class Till:
 """
 
 
-@pytest.mark.skipif(sys.version_info < (3, 14), reason="annotations are evaluated immediately")
 def test_annotations_may_use_undefined_names():
     names = {"__name__": "__main__"}
     exec(compile(TILL, "till.py", "exec", dont_inherit=True), names)

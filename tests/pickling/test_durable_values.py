@@ -119,7 +119,7 @@ def test_an_object_that_compares_by_identity_stays_shared(make):
         team = make()
         state = {wrap(team): 3}, DurableDict(ann=wrap(team)), DurableDict({wrap(team): 4})
         if wrap(team) not in state[0]:
-            continue  # since Python 3.13, two dataclasses with the same NaN differ
+            continue  # two dataclasses with the same NaN differ
         points, team_of, goals = Disk().restored(state)
         assert (points.get(team_of["ann"]), goals.get(team_of["ann"])) == (3, 4)
 

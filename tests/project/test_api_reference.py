@@ -14,7 +14,6 @@ from typing import Any
 
 import pytest
 
-from superlearner._util.garbage import parse
 from superlearner.testing import Network
 from tests.support.manual_kit import ROOT
 from tests.support.project.api_reference import MODULES, OPAQUE, documented, exported, functions_of, is_ours
@@ -23,7 +22,7 @@ from tests.support.project.api_reference import MODULES, OPAQUE, documented, exp
 @functools.cache
 def imports_of(module: str) -> dict[str, str]:
     """Return the path of each name that a module imports from our package, even if only for type checkers."""
-    tree = parse(inspect.getsource(sys.modules[module]))
+    tree = ast.parse(inspect.getsource(sys.modules[module]))
     return {
         alias.asname or alias.name: f"{node.module}.{alias.name}"
         for node in ast.walk(tree)

@@ -1,12 +1,10 @@
 """Each private name of CPython that superlearner uses behaves as expected, and no other one is used."""
 
 import _imp
-import _thread
 import abc
 import ast
 import asyncio
 import dataclasses
-import functools
 import importlib
 import inspect
 import pickle
@@ -27,7 +25,6 @@ import pytest
 
 import superlearner
 from superlearner._util.cpython_compat import async_locks, event_loops, stdlib, waiting
-from superlearner._util.garbage import parse
 from superlearner.pickling.conversion.running_work import awaited_frames
 from tests.support.cluster.power_cut import wait_until
 
@@ -346,24 +343,6 @@ def test_threads_of_a_pool_are_listed():
         assert stdlib.pool_threads(pool) == [thread]
 
 
-@pytest.mark.skipif(sys.version_info >= (3, 12), reason="an audit event replaces the patch")
-def test_start_of_a_thread_can_be_refused(monkeypatch):
-    monkeypatch.setattr(_thread, "start_new_thread", _thread.start_new_thread)
-    monkeypatch.setattr(threading, "_start_new_thread", threading._start_new_thread)
-    stdlib.check_thread_starts(lambda: 1 / 0)
-    with pytest.raises(ZeroDivisionError):
-        threading.Thread(target=int).start()
-
-
-def test_threading_is_not_patched_if_it_lacks_the_private_name(monkeypatch):
-    monkeypatch.setattr(_thread, "start_new_thread", _thread.start_new_thread)
-    monkeypatch.delattr(threading, "_start_new_thread", raising=False)
-    stdlib.check_thread_starts(lambda: 1 / 0)
-    assert not hasattr(threading, "_start_new_thread")
-    with pytest.raises(ZeroDivisionError):
-        _thread.start_new_thread(int, ())
-
-
 def test_reset_frees_the_lock_of_the_fork_server(monkeypatch):
     server = forkserver.ensure_running.__self__
     assert pkgutil.resolve_name(stdlib.FORK_SERVER) is server
@@ -531,7 +510,7 @@ def private_uses(nodes, attributes):
     ],
 )
 def test_private_use_is_found(source):
-    assert len(private_uses(list(ast.walk(parse(source))), private_attributes())) == 1
+    assert len(private_uses(list(ast.walk(ast.parse(source))), private_attributes())) == 1
 
 
 def test_the_import_lock_is_released_however_often_it_was_acquired():
@@ -554,7 +533,7 @@ def test_no_other_code_uses_a_private_name():
     uses = {}
     for file in [*PACKAGE.rglob("*.py"), *PACKAGE.parent.glob("lessons/*/*.py")]:
         if file.parent.name != "cpython_compat":
-            nodes = list(ast.walk(parse(file.read_bytes())))
+            nodes = list(ast.walk(ast.parse(file.read_bytes())))
             foreign = attributes.difference(defined_names(nodes))
             # Dask's objects have private attributes of the same names.
             uses[str(file)] = private_uses(nodes, () if file.parent.name == "dask_compat" else foreign)
@@ -571,17 +550,3 @@ def test_each_wrapper_is_tested(module):
     )
     assert wrappers
     assert set(wrappers) <= set(tested)
-
-
-def test_a_dispatch_method_has_no_state_besides_its_cache():
-    attributes = vars(functools.singledispatchmethod(abs))
-    assert attributes.keys() - {stdlib.DISPATCH_CACHE} == {"dispatcher", "func"}
-
-
-@pytest.mark.parametrize("referents", [stdlib.referents, stdlib.referents_with_dict])
-def test_referents_reach_an_instances_dict_and_each_attribute_once(referents):
-    row = type("Row", (), {})()
-    row.tags = []
-    attributes = vars(row)
-    found = list(map(id, referents(row) + referents(attributes)))
-    assert found.count(id(attributes)) == found.count(id(row.tags)) == 1

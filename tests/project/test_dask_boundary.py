@@ -9,7 +9,6 @@ import distributed
 import pytest
 from distributed.comm import tcp
 
-from superlearner._util.garbage import parse
 from superlearner.cluster.dask_compat.features import FEATURES
 
 PACKAGE = Path(__file__).parents[2] / "superlearner"
@@ -65,7 +64,7 @@ def is_public(path: str) -> bool:
 
 def internals_used(source: str) -> Iterator[tuple[str, int]]:
     """Yield each of Dask's internals in `source`, with its line."""
-    tree = parse(source)
+    tree = ast.parse(source)
     imports = list(dask_imports(tree))
     yield from ((path, line) for path, _, line in imports if not is_public(path))
     from_dask = {name for _, name, _ in imports}

@@ -12,7 +12,6 @@ from pathlib import Path
 
 import pytest
 
-from superlearner._util.garbage import parse
 from superlearner._util.stored_names import STORED_NAMES
 from tests.support.browser_kit import MISSING, without
 
@@ -133,7 +132,7 @@ def imported(
 ) -> Iterator[tuple[str, int]]:
     """Yield every module that `path` imports anywhere, also inside functions, with the line."""
     package = dotted(path) if path.name == "__init__.py" else dotted(path).rpartition(".")[0]
-    for node in walk(parse(path.read_text(encoding="utf-8"))):
+    for node in walk(ast.parse(path.read_text(encoding="utf-8"))):
         if isinstance(node, ast.Import):
             yield from ((alias.name, node.lineno) for alias in node.names)
         elif isinstance(node, ast.ImportFrom):

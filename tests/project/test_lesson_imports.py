@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from superlearner._util.garbage import parse
 from superlearner.teaching.definition.exercise_script import plain
 from superlearner.teaching.definition.lesson import Lesson, find_lessons
 from tests.support.project.api_reference import CLASSES, MODULES
@@ -32,7 +31,7 @@ def imported_names(lesson: Lesson) -> Iterator[str]:
     modules = [path.read_text("utf-8") for path in lesson.folder.rglob("*.py")]
     cells = [plain(cell.source) for cell in lesson.cells() if cell.kind == "code"]
     for source in (*modules, *cells):
-        for node in ast.walk(parse(source)):
+        for node in ast.walk(ast.parse(source)):
             if isinstance(node, ast.Import):
                 yield from (alias.name for alias in node.names)
             elif isinstance(node, ast.ImportFrom):

@@ -16,7 +16,6 @@ import pytest
 
 import superlearner.errors
 from superlearner import GenServer, Reply
-from superlearner._util.garbage import parse
 from superlearner.cli.app import COMMANDS
 from superlearner.cluster.client.chaos import Chaos
 from superlearner.cluster.node import departure
@@ -112,7 +111,7 @@ def test_the_guide_to_protocol_lessons_quotes_the_template():
     excerpts = [block for block in blocks(page, "python") if block not in challenge]
     assert excerpts
     for excerpt in excerpts:
-        assert ast.unparse(parse(excerpt)) in ast.unparse(parse(template))
+        assert ast.unparse(ast.parse(excerpt)) in ast.unparse(ast.parse(template))
 
 
 def test_the_first_two_commands_are_the_lab_and_the_tests():

@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 import superlearner
-from superlearner._util.garbage import parse
 from tests.support.plugins.system_needs import reasons
 
 PACKAGE = Path(superlearner.__file__).parent
@@ -74,7 +73,7 @@ def test_exactly_the_named_modules_depend_on_the_system():
     found = [
         file.relative_to(PACKAGE).as_posix()
         for file in PACKAGE.rglob("*.py")
-        if any(map(depends_on_system, ast.walk(parse(file.read_bytes()))))
+        if any(map(depends_on_system, ast.walk(ast.parse(file.read_bytes()))))
     ]
     named = PORTABLE + LINUX
     assert [module for module in found if not module.startswith(named)] == []

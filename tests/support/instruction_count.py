@@ -18,8 +18,6 @@ class Count:
     def counting(self) -> Iterator[None]:
         """Count the instructions that this thread executes in functions called or resumed within the block."""
         before = sys.gettrace()
-        # Python 3.12 reports instructions only if some frame has asked for them before `settrace`.
-        sys._getframe().f_trace_opcodes = True
         with gc_paused():  # a collection would add the instructions of its callbacks, such as Hypothesis's
             sys.settrace(self._enter)
             try:

@@ -1,5 +1,6 @@
 """The Python that a run is copied as reproduces that run."""
 
+import ast
 import enum
 import random
 import time
@@ -11,7 +12,6 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from superlearner._util.garbage import parse
 from superlearner.core.checking.network_steps import FAULTS
 from superlearner.core.checking.step_kinds import STEP_KINDS
 from superlearner.errors import InvalidSpec
@@ -208,7 +208,7 @@ def test_text_stays_text(text):
     run = Network(Forwarder, always=[is_quiet]).run()
     run.request("alpha", (text, Order(text)))
     run.deliver(run.oldest())
-    [function] = parse(round_trip(run)).body
+    [function] = ast.parse(round_trip(run)).body
     assert [line.value.func.attr for line in function.body] == ["request", "deliver"]
 
 

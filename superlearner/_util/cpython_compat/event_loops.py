@@ -32,7 +32,7 @@ def switch_loop(
 ) -> tuple[Loop | None, asyncio.Task[Any] | None]:
     """Replace this thread's running loop and current task; return the arguments that switch back.
 
-    From Python 3.14 on, a thread has one current task instead of one per loop, so the two must change together.
+    A thread has one current task, not one per loop, so the two must change together.
     """
     outer = running_loop()
     outer_task = None
@@ -58,9 +58,7 @@ def switched_loop(loop: Loop | None) -> Iterator[None]:
 def as_new_thread() -> Iterator[None]:
     """Run the block as in a new thread: it has no running event loop, and `asyncio.get_event_loop` creates none."""
     events: Any = asyncio.events
-    # From Python 3.14 on, the public function is deprecated.
-    get_policy = getattr(events, "_get_event_loop_policy", None) or events.get_event_loop_policy
-    policy = get_policy()
+    policy = events._get_event_loop_policy()  # the public function is deprecated
     local = vars(policy._local) if hasattr(policy, "_local") else {}
     before = dict(local)
     local.update(_loop=None, _set_called=True)

@@ -15,7 +15,7 @@ DEADLOCKS = PrivateNames(
         # The Python versions of tasks and futures, which some libraries put in place of those in C.
         *names_of("asyncio.tasks:", "_PyTask#_fut_waiter _GatheringFuture#_children"),
         *names_of("asyncio.futures:", "_PyFuture#_callbacks _chain_future#source"),
-        *names_of("asyncio:", "TaskGroup#_tasks wait_for#fut wait#fs shield#inner"),
+        *names_of("asyncio:", "TaskGroup#_tasks wait_for#timeout wait#fs shield#inner"),
         *names_of("concurrent.futures:Future#", "_condition _waiters _done_callbacks"),
         "concurrent.futures._base:_AllCompletedWaiter#stop_on_exception",
         *names_of("threading:", "Event#_cond Condition#_waiters"),

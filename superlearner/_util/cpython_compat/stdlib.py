@@ -6,7 +6,6 @@ import _signal  # type: ignore[import-not-found]
 import _thread
 import abc
 import dataclasses
-import gc
 import sys
 import threading
 from collections.abc import Callable
@@ -44,12 +43,10 @@ result_of = attrgetter("_result")
 #: The attributes of a dataclass that hold its decorator's arguments, and its fields by name.
 DATACLASS_OPTIONS = "__dataclass_params__"
 DATACLASS_FIELDS = "__dataclass_fields__"
-#: Begins these names, and from Python 3.12 on those of the variables of a dataclass's generated methods.
+#: Begins these names, and those of the variables of a dataclass's generated methods.
 DATACLASS_PREFIX = "__dataclass_"
 #: The attribute of an abstract base class that holds its registry and caches.
 ABC_STATE = "_abc_impl"
-#: In early releases of Python 3.13, the weak cache of a `functools.singledispatchmethod`; None turns it off.
-DISPATCH_CACHE = "_method_cache"
 #: The interpreter from which this virtual environment was made.
 BASE_EXECUTABLE: str = getattr(sys, "_base_executable", sys.executable)
 #: The file name of the frames between an import and a finder.
@@ -85,19 +82,6 @@ def pool_threads(pool: object) -> list[threading.Thread]:
 def thread_target(thread: threading.Thread) -> object:
     """Return the function that a thread runs; None for a subclass with its own ``run``, and once it has ended."""
     return getattr(thread, "_target", None)
-
-
-def check_thread_starts(check: Callable[[], object]) -> None:
-    """Call a function before each thread starts; for Python 3.11, which has no audit event for that."""
-    start = _thread.start_new_thread
-
-    def start_new_thread(*arguments: Any) -> int:
-        check()
-        return start(*arguments)
-
-    for module, name in ((_thread, "start_new_thread"), (threading, "_start_new_thread")):
-        if hasattr(module, name):
-            setattr(module, name, start_new_thread)
 
 
 def signal_main_thread(number: int) -> None:
@@ -162,18 +146,3 @@ def registered_subclasses(base: type) -> list[type]:
 def factory_placeholder() -> object:
     """Return the default that the signature of a dataclass shows for a field with a ``default_factory``."""
     return dataclasses._HAS_DEFAULT_FACTORY  # type: ignore[attr-defined]
-
-
-def referents_with_dict(obj: Any) -> list[Any]:
-    """Add an instance's ``__dict__``, which the garbage collector skips in early releases of Python 3.13."""
-    inline_values = 1 << 2  # Py_TPFLAGS_INLINE_VALUES
-    if not type(obj).__flags__ & inline_values:
-        return gc.get_referents(obj)
-    attributes = object.__getattribute__(obj, "__dict__")
-    return [attributes, *(one for one in gc.get_referents(obj) if one is not attributes)]
-
-
-#: `gc.get_referents` for one object, including its ``__dict__`` if anything else could refer to that.
-referents: Callable[[Any], list[Any]] = (
-    referents_with_dict if sys.version_info[:2] == (3, 13) else gc.get_referents
-)

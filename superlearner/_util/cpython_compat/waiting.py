@@ -49,9 +49,7 @@ def _parts_of_task(task: Any, frames_of: FramesOf) -> tuple[list[Any], bool]:
         if frame.f_code is asyncio.TaskGroup.__aexit__.__code__:
             parts += frame.f_locals["self"]._tasks
         elif frame.f_code is asyncio.wait_for.__code__:
-            variables = frame.f_locals
-            parts += filter(asyncio.isfuture, [variables["fut"]])  # Python 3.11 awaits it in another task
-            needs_all &= variables["timeout"] is None
+            needs_all &= frame.f_locals["timeout"] is None
         elif frame.f_code is asyncio.wait.__code__:
             variables = frame.f_locals
             parts += variables["fs"]

@@ -53,7 +53,7 @@ def repair() -> None:
 
 
 def _make_short_folder(parent: str) -> None:
-    """Create `multiprocessing`'s temporary directory where its socket paths fit in 107 bytes, as Python 3.14 does."""
+    """Create `multiprocessing`'s temporary directory where its socket paths fit in 107 bytes."""
     usual = tempfile.gettempdir()
     tempfile.tempdir = parent if len(os.fsencode(parent)) <= _LONGEST else "/tmp"  # noqa: S108 - a private folder
     try:

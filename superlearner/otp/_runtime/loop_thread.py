@@ -21,7 +21,6 @@ from superlearner._util.interrupts import (
     wait_for_result,
     wait_until_done,
 )
-from superlearner._util.wakeups import submit
 from superlearner.errors import NoProcess, NotInProcess
 from superlearner.otp._runtime.blocking import Blocking, Interrupted, find_blocking, interrupt
 
@@ -140,7 +139,7 @@ class LoopThread:
 
     def submit(self, work: Callable[[], Coroutine[Any, Any, Any]], what: str) -> Future[Any]:
         """Run a coroutine on the event loop; raise `NoProcess` if the loop has stopped."""
-        return self._schedule(lambda loop: submit(self._run_work(work), loop), what)
+        return self._schedule(lambda loop: asyncio.run_coroutine_threadsafe(self._run_work(work), loop), what)
 
     async def _run_work(self, work: Callable[[], Coroutine[Any, Any, Any]]) -> Any:
         task = asyncio.current_task()

@@ -5,13 +5,10 @@ import dis
 import inspect
 import itertools
 import re
-import sys
 from collections.abc import Iterator
 from types import CodeType
 from typing import Any, NamedTuple
 
-#: Whether this Python fuses instructions that are on one line, which release 0.3.0 took for different code.
-FUSES_INSTRUCTIONS = sys.version_info >= (3, 13)
 _LAYOUT = frozenset({"NOP", "PUSH_NULL", "EXTENDED_ARG", "NOT_TAKEN"})
 _FLAGS = inspect.CO_VARARGS | inspect.CO_VARKEYWORDS | inspect.CO_GENERATOR | inspect.CO_COROUTINE
 _FUSED = re.compile(r"(LOAD_FAST|STORE_FAST)_(LOAD_FAST|STORE_FAST)")
@@ -27,14 +24,14 @@ class _Step(NamedTuple):
 def outline(code: CodeType, *, legacy: bool) -> tuple[Any, ...]:
     """Return the parameters, local names, instructions and exception handlers of some code.
 
-    With `legacy`, they are described as in release 0.3.0.
+    With `legacy`, they are described as in release 0.3.0, which took fused instructions for different code.
     """
     steps = [
-        _Step(step.offset, step.opname.replace("METHOD", "ATTR"), step.argval, step.opcode in dis.hasjrel)
+        _Step(step.offset, step.opname, step.argval, step.opcode in dis.hasjrel)
         for step in dis.get_instructions(code)
         if step.opname not in _LAYOUT
     ]
-    if FUSES_INSTRUCTIONS and not legacy:
+    if not legacy:
         steps = list(_without_first_line([part for step in steps for part in _unfused(step)]))
     offsets = [step.offset for step in steps]
 
@@ -49,7 +46,7 @@ def outline(code: CodeType, *, legacy: bool) -> tuple[Any, ...]:
 
 
 def _unfused(step: _Step) -> Iterator[_Step]:
-    """Yield the instructions that one stands for. Whether Python 3.14 borrows a reference depends on the fusing."""
+    """Yield the instructions that one stands for. Whether Python borrows a reference depends on the fusing."""
     name = step.name.replace("LOAD_FAST_BORROW", "LOAD_FAST")
     fused = _FUSED.fullmatch(name)
     if fused is None:

@@ -16,7 +16,6 @@ from typing import Any, ClassVar, NamedTuple, TypeVar
 
 import cloudpickle
 
-from superlearner._util.cpython_compat.stdlib import DISPATCH_CACHE
 from superlearner._util.interrupts import suppress_errors
 from superlearner._util.stored_names import stored_as
 from superlearner.pickling.classes import copied_modules, lazy_annotations, url_parts, variables
@@ -60,20 +59,9 @@ def _reduce_cache(cached: Any) -> Any:
     return _new_cache, (cached.cache_parameters(),), cached.__wrapped__, None, None, _fill_cache
 
 
-def _reduce_cached_property(cached: functools.cached_property[Any]) -> Any:
-    return type(cached), (cached.func,), {"attrname": cached.attrname}  # without the lock of Python 3.11
-
-
 def _reduce_partial_method(method: functools.partialmethod[Any]) -> Any:
-    """Bypass its ``__new__``, which requires arguments from Python 3.14 on."""
+    """Bypass its ``__new__``, which requires arguments."""
     return object.__new__, (type(method),), vars(method)
-
-
-def _reduce_dispatch_method(method: "functools.singledispatchmethod[Any]") -> Any:  # noqa: UP037 - generic only in its stub
-    """Leave out its cache, which cannot be pickled."""
-    if DISPATCH_CACHE not in vars(method):
-        return method.__reduce_ex__(2)
-    return object.__new__, (type(method),), vars(method) | {DISPATCH_CACHE: None}
 
 
 def _reduce_code(code: CodeType) -> Any:
@@ -95,10 +83,8 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
     """Keeps the identity of classes, and the variables that closures share; pickles the decorators of `functools`."""
 
     dispatch_table: ClassVar[ChainMap[type, Function]] = ChainMap(
-        {CACHED: _reduce_cache, functools.cached_property: _reduce_cached_property, CodeType: _reduce_code},
+        {CACHED: _reduce_cache, functools.partialmethod: _reduce_partial_method, CodeType: _reduce_code},
         {ModuleType: copied_modules.reduce_module, TypeVar: copied_modules.reduce_type_variable},
-        {functools.partialmethod: _reduce_partial_method} if sys.version_info >= (3, 14) else {},
-        {functools.singledispatchmethod: _reduce_dispatch_method},
         lazy_annotations.REDUCERS,
         *cloudpickle.Pickler.dispatch_table.maps,
     )

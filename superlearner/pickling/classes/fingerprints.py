@@ -140,7 +140,7 @@ def definition(cls: type, bases: list[str], *, with_data: bool, legacy: bool = F
     """Return a hash of a class's code, closure values, defaults and enum members; `bases` identify its bases.
 
     `with_data` adds the values that a program may change later: class attributes, and mutable closure values.
-    `legacy` gives the hash of release 0.3.0, which depends on line breaks from Python 3.13 on.
+    `legacy` gives the hash of release 0.3.0, which depends on line breaks.
     """
     #: The order in which classes and functions were first met, which stands for them afterwards.
     seen: dict[int, int] = {id(cls): 0}
@@ -194,7 +194,7 @@ def _fields(cls: type) -> list[str]:
         return []
     try:
         return list(inspect.get_annotations(cls))
-    except Exception as error:  # Python 3.14 evaluates them now
+    except Exception as error:  # they are evaluated only now
         raise_if_interrupt(error)
         return []
 

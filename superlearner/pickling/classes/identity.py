@@ -6,8 +6,7 @@ cell, gives the same id. Other classes, such as those of a factory, are numbered
 A definition consists of the module, qualified name, code, bases, closure values, defaults and enum members, and a
 GenServer's ``version``. For a factory's class, it also includes the attributes.
 
-Line breaks do not change a definition, except that on Python 3.11, wrapping a condition that mixes ``and`` with
-``or`` can.
+Line breaks do not change a definition.
 
 If only a model's default factories, validators or settings have changed, or a pydantic model's defaults, it stays the
 same class. Each side keeps its own version, and the caller gets one warning; ``reload`` updates the actor's.
@@ -26,7 +25,6 @@ from weakref import WeakKeyDictionary, WeakSet, WeakValueDictionary
 
 from superlearner._util.interrupts import locked
 from superlearner._util.stored_names import stored_as
-from superlearner.pickling.classes.bytecode import FUSES_INSTRUCTIONS
 from superlearner.pickling.classes.copies import ClassIndex, Copies, Origin, current_program, current_task
 from superlearner.pickling.classes.fingerprints import (
     attributes,
@@ -224,9 +222,8 @@ def _record(cls: type) -> None:
     record = records.setdefault(cls, ClassRecord(id, defined_here=not (own.sandbox and cls in foreign)))
     own.classes.setdefault(record.id, cls)
     own.current.setdefault(id.name, cls)
-    if FUSES_INSTRUCTIONS:
-        legacy = _definition(cls, named=named, legacy=True)
-        _set_ids(cls, record.id, record.id._replace(definition=legacy))
+    legacy = _definition(cls, named=named, legacy=True)
+    _set_ids(cls, record.id, record.id._replace(definition=legacy))
 
 
 def _definition(cls: type, *, named: bool, legacy: bool = False) -> str:
@@ -257,7 +254,7 @@ def _set_ids(cls: type, id: ClassId, legacy_id: ClassId) -> None:
 def upgrade(cls: type) -> None:
     """Give a complete copy that came with an id of release 0.3.0 its present id, unless it has changed since."""
     record = records.get(cls)
-    if FUSES_INSTRUCTIONS and record is not None and record.from_message and record.legacy_id is None:
+    if record is not None and record.from_message and record.legacy_id is None:
         for base in cls.__bases__:
             upgrade(base)
         named = not record.id.number
@@ -267,7 +264,7 @@ def upgrade(cls: type) -> None:
 
 def _present_id(id: ClassId) -> ClassId:
     """Translate an id of release 0.3.0, if its class is known."""
-    cls = registry().by_legacy_id.get(id) if FUSES_INSTRUCTIONS else None
+    cls = registry().by_legacy_id.get(id)
     return id if cls is None else records[cls].id
 
 

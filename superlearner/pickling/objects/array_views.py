@@ -11,7 +11,6 @@ from collections.abc import Callable, Iterable, Iterator
 from types import SimpleNamespace
 from typing import Any
 
-from superlearner._util.cpython_compat.stdlib import referents
 from superlearner._util.value_parts import container_base
 from superlearner.pickling.classes import identity
 from superlearner.pickling.classes.class_state import find_variables
@@ -172,11 +171,11 @@ def _reader_for(obj: Any) -> Callable[[Any], Iterable[Any]]:
         return _variables
     is_container = kind is SimpleNamespace or container_base(obj) is not None
     if is_container and _package(kind) in ("builtins", "collections", "superlearner", "types"):
-        return referents
+        return gc.get_referents
     if _package(kind) == "builtins" or (_package(kind) not in _own_packages and is_library_code(kind)):
         return lambda _: ()
     has_hook = any(special_method(kind, name) is not special_method(object, name) for name in _HOOKS)
-    return (lambda one: [type(one), default_reducer(one)]) if has_hook else referents
+    return (lambda one: [type(one), default_reducer(one)]) if has_hook else gc.get_referents
 
 
 def _variables(cls: type) -> list[Any]:

@@ -14,7 +14,7 @@ from collections import Counter
 from types import FrameType, FunctionType, ModuleType, TracebackType
 from typing import Any
 
-from superlearner._util.cpython_compat.stdlib import DATACLASS_OPTIONS, referents
+from superlearner._util.cpython_compat.stdlib import DATACLASS_OPTIONS
 from superlearner._util.value_parts import library_name
 from superlearner.pickling.classes.fingerprints import SCALARS
 from superlearner.pickling.objects.closures import function_contents
@@ -143,7 +143,7 @@ class SharingCheck:
                         return False
                     pending.append(obj.base)
                 if kind is not self._opaque:
-                    pending += referents(obj)
+                    pending += gc.get_referents(obj)
         return True
 
 

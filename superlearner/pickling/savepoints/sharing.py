@@ -1,10 +1,10 @@
 """Finds the mutable objects that a value holds, to tell whether a copy of it would part it from another value."""
 
+import gc
 from collections.abc import Container, Iterable
 from types import BuiltinFunctionType, FrameType, FunctionType, ModuleType
 from typing import Any
 
-from superlearner._util.cpython_compat.stdlib import referents
 from superlearner.pickling.objects.array_views import base_of
 from superlearner.pickling.objects.closures import function_contents
 from superlearner.pickling.objects.durable_dict import DurableDict, unrecorded_items
@@ -34,14 +34,14 @@ def mutable_parts(values: Iterable[Any], besides: Container[int] = ()) -> set[in
         if kind is FunctionType:
             pending += filter(None, function_contents(obj))
         elif issubclass(kind, tuple):
-            pending += referents(obj)
+            pending += gc.get_referents(obj)
         elif kind is DurableDict:
             found.add(id(obj))
             pending += unrecorded_items(obj)  # an item with a record shares nothing
         elif not (is_value(obj) or _is_library_function(obj)):
             found.add(id(obj))
             if kind is not FrameType and str(kind.__module__).partition(".")[0] not in _RUNTIME:
-                pending += *referents(obj), base_of(obj)
+                pending += *gc.get_referents(obj), base_of(obj)
     return found
 
 

@@ -8,6 +8,7 @@ on demand.
 
 import asyncio
 import functools
+import gc
 import itertools
 import logging
 import math
@@ -32,7 +33,7 @@ from typing import Any, NamedTuple
 
 from superlearner._util.code_parts import named_globals, unwrap_method
 from superlearner._util.cpython_compat.event_loops import callback_of, ready_handles, scheduled_handles
-from superlearner._util.cpython_compat.stdlib import owns_files, referents
+from superlearner._util.cpython_compat.stdlib import owns_files
 from superlearner._util.user_code import is_user_file
 from superlearner.pickling.classes.class_state import is_received
 from superlearner.pickling.conversion.running_work import awaited_frames
@@ -156,7 +157,7 @@ def held_objects(cls: type) -> list[Any]:
         if isinstance(work, asyncio.Task):
             frames += awaited_frames(work.get_coro())
         else:
-            held += referents(work)
+            held += gc.get_referents(work)
     for frame in frames:
         held += frame.f_locals.values()
         if _is_application(frame.f_code, frame.f_globals, cls):

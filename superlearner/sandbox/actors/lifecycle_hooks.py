@@ -4,7 +4,6 @@ That work is recognised by a context variable, which asyncio passes on to each t
 """
 
 import asyncio
-import gc
 import inspect
 import logging
 import threading
@@ -152,7 +151,8 @@ def _started_by_hook() -> list[Any]:
     return [
         work
         for work in (*background_work.pending_timers(), *asyncio.all_tasks())
-        if _context_of(work).get(_in_hook) and not background_work.module_of(work).startswith(_INFRASTRUCTURE)
+        if work.get_context().get(_in_hook)
+        and not background_work.module_of(work).startswith(_INFRASTRUCTURE)
     ]
 
 
@@ -165,9 +165,3 @@ async def _cancel(work: Iterable[Any]) -> None:
             tasks.append(one)
     if tasks:
         await asyncio.wait(tasks, timeout=_CANCEL_TIMEOUT)
-
-
-def _context_of(work: Any) -> Context:
-    if hasattr(work, "get_context"):
-        return work.get_context()  # type: ignore[no-any-return]
-    return next((one for one in gc.get_referents(work) if type(one) is Context), Context())  # Python 3.11

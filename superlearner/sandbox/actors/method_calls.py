@@ -126,7 +126,7 @@ def read(state: Any, name: str) -> MethodResult:
 
 def is_method(state: Any, name: str, value: Any) -> bool:
     """Return whether the value of an attribute must be called in the actor: a copy would act on a copy of `state`."""
-    # From Python 3.14 on, a partial counts as a routine.
+    # A partial counts as a routine.
     if inspect.isroutine(value) and not isinstance(value, functools.partial):
         return True
     if not callable(value) or inspect.isclass(value):

@@ -96,6 +96,7 @@ _KEEP_STATES: Codec[ToHost] = Codec(
 
 def main(sock: socket.socket) -> int:
     """Run a host over its socket; return the exit code."""
+    # The C stack would push the application's last lines out of the retained output.
     faulthandler.enable(c_stack=False)
     sys.argv = ["sandbox"]
     # The inherited streams still refer to the fork server's files.

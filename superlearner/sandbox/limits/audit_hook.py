@@ -11,7 +11,6 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-from superlearner._util.cpython_compat.stdlib import check_thread_starts
 from superlearner.sandbox.limits.usage import is_below, usage
 from superlearner.sandbox.payloads.imported_code import note_executed
 
@@ -23,7 +22,7 @@ _STARTS = (
     "os.spawn",
     "subprocess.Popen",
     "_thread.start_new_thread",
-    "_thread.start_joinable_thread",  # since Python 3.13
+    "_thread.start_joinable_thread",
 )
 
 
@@ -47,8 +46,6 @@ def install_audit_hook(processes: int | None) -> None:
             found(arguments)
 
     sys.addaudithook(check)
-    if processes is not None and sys.version_info < (3, 12):
-        check_thread_starts(lambda: _check_count(host, processes))
 
 
 def _check_count(host: int, allowed: int) -> None:

@@ -19,7 +19,7 @@ from superlearner.sandbox.protocol.calls import request_frame
 from superlearner.sandbox.protocol.frames import FrameStream
 from superlearner.sandbox.protocol.link import TO_HOST, TO_NODE, StreamToHost
 
-#: CPython 3.11 specialises a function after eight runs; see PEP 659.
+#: CPython specialises a function after a few runs; see PEP 659.
 _RUNS = 10
 _NAME = "rehearsal"
 #: The checkpoint of the latest run. Spare hosts inherit it, so their single run is a restore, as in a failover.

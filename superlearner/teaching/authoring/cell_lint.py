@@ -4,7 +4,6 @@ import ast
 import re
 from collections.abc import Collection, Iterator, Mapping
 
-from superlearner._util.garbage import parse
 from superlearner.teaching.definition.check import ChartQuestion, Exercise, Prediction, Puzzle, Question
 from superlearner.teaching.definition.lesson import InvalidLesson, Lesson
 from superlearner.teaching.definition.lesson_text import Cell
@@ -37,7 +36,7 @@ def cell_problems(lesson: Lesson, cells: list[Cell], questions: Mapping[str, Que
             continue
         for solution in (True, False):
             try:
-                tree = parse(lesson.cut(cell, solution=solution))
+                tree = ast.parse(lesson.cut(cell, solution=solution))
             except SyntaxError as error:
                 which = "" if solution else ", as the learner gets it,"
                 line = (error.text or "").strip()

@@ -14,7 +14,6 @@ from textwrap import indent
 from types import ModuleType
 from typing import Any
 
-from superlearner._util.garbage import parse
 from superlearner.errors import InvalidSpec
 from superlearner.teaching.authoring.lint import place_in_checks
 from superlearner.teaching.authoring.selftest import Case, cases
@@ -196,7 +195,7 @@ class DryRun:
         crashes = (str(event.detail.get("traceback", "")) for event in seen.of("process_exited"))
         for _, number, function in reversed(FRAME.findall(next(filter(None, crashes), ""))):
             for path in sorted(self._lesson.folder.glob("*.py")):
-                for node in ast.walk(parse(path.read_bytes())):
+                for node in ast.walk(ast.parse(path.read_bytes())):
                     named = isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and node.name == function
                     if named and any(getattr(part, "lineno", 0) == int(number) for part in ast.walk(node)):
                         return f"{self._lesson.name}/{path.name}:{number}"

@@ -3,7 +3,6 @@
 import ast
 from collections.abc import Collection, Iterator, Mapping
 
-from superlearner._util.garbage import parse
 from superlearner._util.source_replacements import with_replacements
 from superlearner.teaching.authoring.source_edits import (
     arguments_of,
@@ -37,7 +36,7 @@ def without_examples(modules: Mapping[str, str], examples: Collection[object]) -
 
 def _emptied(filename: str, source: str, examples: Collection[object]) -> str:
     """Return a module in which each example is empty."""
-    tree = parse(source, filename)
+    tree = ast.parse(source, filename)
     constants = constants_of(tree)
     arguments = set(arguments_of(tree, Mistake, "example"))
 

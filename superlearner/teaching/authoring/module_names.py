@@ -6,8 +6,6 @@ from collections.abc import Iterable, Mapping
 from pathlib import PurePath
 from typing import NamedTuple
 
-from superlearner._util.garbage import parse
-
 
 class Global(NamedTuple):
     """A name at the top level of a module."""
@@ -40,7 +38,7 @@ class Imports:
     def __init__(self, modules: Mapping[str, str]) -> None:
         self._origins: defaultdict[Global, set[Global]] = defaultdict(set)
         for file, source in modules.items():
-            for node in ast.walk(parse(source, file)):
+            for node in ast.walk(ast.parse(source, file)):
                 if isinstance(node, ast.ImportFrom):
                     for name, origin in imported_by(node, file).items():
                         self._origins[Global(module_of(file), name)].add(origin)

@@ -5,7 +5,6 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import fields
 from typing import Any
 
-from superlearner._util.garbage import parse
 from superlearner._util.global_reads import global_reads
 from superlearner.teaching.authoring.module_names import Global, Imports, imported_by, module_of
 
@@ -68,7 +67,7 @@ def _mentions(modules: Mapping[str, str]) -> set[Global]:
     attributes = set()
     words = set()
     for file, source in modules.items():
-        tree = parse(source)
+        tree = ast.parse(source)
         names.update(Global(module_of(file), name) for name in _globals_read(tree, file))
         for node in ast.walk(tree):
             match node:
@@ -99,7 +98,7 @@ def is_future_import(statement: ast.stmt) -> bool:
 def _without_definitions(source: str, names: Collection[str]) -> str:
     """Return a module without its imports, constants and functions of these names, and the comments above them."""
     lines = source.encode().splitlines(keepends=True)
-    for statement in reversed(parse(source).body):
+    for statement in reversed(ast.parse(source).body):
         start = statement.lineno - 1
         match statement:
             case (

@@ -5,7 +5,6 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 
-from superlearner._util.garbage import parse
 from superlearner._util.source_replacements import with_replacements
 from superlearner.teaching.authoring.lint import place_in_checks
 from superlearner.teaching.authoring.source_edits import (
@@ -35,7 +34,7 @@ def without_answers(modules: Mapping[str, str], predictions: Collection[Predicti
 
     An option is found as an argument of `Prediction`, or else by its value, as an argument of a helper.
     """
-    trees = {name: parse(source, name) for name, source in modules.items()}
+    trees = {name: ast.parse(source, name) for name, source in modules.items()}
     constants = {name: constants_of(tree) for name, tree in trees.items()}
     replacements: dict[str, dict[ast.expr, str]] = {name: {} for name in modules}
     for option, empty in WITHHELD.items():
@@ -84,7 +83,9 @@ def _text_of(path: Path) -> str:
     """Return a file's text on one line; for a module, also its strings, which may be written in pieces."""
     text = path.read_text("utf-8-sig", errors="replace")
     if path.suffix == ".py":
-        text += " ".join(str(node.value) for node in ast.walk(parse(text)) if isinstance(node, ast.Constant))
+        text += " ".join(
+            str(node.value) for node in ast.walk(ast.parse(text)) if isinstance(node, ast.Constant)
+        )
     return " ".join(text.split())
 
 

@@ -3,7 +3,6 @@
 import ast
 from collections.abc import Collection, Iterator, Mapping
 
-from superlearner._util.garbage import parse
 from superlearner._util.source_replacements import with_replacements
 from superlearner.teaching.authoring.module_names import Global, Imports, module_of
 from superlearner.teaching.authoring.source_edits import without_unused
@@ -18,7 +17,7 @@ def without_walkthroughs(modules: Mapping[str, str], ids: Collection[str]) -> di
     >>> without_walkthroughs({"check.py": source}, {"a"})
     {'check.py': 'WALKTHROUGHS = (B,)\n'}
     """
-    trees = {name: parse(source, name) for name, source in modules.items()}
+    trees = {name: ast.parse(source, name) for name, source in modules.items()}
     imports = Imports(modules)
     constants = set()
     for file, tree in trees.items():

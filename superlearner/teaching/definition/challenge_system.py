@@ -7,7 +7,6 @@ from collections.abc import Callable
 from textwrap import dedent
 from typing import Any
 
-from superlearner._util.garbage import parse
 from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.exercise_script import plain, run_source
 from superlearner.teaching.definition.lesson import InvalidLesson, starter
@@ -28,7 +27,7 @@ def system_source(challenge: Challenge, *, repaired: bool) -> str:
         source = plain(starter(cell.source))
         if re.search(rf"^def {re.escape(challenge.system)}\(", source, re.MULTILINE):
             return "\n".join([*imports, _repaired(challenge, source) if repaired else source, ""])
-        statements = parse(source).body
+        statements = ast.parse(source).body
         imports += [ast.unparse(one) for one in statements if isinstance(one, ast.Import | ast.ImportFrom)]
     raise _invalid(challenge, "system", f"is {challenge.system!r}, but no cell defines such a function.")
 

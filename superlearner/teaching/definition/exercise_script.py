@@ -6,7 +6,6 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from superlearner._util.garbage import parse
 from superlearner.teaching.definition.check import Exercise
 from superlearner.teaching.definition.lesson import InvalidLesson, Lesson, NoWorkedSolution, solved, starter
 
@@ -29,7 +28,7 @@ def standalone(lesson: Lesson, exercise: str, *, solution: bool = True, cell: st
         if one.exercise is not None:
             parts.append(source)
         else:
-            parts += [ast.unparse(part) for part in parse(source).body if isinstance(part, _DEFINITIONS)]
+            parts += [ast.unparse(part) for part in ast.parse(source).body if isinstance(part, _DEFINITIONS)]
     raise InvalidLesson(f"No cell of {lesson.name} is tagged exercise-{exercise}.")
 
 
@@ -91,7 +90,7 @@ def run_source(source: str, filename: str, classes: Mapping[str, type] | None = 
     program: str | ast.Module = source
     if classes:
         namespace.update(classes)
-        body = parse(source, filename).body
+        body = ast.parse(source, filename).body
         kept = [one for one in body if not (isinstance(one, ast.ClassDef) and one.name in classes)]
         program = ast.Module(kept, [])
     exec(compile(program, filename, "exec"), namespace)  # noqa: S102 - a lesson's own source

@@ -10,7 +10,6 @@ from types import CodeType, FunctionType
 from typing import Any
 
 from superlearner._util.code_parts import named_globals
-from superlearner._util.garbage import parse
 from superlearner.core.history import Event
 
 #: The file name of code that was pickled by value.
@@ -81,7 +80,7 @@ def blank_line(given: Any) -> str:
 def untouched_line(given: Any, starter: str) -> str:
     """Return the first line with a ``...`` of a solution that is still the `starter`; empty if it has been edited."""
     try:
-        originals = {_name_of(one): ast.dump(one) for one in parse(starter).body}
+        originals = {_name_of(one): ast.dump(one) for one in ast.parse(starter).body}
     except SyntaxError:
         return ""
     if _has_assigned_method(given):
@@ -128,7 +127,7 @@ def _leftovers(tree: ast.AST) -> Iterator[ast.AST]:
 def statement_of(code: CodeType) -> ast.AST:
     """Return the top-level statement that defines `code`; ``pass`` if it is unknown."""
     try:
-        tree = parse("".join(linecache.getlines(code.co_filename)))
+        tree = ast.parse("".join(linecache.getlines(code.co_filename)))
     except SyntaxError:  # another program's file
         return ast.Pass()
     for statement in tree.body:

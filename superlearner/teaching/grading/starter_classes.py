@@ -4,7 +4,6 @@ import ast
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 
-from superlearner._util.garbage import parse
 from superlearner.teaching.grading.learner_traceback import functions, statement_of
 
 
@@ -13,7 +12,7 @@ def is_starter_class(given: object, starters: Iterable[str]) -> bool:
     originals: dict[str, ast.stmt] = {}
     for starter in starters:
         with suppress(SyntaxError):
-            originals |= {one.name: one for one in parse(starter).body if hasattr(one, "name")}
+            originals |= {one.name: one for one in ast.parse(starter).body if hasattr(one, "name")}
     if not isinstance(given, type) or given.__name__ not in originals:
         return False
     return all(_is_unedited(cls, originals) for cls in given.__mro__ if cls.__name__ in originals)

@@ -3,7 +3,6 @@
 import ast
 from textwrap import indent
 
-from superlearner._util.garbage import parse
 from superlearner._util.source_replacements import with_replacements
 
 #: The cell magics whose body is ordinary Python.
@@ -32,7 +31,7 @@ def as_python(cell: str) -> str:
 def _without_shell(code: str) -> str:
     """Replace the calls of ``get_ipython()``'s methods, into which IPython translates its syntax."""
     try:
-        tree = parse(code, "<cell>")
+        tree = ast.parse(code, "<cell>")
     except SyntaxError, RecursionError, MemoryError:  # reported when the cell is compiled
         return code
     replacements: dict[ast.expr, str] = {}

@@ -13,7 +13,6 @@ from functools import cached_property
 from pathlib import Path
 from types import CodeType
 
-from superlearner._util.garbage import parse
 from superlearner._util.global_reads import global_reads
 from superlearner.teaching.grading.kernel_history import bound_by
 from superlearner.teaching.grading.learner_traceback import first_line
@@ -162,7 +161,7 @@ def _compile(text: str, cell: int, line: int, flags: int) -> list[Statement]:
     linecache.cache[filename] = (len(padded), None, lines, filename)
     found = []
     try:
-        for node in parse(padded, filename).body:
+        for node in ast.parse(padded, filename).body:
             code = compile(ast.Module([node], []), filename, "exec", flags, dont_inherit=True)
             first = first_line(node)
             binds = frozenset(op.argval for op in dis.get_instructions(code) if op.opname in _STORES)

@@ -8,7 +8,6 @@ from collections.abc import Collection, Iterator
 from contextlib import suppress
 from urllib.parse import unquote, urlsplit
 
-from superlearner._util.garbage import parse
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.definition.lesson_text import prose
 
@@ -56,7 +55,7 @@ def _imports(lesson: Lesson) -> Iterator[tuple[int, str]]:
         if cell.kind != "code":
             continue
         with suppress(SyntaxError):  # `lessons check` reports it
-            for node in parse(_MAGIC.sub(r"\1pass", cell.source)).body:
+            for node in ast.parse(_MAGIC.sub(r"\1pass", cell.source)).body:
                 line = cell.line + node.lineno - 1
                 if isinstance(node, ast.Import):
                     yield from ((line, alias.name.partition(".")[0]) for alias in node.names)

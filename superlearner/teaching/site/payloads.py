@@ -1,9 +1,8 @@
 """What the Course panel receives, from a Jupyter server or from the site. It sends nothing back."""
 
-from typing import Literal, NotRequired
+from typing import Literal, NotRequired, TypedDict
 
 from superlearner._util.immutable import immutable
-from superlearner._util.typed_dict import TypedDict
 from superlearner.teaching.definition.check import Outcome
 from superlearner.teaching.learner.current_copy import Copy
 from superlearner.teaching.learner.progress import Entry

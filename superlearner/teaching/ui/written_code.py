@@ -4,7 +4,6 @@ import ast
 import re
 from collections.abc import Mapping
 
-from superlearner._util.garbage import parse
 from superlearner.core.checking.protocol_trace import TracedSource
 from superlearner.teaching.definition.check import Exercise
 from superlearner.teaching.definition.exercise_script import plain
@@ -42,7 +41,7 @@ def _encloses(outer: TracedSource, inner: TracedSource) -> bool:
 def _functions_in(code: str) -> list[str]:
     """Return each function in a form that ignores comments and layout."""
     try:
-        tree = parse(code)
+        tree = ast.parse(code)
     except SyntaxError:
         return []
     functions = (node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef))

@@ -27,8 +27,7 @@ LIMIT = 10.0
 _BLOCKED_FACTOR = 12
 #: The share of `LIMIT` that a handler in a browser always has left after a pause.
 _GRACE = 0.1
-#: Python's `sys.monitoring`, and an unreserved tool id.
-_monitoring: Any = getattr(sys, "monitoring", None)
+#: An unreserved tool id of `sys.monitoring`.
 _TOOL = 4
 #: Seconds between two checks.
 _INTERVAL = 0.2
@@ -196,11 +195,11 @@ def _start_watchdog(look: Callable[[], None], stack: ExitStack) -> None:
 
 
 def stop_endless_handlers() -> None:
-    """From now on, raise `TookTooLong` in a loop of a handler that has taken longer than `LIMIT`; needs Python 3.12."""
-    if _monitoring is not None and _monitoring.get_tool(_TOOL) is None:
-        _monitoring.use_tool_id(_TOOL, "superlearner")
-        _monitoring.register_callback(_TOOL, _monitoring.events.JUMP, _jumped)
-        _monitoring.set_events(_TOOL, _monitoring.events.JUMP)
+    """From now on, raise `TookTooLong` in a loop of a handler that has taken longer than `LIMIT`."""
+    if sys.monitoring.get_tool(_TOOL) is None:
+        sys.monitoring.use_tool_id(_TOOL, "superlearner")
+        sys.monitoring.register_callback(_TOOL, sys.monitoring.events.JUMP, _jumped)
+        sys.monitoring.set_events(_TOOL, sys.monitoring.events.JUMP)
 
 
 def _is_endless() -> bool:
@@ -218,7 +217,7 @@ def _is_endless() -> bool:
 def _jumped(code: CodeType, _from: int, _to: int) -> Any:
     # Handlers are never module-level code, and Python would miss the `except` around such a loop if it was interrupted.
     if code.co_name == "<module>" or not is_user_code(code):
-        return _monitoring.DISABLE
+        return sys.monitoring.DISABLE
     if _is_endless():
         raise TookTooLong(
             f"{code.co_qualname} was stopped after {LIMIT:g} s: it has a loop that does not end. In a simulation "

@@ -3,9 +3,8 @@
 The browser's types are generated from this module, as ``generated/details.d.ts``.
 """
 
-from typing import Literal, NotRequired
+from typing import Literal, NotRequired, TypedDict
 
-from superlearner._util.typed_dict import TypedDict
 from superlearner.cluster.client.sandboxes.literal_calls import Sent
 from superlearner.core.inspection import Inspection, LastException, Method
 

@@ -1,8 +1,7 @@
 """The dashboard's buttons as plain data, and a click on one."""
 
-from typing import NotRequired
+from typing import NotRequired, TypedDict
 
-from superlearner._util.typed_dict import TypedDict
 from superlearner.views.controls.actions import ActionName
 from superlearner.views.text.status_marks import Tone
 

@@ -1,8 +1,8 @@
 """What the film of a deployed protocol exchanges with its page. Saved notebooks hold a `Replay`."""
 
 from collections.abc import Mapping, Sequence
+from typing import TypedDict
 
-from superlearner._util.typed_dict import TypedDict
 from superlearner.views.debugger.payloads import GridView
 
 

@@ -1,9 +1,7 @@
 """What the protocol debugger's page receives and sends. Saved notebooks hold these keys, so they keep their meaning."""
 
 from collections.abc import Mapping, Sequence
-from typing import Literal, NotRequired
-
-from superlearner._util.typed_dict import TypedDict
+from typing import Literal, NotRequired, TypedDict
 
 #: Names with their values, as text.
 Named = Sequence[tuple[str, str]]

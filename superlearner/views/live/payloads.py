@@ -1,8 +1,6 @@
 """What all live widgets exchange with their pages: the frames of a stream, and heartbeats."""
 
-from typing import Literal
-
-from superlearner._util.typed_dict import TypedDict
+from typing import Literal, TypedDict
 
 #: Literal text, or the start and the length of a range of old tokens. The parts are joined with commas.
 Delta = list[str | tuple[int, int]]

@@ -1,8 +1,7 @@
 """What a replay's page receives. It sends nothing back: stepping and playing need no kernel."""
 
-from typing import NotRequired
+from typing import NotRequired, TypedDict
 
-from superlearner._util.typed_dict import TypedDict
 from superlearner.views.replay.steps import MarkKind, Weight
 from superlearner.views.stage.payloads import State, TimedRows
 

@@ -3,9 +3,8 @@
 Times are Unix times in seconds. Saved notebooks and pages have these keys, so a new one must be optional.
 """
 
-from typing import Literal, NotRequired
+from typing import Literal, NotRequired, TypedDict
 
-from superlearner._util.typed_dict import TypedDict
 from superlearner.core import info
 
 #: Besides a node's own statuses: ``fenced``, if it has stopped its old instances.

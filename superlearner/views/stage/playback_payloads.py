@@ -1,8 +1,7 @@
 """A run of a cluster as plain data: an initial stage, and the changes since. Saved pages have these keys."""
 
-from typing import NotRequired
+from typing import NotRequired, TypedDict
 
-from superlearner._util.typed_dict import TypedDict
 from superlearner.core.health import samples
 from superlearner.views.stage.payloads import State, TimedRows
 from superlearner.views.text.placement import Scores

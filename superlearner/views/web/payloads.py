@@ -1,8 +1,7 @@
 """What the dashboard's page exchanges with a kernel or a server, besides clicks and the details panel's requests."""
 
-from typing import Literal, NotRequired
+from typing import Literal, NotRequired, TypedDict
 
-from superlearner._util.typed_dict import TypedDict
 from superlearner.views.controls.toolbar_payloads import ToolbarState
 from superlearner.views.stage.playback_payloads import RunRecord, RunView
 

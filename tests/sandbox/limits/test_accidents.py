@@ -62,7 +62,7 @@ def loop_for_ever():
 
 
 def overflow_the_stack():
-    faulthandler._stack_overflow()  # since Python 3.12, built-ins such as repr stop with a RecursionError
+    faulthandler._stack_overflow()  # built-ins such as repr stop with a RecursionError
 
 
 def map_shared_memory():

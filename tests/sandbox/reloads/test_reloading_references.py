@@ -8,7 +8,7 @@ import superlearner as sl
 from superlearner.errors import ReloadFailed
 from superlearner.otp import Runtime
 
-# A simulated sandbox has no OS process whose exit would close its database, and Python 3.13 warns of that.
+# A simulated sandbox has no OS process whose exit would close its database, and Python warns of that.
 pytestmark = pytest.mark.filterwarnings("ignore:unclosed database:ResourceWarning")
 
 IMPORTS = """

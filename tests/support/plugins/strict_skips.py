@@ -19,9 +19,6 @@ EXPECTED = (
     r"the last checkpoint was synced before",
     # It is for another version of Python.
     r"no id was recorded",
-    r"annotations are evaluated immediately",
-    r"an audit event replaces the patch",
-    r"it contains the bytecode of Python",
     r"was stored by Python",
     # CI also runs without root.
     r"mounting a file system takes root",

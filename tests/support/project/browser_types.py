@@ -18,7 +18,6 @@ from types import ModuleType
 from pydantic import TypeAdapter
 from pydantic.json_schema import GenerateJsonSchema
 
-from superlearner._util.garbage import parse
 from superlearner.arsenal.reference.field_comments import field_comments
 
 ROOT = Path(__file__).parents[3]
@@ -67,7 +66,7 @@ def schema(name: str) -> str:
 
 def _public_names(module: ModuleType) -> Iterator[str]:
     """Yield the names that a module defines itself, except those of functions."""
-    for statement in parse(getsource(module)).body:
+    for statement in ast.parse(getsource(module)).body:
         match statement:
             case ast.ClassDef(name) | ast.Assign([ast.Name(name)]) | ast.AnnAssign(ast.Name(name)):
                 if not name.startswith("_"):

@@ -11,7 +11,6 @@ from pathlib import Path
 import pytest
 
 from superlearner import LocalSandboxManager
-from superlearner._util.garbage import parse
 from superlearner.teaching.authoring.selftest import cases
 from superlearner.teaching.content.halls import Hall
 from superlearner.teaching.definition.check import Exercise, Recall
@@ -135,7 +134,7 @@ def test_lesson_18_shows_the_code_that_the_halls_run():
 
 def test_the_rooms_of_the_museum_can_be_visited_in_any_order():
     cells = [
-        parse(cell.source).body for cell in find_lesson("museum", LESSONS).cells() if cell.kind == "code"
+        ast.parse(cell.source).body for cell in find_lesson("museum", LESSONS).cells() if cell.kind == "code"
     ]
     defined = [
         node.name for body in cells for node in body if isinstance(node, (ast.ClassDef, ast.FunctionDef))

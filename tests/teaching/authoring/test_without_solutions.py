@@ -18,7 +18,6 @@ import pytest
 from click.testing import CliRunner
 from nbclient import NotebookClient
 
-from superlearner._util.garbage import parse
 from superlearner.cli.lessons import lessons
 from superlearner.teaching import Exercise, Mistake, Prediction
 from superlearner.teaching.authoring import build
@@ -692,7 +691,7 @@ def test_a_lesson_of_the_course_loses_its_solutions_and_nothing_else(lesson, tmp
             content = json.loads(content)
         # An example is a string; the rules of a check may share a line with a solution.
         elif name.endswith(".py"):
-            content = [node.value for node in ast.walk(parse(content)) if isinstance(node, ast.Constant)]
+            content = [node.value for node in ast.walk(ast.parse(content)) if isinstance(node, ast.Constant)]
         assert not [line for line in secrets if reveals(content, {line})], name
 
 

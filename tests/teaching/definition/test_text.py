@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from superlearner._util.garbage import parse
 from superlearner.teaching.definition.lesson import InvalidLesson, Lesson, find_lessons
 from superlearner.teaching.definition.lesson_text import read_cells
 
@@ -59,4 +58,4 @@ def test_source_is_parsed_while_finalizers_parse_too():
     source = "x = [1]\n" * 2000
     gc.collect()
     Cycle()
-    assert len(parse(source).body) == 2000
+    assert len(ast.parse(source).body) == 2000

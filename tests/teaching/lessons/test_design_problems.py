@@ -7,7 +7,6 @@ import re
 
 import pytest
 
-from superlearner._util.garbage import parse
 from superlearner.teaching import judge
 from superlearner.teaching.definition.course import PART_FOUR
 from superlearner.teaching.definition.exercise_script import run_source, standalone
@@ -104,7 +103,7 @@ def other_values(value):
 
 def with_other_constants(source):
     """Yield a program with one number or truth value changed, for each of them and several values."""
-    tree = parse(source)
+    tree = ast.parse(source)
     for node in ast.walk(tree):
         if isinstance(node, ast.Constant) and isinstance(node.value, int | float):
             for value in other_values(node.value):

@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 from superlearner import examples
-from superlearner._util.garbage import parse
 from superlearner.teaching.definition.check import Exercise
 from superlearner.teaching.definition.lesson import find_lesson
 from tests.support.teaching.lesson_kit import STAGES
@@ -39,7 +38,9 @@ def definitions(source: str) -> dict[str, str]:
     """Return the bare code of each class and function."""
     kinds = (ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
     return {
-        node.name: ast.unparse(Bare().visit(node)) for node in parse(source).body if isinstance(node, kinds)
+        node.name: ast.unparse(Bare().visit(node))
+        for node in ast.parse(source).body
+        if isinstance(node, kinds)
     }
 
 

@@ -10,7 +10,6 @@ from types import SimpleNamespace
 import pytest
 
 import superlearner as sl
-from superlearner._util.garbage import parse
 from superlearner.teaching.authoring.selftest import cases
 from superlearner.teaching.definition.challenge import Challenge
 from superlearner.teaching.definition.course import REAL_ONLY
@@ -72,7 +71,7 @@ def play(monkeypatch, capsys):
         for number, source in enumerate(sources):
             file = f"<cell {number}>"  # the checks look for the learner's lines
             linecache.cache[file] = (len(source), None, source.splitlines(keepends=True), file)
-            cell = parse(source)
+            cell = ast.parse(source)
             has_result = cell.body and isinstance(cell.body[-1], ast.Expr)
             result = cell.body.pop().value if has_result else ast.Constant(None)
             exec(compile(cell, file, "exec"), names)

@@ -8,7 +8,6 @@ from itertools import cycle, product
 
 import pytest
 
-from superlearner._util.garbage import parse
 from superlearner.core.checking.operations import Operation
 from superlearner.teaching.definition.lesson import find_lessons
 from superlearner.teaching.grading.failure_explanation import explained
@@ -105,7 +104,7 @@ def test_each_file_names_an_exercise_and_a_verdict():
 
 
 def test_each_file_gives_a_cell_of_its_own():
-    cells = [(path.parent, ast.dump(parse(cell_in(path)))) for path in FILES]
+    cells = [(path.parent, ast.dump(ast.parse(cell_in(path)))) for path in FILES]
     assert [path for path, cell in zip(FILES, cells, strict=True) if cells.count(cell) > 1] == []
 
 

@@ -4,7 +4,6 @@ import ast
 
 import pytest
 
-from superlearner._util.garbage import parse
 from superlearner.teaching.definition.lesson import find_lessons
 from tests.support.teaching.judge_solution import LESSONS
 from tests.support.teaching.stated_rules import RULES, checked, examples, rules_of
@@ -28,7 +27,7 @@ SAMPLE = {broken.lesson: broken for broken in solutions(directed=True) if broken
 @each_lesson
 def test_each_rule_is_broken_in_three_ways_and_once_halfway(lesson):
     for rule in LISTED[lesson]:
-        programs = {ast.dump(parse(broken.program())) for broken in rule.broken}
+        programs = {ast.dump(ast.parse(broken.program())) for broken in rule.broken}
         assert len(programs) == len(rule.broken) >= 3, rule.text
         assert any(broken.halfway for broken in rule.broken), rule.text
 

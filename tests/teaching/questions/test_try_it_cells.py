@@ -6,7 +6,6 @@ import traceback
 
 import pytest
 
-from superlearner._util.garbage import parse
 from superlearner.teaching import Progress, Questions
 from superlearner.teaching.definition.exercise_script import run_source, standalone
 from superlearner.teaching.definition.lesson import find_lessons
@@ -33,17 +32,17 @@ def try_it_cells():
 
 def raising(source, *, at_start):
     """Return a solution in which every function raises; the constructors only `at_start`."""
-    tree = parse(source)
+    tree = ast.parse(source)
     for node in ast.walk(tree):
         is_function = isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
         if is_function and (at_start or node.name not in ("init", "__init__")):
-            node.body = parse(LINE).body
+            node.body = ast.parse(LINE).body
     return f"ERROR = {ERROR!r}\n{ast.unparse(tree)}"
 
 
 def output_of(source, namespace):
     """Run a cell, and return its result or its traceback. A network is searched for a run that fails."""
-    *body, last = parse(source).body
+    *body, last = ast.parse(source).body
     try:
         if not isinstance(last, ast.Expr):
             exec(source, namespace)

@@ -26,7 +26,6 @@ _ABOUT_FUTURES = (
 _NAMES_A_FUTURE = re.compile(r"\bActorFuture\b(?!\.\w+\(\))")
 #: The packages that may test and compare futures for their own reasons. `unittest` does so on behalf of the user.
 _HANDLE_FUTURES = (sys.stdlib_module_names - {"unittest"}) | {"dask", "distributed", "tornado", "IPython"}
-_COMPREHENSIONS = ("<genexpr>", "<listcomp>", "<setcomp>", "<dictcomp>")
 #: Not other futures, None or sentinels, among which code may look for the future itself.
 _VALUES = (Number, str, bytes, list, tuple, dict, set, frozenset, Enum, date, timedelta)
 
@@ -51,7 +50,7 @@ def refuse_comparison(frame: FrameType | None, other: object) -> None:
 
 def _result_in(frame: FrameType | None) -> str:
     """Return how the code of `frame` gets a future's result. In a coroutine, ``result()`` would block the loop."""
-    while frame is not None and frame.f_code.co_name in _COMPREHENSIONS:
+    while frame is not None and frame.f_code.co_name == "<genexpr>":
         frame = frame.f_back
     is_async = frame is not None and frame.f_code.co_flags & (CO_COROUTINE | CO_ASYNC_GENERATOR)
     return "`await future`" if is_async else "future.result()"

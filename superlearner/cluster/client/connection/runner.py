@@ -15,7 +15,6 @@ from superlearner._util.interrupts import (
     wait_for_result,
     wait_until_done,
 )
-from superlearner._util.wakeups import submit
 from superlearner.cluster.client.connection.observer import current_observer
 from superlearner.errors import ClusterClosed, SuperlearnerError
 from superlearner.pickling.classes import copies as class_copies
@@ -85,7 +84,7 @@ class Runner:
             )
         __tracebackhide__ = True  # IPython omits this frame from tracebacks
         class_copies.current_task()  # `work` inherits it, for the classes of its reply
-        future = submit(work, self._loop)
+        future = asyncio.run_coroutine_threadsafe(work, self._loop)
         try:
             if (observer := current_observer.get()) is not None:
                 observer.waiting()

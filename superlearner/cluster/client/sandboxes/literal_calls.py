@@ -5,7 +5,6 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from superlearner._util.garbage import gc_paused
 from superlearner._util.immutable import immutable
 from superlearner._util.value_parts import shortened
 from superlearner.errors import CallTimeout, InvalidSpec, MethodRaised, SuperlearnerError
@@ -101,8 +100,7 @@ def _as_call(text: str) -> ast.Call:
             f"The input exceeds {MAX_INPUT:,} characters; nothing was sent. Send it from Python."
         )
     try:
-        with gc_paused():  # see `garbage.parse`
-            call = ast.parse(f"f({text}\n)", mode="eval").body  # noqa: TID251
+        call = ast.parse(f"f({text}\n)", mode="eval").body
         ast.unparse(call)  # refuses an integer that is too long to print
     except SyntaxError, ValueError, RecursionError, MemoryError:
         call = None

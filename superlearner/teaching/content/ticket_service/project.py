@@ -20,7 +20,6 @@ from typing import Any
 import ipywidgets
 
 from superlearner._util.container import on_binder
-from superlearner._util.garbage import parse
 from superlearner._util.immutable import immutable
 from superlearner.teaching.definition.check import Exercise, Raised
 from superlearner.teaching.definition.exercise_script import run_source
@@ -103,7 +102,7 @@ def _missing(stages: list[Stage]) -> Iterator[str]:
         known |= {one.get_name() for one in table.get_symbols() if one.is_local()}
     used = {name for table in tables.values() for name in _globals_read(table)}
     for stage, table in tables.items():
-        for statement in parse(stage.source).body:
+        for statement in ast.parse(stage.source).body:
             if not _belongs(statement, used):
                 yield (
                     f"Stage {stage.number} comes with the line `{ast.unparse(statement).splitlines()[0]}`, which the "
@@ -159,14 +158,14 @@ def _function_of(stage: Stage) -> str:
     """Return the name of the function that has passed a stage's check, which accepts any name."""
     if stage.defines in symtable.symtable(stage.source, "shop.py", "exec").get_identifiers():
         return stage.defines
-    functions = [one for one in parse(stage.source).body if isinstance(one, ast.FunctionDef)]
+    functions = [one for one in ast.parse(stage.source).body if isinstance(one, ast.FunctionDef)]
     helpers = {name for function in functions for name in _names_in(function)}
     return next((one.name for one in reversed(functions) if one.name not in helpers), stage.defines)
 
 
 def _till_of(stage: Stage) -> str:
     """Return the name of the class that the repair deploys: the last one that has ``take``, and that it uses."""
-    body = parse(stage.source).body
+    body = ast.parse(stage.source).body
     tills: list[str] = []
     for one in body:
         if isinstance(one, ast.ClassDef):

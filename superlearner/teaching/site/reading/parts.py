@@ -4,7 +4,6 @@ import ast
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
-from superlearner._util.garbage import parse
 from superlearner.teaching.definition.check import Exercise
 from superlearner.teaching.definition.exercise_script import plain
 from superlearner.teaching.definition.lesson import Lesson
@@ -75,7 +74,7 @@ def starter_check(lesson: Lesson) -> Code | None:
 def _split(source: str, cell: Cell) -> Iterator[Code | Request]:
     lines = source.splitlines()
     try:
-        statements = parse(plain(source)).body
+        statements = ast.parse(plain(source)).body
     except SyntaxError:  # `lessons check` reports it
         statements = []
     done = 0

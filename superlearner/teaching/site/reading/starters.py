@@ -4,7 +4,6 @@ import ast
 import dis
 from collections.abc import Iterable
 
-from superlearner._util.garbage import parse
 from superlearner.teaching.loader.source import Statement, needed_by, statements
 from superlearner.teaching.site.reading.parts import Code
 
@@ -46,7 +45,7 @@ def _reads(statement: Statement) -> frozenset[str]:
     """Return the names that a statement reads, except to offer them to ``q.use``, which returns a worked solution."""
     if statement.node is None or "use" not in statement.mentions:
         return statement.reads
-    tree = parse(ast.unparse(statement.node))
+    tree = ast.parse(ast.unparse(statement.node))
     for node in ast.walk(tree):
         match node:
             case ast.Call(ast.Attribute(ast.Name("q"), "use")):

@@ -4,12 +4,12 @@ import inspect
 import linecache
 import sys
 from collections.abc import Callable, Collection, Iterable
-from functools import lru_cache, partial
+from functools import lru_cache
 from pathlib import PurePath
 from textwrap import dedent, shorten
 from tokenize import TokenError
 from types import CodeType, FrameType
-from typing import Any, NamedTuple
+from typing import Any
 
 from superlearner._util.clocks import unix_time
 from superlearner._util.cpython_compat.event_loops import running_loop
@@ -44,13 +44,6 @@ _MAX_TEXT = 160
 _HIDE = "__codeviewhide__"
 
 _Trace = Callable[[FrameType, str, Any], Any]
-
-
-class _Pause(NamedTuple):
-    """The line at which a function was left, and its local values then."""
-
-    line: int | None
-    values: dict[str, str]
 
 
 class StepTracer:
@@ -98,9 +91,7 @@ class StepTracer:
                 sys.settrace(outer)
                 self._states.clear()
 
-    def _on_call(
-        self, frame: FrameType, _event: str, _argument: Any, paused: _Pause | None = None
-    ) -> _Trace | None:
+    def _on_call(self, frame: FrameType, _event: str, _argument: Any) -> _Trace | None:
         code = frame.f_code
         if not _is_traced(code):
             return None
@@ -115,11 +106,11 @@ class StepTracer:
         self.classes.add(cls)
         activation = _Activation(frame, is_shown=_is_shown(code, frame.f_globals, cls))
         if activation.is_shown:
-            self._record(activation, member, paused, resumed=resumed)
+            self._record(activation, member, resumed=resumed)
         self._stack.append(activation)
         return self._on_event
 
-    def _record(self, activation: _Activation, member: str, paused: _Pause | None, *, resumed: bool) -> None:
+    def _record(self, activation: _Activation, member: str, *, resumed: bool) -> None:
         code = activation.frame.f_code
         key = _add_source(self._sources, code)
         repeats = sum(call.source == key for call in self.calls)
@@ -127,14 +118,14 @@ class StepTracer:
             self.omitted += 1
             return
 
-        activation.values = paused.values if paused else self._values(activation.frame)
+        activation.values = self._values(activation.frame)
         names = activation.values if resumed else parameters_of(code)
         arguments = {name: activation.values[name] for name in names if name in activation.values}
         depth = sum(outer.call is not None for outer in self._stack)
         activation.call = TracedCall(member, code.co_name, key, depth, arguments, resumed=resumed)
         self.calls.append(activation.call)
         if resumed:  # the rest of the line that has waited
-            activation.enter_line(paused.line if paused else None)
+            activation.enter_line()
 
     def _on_event(self, frame: FrameType, event: str, argument: Any) -> _Trace | None:
         if not self._stack or self._stack[-1].frame is not frame:  # resumed after the tracing had ended
@@ -168,20 +159,7 @@ class StepTracer:
         if event == "return":
             self._stack.pop()
             self._finish(activation, argument)
-            return partial(self._on_silent_resume, _Pause(activation.line, activation.values))
         return self._on_event
-
-    @staticmethod
-    def _on_silent_resume(paused: _Pause, frame: FrameType, event: str, argument: Any) -> _Trace | None:
-        """Hand a function to this step's tracer, if it has resumed without a call event.
-
-        Python 3.11 omits that event after the awaited coroutine has caught an exception, such as a timeout.
-        """
-        tracer = getattr(sys.gettrace(), "__self__", None)
-        if not isinstance(tracer, StepTracer):
-            return None
-        on_event = tracer._on_call(frame, "call", None, paused)  # noqa: SLF001
-        return on_event(frame, event, argument) if on_event else None
 
     def _finish(self, activation: _Activation, value: Any) -> None:
         """Record how a function was left, also on the line that has called it."""
@@ -240,9 +218,7 @@ class RunTracer(StepTracer):
         """Whether the tracing ended early, because the run was too long or has reached the recursion limit."""
         return self._budget <= 0 or bool(self._stack)
 
-    def _on_call(
-        self, frame: FrameType, _event: str, _argument: Any, paused: _Pause | None = None
-    ) -> _Trace | None:
+    def _on_call(self, frame: FrameType, _event: str, _argument: Any) -> _Trace | None:
         if frame.f_code.co_filename not in self._files:
             if self._stack and frame.f_code.co_qualname == "Thread.start":
                 self.omitted += 1  # other threads are not traced
@@ -250,10 +226,10 @@ class RunTracer(StepTracer):
         if not self._stack:
             self.calls = []
             self._budget = _MAX_LINES if len(self.timed_calls) < _MAX_RUN_CALLS else 0
-        return super()._on_call(frame, _event, _argument, paused)
+        return super()._on_call(frame, _event, _argument)
 
-    def _record(self, activation: _Activation, member: str, paused: _Pause | None, *, resumed: bool) -> None:
-        super()._record(activation, member, paused, resumed=resumed)
+    def _record(self, activation: _Activation, member: str, *, resumed: bool) -> None:
+        super()._record(activation, member, resumed=resumed)
         if activation.call is not None:
             self.timed_calls.append((unix_time() if running_loop() else 0.0, activation.call))
 
@@ -293,10 +269,10 @@ class _Activation:
         comprehension = self.comprehensions.get(self.frame.f_lasti)
         return comprehension.line if comprehension else self.frame.f_lineno
 
-    def enter_line(self, line: int | None = None) -> None:
-        """Mark a line as executed, by default the current one, and forget the results of its earlier calls."""
+    def enter_line(self) -> None:
+        """Mark the current line as executed, and forget the results of its earlier calls."""
         assert self.call is not None
-        self.line = line or self.current_line()
+        self.line = self.current_line()
         earlier = self.call.lines.get(self.line, {})
         self.call.lines[self.line] = {name: text for name, text in earlier.items() if not name.endswith("()")}
 

@@ -12,7 +12,6 @@ from contextlib import closing
 from dataclasses import replace
 from typing import Any
 
-from superlearner._util.garbage import parse
 from superlearner.core.checking.network_steps import NetworkStep
 from superlearner.core.checking.protocol_trace import ProtocolTrace, TracedMessage
 from superlearner.otp.lowlevel import Sender
@@ -112,7 +111,7 @@ def _values(texts: Iterable[str]) -> Iterable[Any]:
     """Yield the value of each text. One that is shortened, or is no literal, stands for itself."""
     for text in texts:
         try:
-            match parse(text).body:
+            match ast.parse(text).body:
                 case [ast.Expr(literal)]:
                     yield ast.literal_eval(literal)
                 case _:

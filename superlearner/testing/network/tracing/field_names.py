@@ -14,7 +14,6 @@ from itertools import islice
 from types import CodeType, FrameType
 from typing import Any
 
-from superlearner._util.garbage import parse
 from superlearner.testing.network.simulation.variables import text_of
 
 #: What a variable holds: the field at one position of the message, or a sequence of its fields.
@@ -248,7 +247,7 @@ class _Statements:
         self.cases: dict[int, tuple[ast.expr, ast.pattern]] = {}
         self.calls: dict[int, list[ast.Call]] = {}
         try:
-            tree = parse(source)
+            tree = ast.parse(source)
         except SyntaxError, ValueError:
             return
         for node in ast.walk(tree):

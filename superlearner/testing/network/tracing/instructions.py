@@ -17,7 +17,7 @@ _SAVE_VARIABLE = "LOAD_FAST_AND_CLEAR"
 
 @dataclass
 class Comprehension:
-    """A comprehension that runs in the frame of its function, as they do from Python 3.12 on (PEP 709)."""
+    """A comprehension that runs in the frame of its function (PEP 709)."""
 
     line: int
     source: dis.Positions
@@ -84,9 +84,9 @@ def is_resumed(frame: FrameType) -> bool:
 
 def is_at_return(frame: FrameType) -> bool:
     """Return whether a frame is being left with a result, and not by an exception."""
-    return dis.opname[frame.f_code.co_code[frame.f_lasti]] in ("RETURN_VALUE", "RETURN_CONST")
+    return dis.opname[frame.f_code.co_code[frame.f_lasti]] == "RETURN_VALUE"
 
 
 def is_at_yield(frame: FrameType) -> bool:
-    """Return whether a frame is being left at an ``await`` or a ``yield``. Since Python 3.13 it points after that."""
+    """Return whether a frame is being left at an ``await`` or a ``yield``. It may point after that."""
     return frame.f_code.co_code[frame.f_lasti] in (_YIELD, _RESUME)
