@@ -118,7 +118,7 @@ def main() -> int:
             n_workers=3, threads_per_worker=1, dashboard_address="127.0.0.1:0", silence_logs=50
         ) as local,
         Client(local) as client,
-        sl.connect(client) as cluster,
+        sl.connect(client, state_dir=False) as cluster,
     ):
         local.adapt(minimum=3, maximum=5, interval="1s")
         actors = {name: cluster.actor(Counter, size, name=name, durable=True) for name, size in SIZES.items()}

@@ -18,7 +18,7 @@ from superlearner.errors.phrases import (
 
 
 class DurabilityWarning(UserWarning):
-    """A durable sandbox was created on a cluster without a ``state_dir``."""
+    """A durable sandbox was created on a local manager without a ``state_dir``."""
 
 
 #: Follows the name of a global or a class attribute that cannot be pickled.

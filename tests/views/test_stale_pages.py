@@ -75,7 +75,7 @@ def test_a_page_shows_an_earlier_loss_and_a_silent_scheduler(tmp_path):
 
 @pytest.mark.full
 def test_a_page_recovers_after_a_request_has_timed_out(tmp_path):
-    with dask_by_hand(tmp_path, ["w1"]) as address, sl.connect(address) as cluster:
+    with dask_by_hand(tmp_path, ["w1"]) as address, sl.connect(address, state_dir=False) as cluster:
         wait_for_nodes(cluster, 1)
         with opened(address, tmp_path) as (page, _):
             says(page, "All is well", live=True)

@@ -69,6 +69,7 @@ from superlearner.core.control.leases import LEASE_TIMER
 from superlearner.core.control.records import ControlPolicy, SandboxRecord
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.separation import OTHER_HOST
+from superlearner.core.durability.shards import COLLECTION
 from superlearner.core.durability.unused_sandboxes import UnusedSandboxes
 from superlearner.core.health.latency import CallDurations
 from superlearner.core.health.thresholds import Thresholds
@@ -107,6 +108,7 @@ from superlearner.core.snapshot.saved_values import Saved
 from superlearner.core.snapshot.trees import TreeRows
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import StartFailed, UnknownNode, Unsupported, no_such_node
+from superlearner.sandbox.actors.server import UNNAMED_ACTOR
 
 
 class ControlDriver(Effects):
@@ -127,6 +129,8 @@ class ControlDriver(Effects):
     has_disks = False
     #: Whether it runs on a Dask cluster that superlearner did not start.
     is_external = False
+    #: Whether a client has connected with ``state_dir=False``.
+    allows_temporary = False
     #: Where it creates temporary files; None: in the system's temporary directory.
     scratch_dir: str | None = None
 
@@ -473,6 +477,17 @@ class ControlDriver(Effects):
             raise Unsupported(
                 f"Sandbox {sandbox!r} was not created: fsync=True needs a state directory, and there is none. Pass "
                 "state_dir to the cluster or manager, or omit fsync."
+            )
+
+    def refuse_temporary(self, spec: SandboxSpec) -> None:
+        """Raise `Unsupported` if a named, durable sandbox would end with the scheduler, and no client allows that."""
+        is_meant_to_last = spec.checkpoint.durability == "reply" and UNNAMED_ACTOR not in spec.labels
+        if is_meant_to_last and self.is_external and not (self.keeps_state or self.allows_temporary):
+            raise Unsupported(
+                f"{spec.labels.get(COLLECTION, spec.id)!r} cannot be durable: this Dask cluster has no state "
+                "directory, so its state would be lost with the scheduler; nothing was changed. Call connect() again "
+                "with state_dir= a directory that the scheduler and the workers share, or with state_dir=False to "
+                "accept that loss."
             )
 
     async def wait_change(self) -> None:

@@ -7,7 +7,7 @@ import math
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 from weakref import WeakKeyDictionary
 
 from distributed import Client, Security
@@ -35,6 +35,8 @@ _STARTING = "starting superlearner on the scheduler and the workers"
 _READY_POLL = 0.5
 #: By scheduler: held while a client starts its control plane.
 _start_locks: WeakKeyDictionary[Any, asyncio.Lock] = WeakKeyDictionary()
+#: Where a client wants the state to be kept. False: nowhere; None: wherever the cluster keeps it.
+StateChoice = str | Bucket | Literal[False] | None
 
 
 def check_address(address: Any, security: Security) -> str:
@@ -60,13 +62,11 @@ def check_address(address: Any, security: Security) -> str:
     return address
 
 
-async def install(
-    address: str, security: Security, state_dir: str | Bucket | None = None
-) -> SchedulerAddress:
+async def install(address: str, security: Security, state_dir: StateChoice = None) -> SchedulerAddress:
     """Install the control plane on the scheduler at `address`, after checking the scheduler and all workers.
 
-    `state_dir` is a directory or bucket shared by the scheduler and all workers; without one, sandboxes are lost when
-    the scheduler stops. On return, the current workers can run sandboxes.
+    `state_dir` is a directory or bucket shared by the scheduler and all workers, or False to let durable sandboxes end
+    with the scheduler. On return, the current workers can run sandboxes.
 
     Raises
     ------
@@ -79,7 +79,7 @@ async def install(
         incompatible Dask, or a worker does not see `state_dir`. Nothing was changed there.
     InvalidSpec
         A setting of this process, the scheduler or a worker is wrong. Or `state_dir` cannot be used, or another cluster
-        uses it, or the control plane is already running with another one.
+        uses it, or the control plane is already running with another one, or has sandboxes without one.
     """
     features.require()
     setting.everything()  # report an invalid setting before connecting
@@ -98,10 +98,12 @@ async def install(
             status = await client.run_on_scheduler(_status)
             patience = setting.get("start-timeout") + status.longest_takeover
             limit.reschedule(asyncio.get_running_loop().time() + patience)
-            if status.is_ready:
+            if status.is_ready and not _is_first_directory(state_dir, status.state_dir):
                 _check_state_dir(address, state_dir, status.state_dir)
             else:
                 await _wait_until_ready(client, address, state_dir, progress)
+            if state_dir is False and not status.allows_temporary:
+                await client.run_on_scheduler(_allow_temporary)
             warn_once(status.lost_guarantees)  # its log may go unread
             dashboard = _dashboard(client)
     except (OSError, TimeoutError) as error:
@@ -130,6 +132,7 @@ class _Status(NamedTuple):
     #: Whether the control plane serves clients, and every worker has joined it or failed to.
     is_ready: bool
     state_dir: str | None
+    allows_temporary: bool
     longest_takeover: float
     lost_guarantees: list[str]
 
@@ -139,16 +142,27 @@ def _status(dask_scheduler: Any) -> _Status:
 
     plane = dask_scheduler.plugins.get(PLUGIN_NAME)
     is_ready = plane is not None and plane.is_ready and not plane.expects_agents
-    return _Status(is_ready, _state_dir_of(plane), _longest_takeover(), features.lost_by("scheduler"))
+    allows_temporary = plane is not None and plane.allows_temporary
+    return _Status(
+        is_ready, _state_dir_of(plane), allows_temporary, _longest_takeover(), features.lost_by("scheduler")
+    )
+
+
+def _allow_temporary(dask_scheduler: Any) -> None:
+    from superlearner.cluster.control.plane import PLUGIN_NAME
+
+    dask_scheduler.plugins[PLUGIN_NAME].allows_temporary = True
+
+
+def _is_first_directory(state_dir: StateChoice, used: str | None) -> bool:
+    return bool(state_dir) and used is None
 
 
 def _state_dir_of(plane: Any) -> str | None:
     return None if plane is None or plane.state_path is None else str(plane.state_path)
 
 
-async def _wait_until_ready(
-    client: Client, address: str, state_dir: str | Bucket | None, progress: Progress
-) -> None:
+async def _wait_until_ready(client: Client, address: str, state_dir: StateChoice, progress: Progress) -> None:
     progress.step = _STARTING
     while (step := await client.run_on_scheduler(why_not_preloaded)) is not None:
         progress.step = step
@@ -160,33 +174,37 @@ async def _wait_until_ready(
     await client.run_on_scheduler(_wait_for_agents, timeout=setting.get("connect-timeout"))
 
 
-async def _ensure_started(client: Client, address: str, state_dir: str | Bucket | None) -> None:
+async def _ensure_started(client: Client, address: str, state_dir: StateChoice) -> None:
     # Imported on use: a client of a local cluster does not need the control plane.
     from superlearner.cluster.control.plane import ControlPlane
     from superlearner.cluster.control.store_check import check_bucket
 
     running, used = await client.run_on_scheduler(plane_state)
-    if not running:
+    if not running or _is_first_directory(state_dir, used):
         workers = await _usable_workers(client)
         await _check_dask(client, workers)
         await _check_settings(client, workers)
-        state_dir = state_dir or await client.run_on_scheduler(_configured_directory)
-        if isinstance(state_dir, Bucket):
-            await check_bucket(client, workers, state_dir)
-        elif state_dir is not None:
-            await check_directory(client, workers, state_dir)
+        state = state_dir or await client.run_on_scheduler(_configured_directory)
+        if isinstance(state, Bucket):
+            await check_bucket(client, workers, state)
+        elif state is not None:
+            await check_directory(client, workers, state)
         # Created by the scheduler, whose paths may be those of another system.
-        plane = Deferred(partial(ControlPlane, state=state_dir))
+        plane = Deferred(partial(ControlPlane, state=state))
         used = await client.run_on_scheduler(_start_once, plane)
     _check_state_dir(address, state_dir, used)
 
 
-def _check_state_dir(address: str, state_dir: str | Bucket | None, used: str | None) -> None:
-    if state_dir is not None and used != str(state_dir):
+def _check_state_dir(address: str, state_dir: StateChoice, used: str | None) -> None:
+    if _is_first_directory(state_dir, used):
         raise InvalidSpec(
-            f"The control plane at {address} is already running "
-            f"{'without a state directory' if used is None else f'with state_dir={used!r}'}; nothing was "
-            "changed. Omit state_dir, or restart the scheduler first."
+            f"The cluster at {address} already has sandboxes or groups without a state directory, so it cannot adopt "
+            "one; nothing was changed. Destroy them first, or omit state_dir."
+        )
+    if state_dir is not None and used not in {None, str(state_dir)}:
+        raise InvalidSpec(
+            f"The control plane at {address} is already running with state_dir={used!r}; nothing was changed. Omit "
+            "state_dir, or restart the scheduler first."
         )
 
 
@@ -245,9 +263,14 @@ async def _start_once(plane: Any, dask_scheduler: Any) -> str | None:
     """Start a control plane unless another client just has; return the state directory of the one that runs.
 
     Dask lists a plugin only once it has started, so on its own it would start one for each concurrent client.
+    A control plane with a state directory replaces one without, if that is empty.
     """
+    from superlearner.cluster.control.plane import PLUGIN_NAME
+
     async with _start_locks.setdefault(dask_scheduler, asyncio.Lock()):
         running, used = await plane_state(dask_scheduler)
+        if running and _is_first_directory(plane.state_path, used):
+            running = not await dask_scheduler.plugins[PLUGIN_NAME].give_way_to(plane)
         if not running:
             await register_plugin(dask_scheduler, plane)
             _, used = await plane_state(dask_scheduler)
@@ -268,7 +291,9 @@ async def _why_not_ready(dask_scheduler: Any) -> str | None:
     """Wait briefly until the control plane serves clients; otherwise return what it is waiting for."""
     from superlearner.cluster.control.plane import PLUGIN_NAME
 
-    plane = dask_scheduler.plugins[PLUGIN_NAME]
+    if (plane := dask_scheduler.plugins.get(PLUGIN_NAME)) is None:  # another client is replacing it
+        await asyncio.sleep(_READY_POLL)
+        return _STARTING
     with suppress(TimeoutError):
         async with asyncio.timeout(_READY_POLL):
             await plane.wait_ready()

@@ -434,6 +434,22 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
             await self.client.unregister_scheduler_plugin(PLUGIN_NAME)
             await self.before_close()
 
+    async def give_way_to(self, successor: ControlPlane) -> bool:
+        """Uninstall this control plane, unless it has sandboxes or groups; its clients reconnect to the successor."""
+        if self._is_empty:
+            await successor.lock_state()  # first, so that an unusable directory changes nothing
+        if not self._is_empty:  # checked again: clients were served meanwhile
+            await successor.close_directory()
+            return False
+        self._ready.clear()
+        self.requests.disconnect_clients()  # before the event ``cluster_stopped``, which would close them for good
+        await self.uninstall()
+        return True
+
+    @property
+    def _is_empty(self) -> bool:
+        return not (self.state.sandboxes or self.snapshots.now().groups())
+
     def _node_at(self, address: str) -> str | None:
         return next((name for name, known in self.known_nodes.items() if known.address == address), None)
 

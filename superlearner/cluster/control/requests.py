@@ -130,6 +130,9 @@ class ServedPlane(CollectorHost, FaultTarget, Protocol):
     def keeps_state(self) -> bool:
         """Whether there is a state directory or an object store."""
 
+    def refuse_temporary(self, spec: SandboxSpec) -> None:
+        """Raise `Unsupported` if a durable sandbox would end with the scheduler, and no client allows that."""
+
     async def require_stored(self, id: str, change: str) -> None:
         """Raise `NotDurable` if the object store lacks a change that has taken effect."""
 
@@ -231,6 +234,12 @@ class Requests:
             self._plane.unnamed_actors.disconnected(channel, grace)
             for offer in self._offers.gone(channel):
                 self._record_offer(offer, "operation_removed", reason="its process has ended")
+
+    def disconnect_clients(self) -> None:
+        """Break the clients' connections, as a killed scheduler would; they try to reconnect."""
+        for channel in self._subscribers:
+            channel.comm.abort()
+        self._subscribers.clear()
 
     def _announce_era(self, subscriber: ServedChannel) -> None:
         """Count a new subscriber, and keep all informed of the era; see `superlearner.core.durability.stamps`."""
@@ -354,8 +363,14 @@ class Requests:
 
     async def create(self, spec: SandboxSpec, checkpoint: CheckpointVersion | None = None) -> SandboxInfo:
         """Create a sandbox, optionally from a checkpoint; return once it runs."""
+        if spec.id not in self._plane.state.sandboxes:
+            self._plane.refuse_temporary(spec)
         await self._plane.wait_for_place(spec)
         return self._info(await self._ask("create", CreateRequested, spec, checkpoint))
+
+    async def check_lasting(self, sandbox: str, spec: SandboxSpec) -> None:
+        """Raise if `spec`, which is to replace the spec of this sandbox, needs a state directory that is missing."""
+        self._plane.refuse_temporary(spec)
 
     async def trace(self, sandbox: str) -> None:
         """Have a sandbox report its messages for a while; it may be created afterwards."""
@@ -928,7 +943,9 @@ class Requests:
 
 
 REQUESTS = frozenset(
-    name for name in vars(Requests) if not name.startswith("_") and name not in {"serve", "push_event"}
+    name
+    for name in vars(Requests)
+    if not name.startswith("_") and name not in {"serve", "push_event", "disconnect_clients"}
 )
 
 

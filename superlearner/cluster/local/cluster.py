@@ -13,7 +13,7 @@ import sys
 from collections.abc import Mapping
 from functools import partial
 from numbers import Integral
-from typing import TYPE_CHECKING, Any, NoReturn, cast, overload
+from typing import TYPE_CHECKING, Any, Literal, NoReturn, cast, overload
 
 from superlearner import setting
 from superlearner._util.call_mode import Async, Blocking, Mode, awaitable_if_async
@@ -39,6 +39,7 @@ if TYPE_CHECKING:
     from distributed.deploy.cluster import Cluster as DaskCluster
 
     from superlearner.cluster.client.actors.proxy import Actor
+    from superlearner.cluster.control.install import StateChoice
 
 
 class _Link(str):
@@ -311,7 +312,7 @@ def connect(
     security: Security | None = None,
     nodes: NodesWanted | None = None,
     asynchronous: Blocking = False,
-    state_dir: str | os.PathLike[str] | None = None,
+    state_dir: str | os.PathLike[str] | Literal[False] | None = None,
     storage_options: Mapping[str, Any] | None = None,
 ) -> Cluster[Blocking]: ...
 @overload
@@ -321,7 +322,7 @@ def connect(
     security: Security | None = None,
     nodes: NodesWanted | None = None,
     asynchronous: Async,
-    state_dir: str | os.PathLike[str] | None = None,
+    state_dir: str | os.PathLike[str] | Literal[False] | None = None,
     storage_options: Mapping[str, Any] | None = None,
 ) -> Cluster[Async]: ...
 @overload
@@ -331,7 +332,7 @@ def connect(
     security: Security | None = None,
     nodes: NodesWanted | None = None,
     asynchronous: bool,
-    state_dir: str | os.PathLike[str] | None = None,
+    state_dir: str | os.PathLike[str] | Literal[False] | None = None,
     storage_options: Mapping[str, Any] | None = None,
 ) -> Cluster[bool]: ...
 def connect(
@@ -340,7 +341,7 @@ def connect(
     security: Security | None = None,
     nodes: NodesWanted | None = None,
     asynchronous: bool = False,
-    state_dir: str | os.PathLike[str] | None = None,
+    state_dir: str | os.PathLike[str] | Literal[False] | None = None,
     storage_options: Mapping[str, Any] | None = None,
 ) -> Cluster[Any]:
     """Connect to a cluster.
@@ -361,8 +362,9 @@ def connect(
     state_dir
         For an existing Dask cluster: a directory shared by the scheduler and all workers, or ``"s3://bucket/prefix"``;
         no other cluster may use it. It stores sandboxes and checkpoints, so that they recover after the scheduler or
-        the whole cluster stops, once a client connects with the same location. Without one, sandboxes are lost when
-        the scheduler stops.
+        the whole cluster stops, once a client connects with the same location. False accepts that they are lost when
+        the scheduler stops. Until a client has chosen one or the other, the cluster refuses named durable actors,
+        collections and durable sandboxes. A cluster without sandboxes can adopt a directory at any time.
     storage_options
         For an ``s3://`` location: ``key``, ``secret``, ``token``, ``endpoint_url`` and ``region_name`` as in Dask, or
         the options of obstore's ``S3Store``. What is omitted comes from the ``AWS_*`` variables or the role of each
@@ -413,11 +415,11 @@ def connect(
     >>> cluster = sl.connect(client, state_dir="/shared/superlearner")  # doctest: +SKIP
     """
     refuse_simulated_connection()
-    directory = None
-    if storage_options or (target is not None and state_dir is not None):
+    directory: StateChoice = False if state_dir is False else None
+    if storage_options or (target is not None and state_dir not in (None, False)):
         from superlearner.cluster.storage.bucket import state_location
 
-        directory = state_location(state_dir, storage_options)
+        directory = state_location(None if state_dir is False else state_dir, storage_options)
     if target is None:
         return _connect_here(nodes, asynchronous=asynchronous, state_dir=state_dir)
     from distributed import Client, Security
@@ -450,9 +452,7 @@ def connect(
     return cluster
 
 
-def _connect_here(
-    nodes: NodesWanted | None, *, asynchronous: bool, state_dir: str | os.PathLike[str] | None
-) -> Cluster[Any]:
+def _connect_here(nodes: NodesWanted | None, *, asynchronous: bool, state_dir: object) -> Cluster[Any]:
     """Connect to the cluster of the running Dask task, or to the local cluster of this machine."""
     if state_dir is not None:
         raise InvalidSpec(

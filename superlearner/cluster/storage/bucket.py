@@ -82,6 +82,8 @@ def state_location(
         return Bucket(state_dir, options or {})
     if options:
         raise InvalidSpec(f'storage_options needs {what}="s3://bucket/prefix"; nothing was changed.')
+    if not isinstance(state_dir, str | os.PathLike | None):
+        raise InvalidSpec(f"{what}={state_dir!r} must be a path, an s3:// URL or False; nothing was changed.")
     return None if state_dir is None else path_for_cluster(local_path(state_dir, what))
 
 

@@ -26,7 +26,7 @@ def address(tmp_path_factory):
 
 @pytest.fixture
 def cluster(address):
-    with sl.connect(address) as connected:
+    with sl.connect(address, state_dir=False) as connected:
         wait_for_nodes(connected, 2)
         yield connected
         destroy_all(connected)

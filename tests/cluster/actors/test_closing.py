@@ -66,7 +66,8 @@ if __name__ == "__main__":
     with contextlib.ExitStack() as stack:
         if "dask" in sys.argv:
             from distributed import Client
-            cluster = sl.connect(stack.enter_context(Client(n_workers=1, host="127.0.0.1", dashboard_address=None)))
+            client = stack.enter_context(Client(n_workers=1, host="127.0.0.1", dashboard_address=None))
+            cluster = sl.connect(client, state_dir=False)
         else:
             cluster = sl.Cluster(1)
         if "with" in sys.argv:

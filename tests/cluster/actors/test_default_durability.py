@@ -14,7 +14,7 @@ import superlearner as sl
 from superlearner.examples import catalog
 from superlearner.pickling.objects import locks
 from superlearner.testing import VirtualCluster
-from tests.support.cluster.cluster_kit import awaiting, dask_by_hand
+from tests.support.cluster.cluster_kit import awaiting
 
 
 class Tickets:
@@ -165,14 +165,13 @@ def test_a_real_kill_and_a_close_lose_no_call(tmp_path):
         assert tickets.sell().result() == 5
 
 
-@pytest.mark.slow
-def test_without_a_state_dir_only_an_explicit_choice_warns(tmp_path):
-    with dask_by_hand(tmp_path, ["a"]) as address, sl.connect(address) as cluster:
+def test_a_local_manager_without_a_state_dir_warns_only_of_an_explicit_choice():
+    with sl.LocalSandboxManager() as manager:
         with warnings.catch_warnings():
             warnings.simplefilter("error", sl.DurabilityWarning)
-            cluster.actor(Tickets)
+            manager.actor(Tickets)
         with pytest.warns(sl.DurabilityWarning, match="has no state_dir"):
-            cluster.actor(Tickets, durable=True)
+            manager.actor(Tickets, durable=True)
 
 
 class Halves:

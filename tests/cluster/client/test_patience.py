@@ -16,7 +16,6 @@ from tests.support.cluster.host_kit import Counter, Tunnel, spec_cluster, wait_f
 from tests.support.cluster.replica_kit import in_a_loop
 from tests.support.pace import scaled
 
-pytestmark = pytest.mark.filterwarnings("ignore::superlearner.DurabilityWarning")
 DASK_TIMEOUT = "distributed.comm.timeouts.connect"
 
 

@@ -60,14 +60,13 @@ def no_route(monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.full
-@pytest.mark.filterwarnings("ignore::superlearner.DurabilityWarning")
 def test_relayed_calls_keep_their_order_and_guarantees(no_route):
     async def work():
         async with (
             dask_cluster(2) as there,
             Tunnel(there.scheduler.port).running() as tunnel,
             Client(tunnel.address, asynchronous=True, set_as_default=False) as client,
-            sl.connect(client, asynchronous=True) as cluster,
+            sl.connect(client, asynchronous=True, state_dir=False) as cluster,
         ):
             log = await cluster.actor(Log, name="log", durable=True)
             assert await asyncio.gather(*map(log.append, range(300))) == list(range(1, 301))
@@ -117,7 +116,7 @@ def test_calls_never_reach_an_actor_of_the_same_name_in_another_cluster(monkeypa
             dask_cluster() as east,
             dask_cluster() as west,
             Tunnel(east.scheduler.port).running() as tunnel,
-            sl.connect(west, asynchronous=True) as other,
+            sl.connect(west, asynchronous=True, state_dir=False) as other,
         ):
             impostor = await other.actor(Log, "west", name="log")
             assert relayed(west) == 0
@@ -125,7 +124,7 @@ def test_calls_never_reach_an_actor_of_the_same_name_in_another_cluster(monkeypa
             # From the client's machine, the address of east's worker leads to west's.
             connect, wrong = routes.open_comm, west.workers[0].address
             monkeypatch.setattr(routes, "open_comm", lambda _, *args, **kw: connect(wrong, *args, **kw))
-            async with sl.connect(tunnel.address, asynchronous=True) as cluster:
+            async with sl.connect(tunnel.address, asynchronous=True, state_dir=False) as cluster:
                 log = await cluster.actor(Log, "east", name="log")
                 assert await log.label == "east"
                 assert log != impostor
@@ -166,7 +165,7 @@ def test_long_waits_are_explained(no_route, monkeypatch, caplog):
         raise ConnectionRefusedError("firewall")
 
     async def work():
-        async with dask_cluster(0) as there, sl.connect(there, asynchronous=True) as cluster:
+        async with dask_cluster(0) as there, sl.connect(there, asynchronous=True, state_dir=False) as cluster:
             with monkeypatch.context() as patch, dask.config.set({"superlearner.connect-timeout": 1}):
                 patch.setattr(relay.Relay, "_connect", refuse)
                 creating = asyncio.ensure_future(cluster.actor(Log, name="log"))

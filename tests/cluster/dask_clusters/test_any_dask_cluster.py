@@ -38,7 +38,7 @@ def test_actor_and_quorum_survive_planned_worker_exits(tmp_path):
     with (
         dask_by_hand(tmp_path, ["a", "b", "c"]) as address,
         Client(address, set_as_default=False) as client,
-        sl.connect(client) as cluster,
+        sl.connect(client, state_dir=False) as cluster,
     ):
         wait_for_nodes(cluster, 3)
         counter = cluster.actor(Counter, name="counter", durable=False)
@@ -122,7 +122,7 @@ def test_a_retired_worker_keeps_its_lease_until_all_is_saved(tmp_path):
     with (
         dask_by_hand(tmp_path, ["a", "b"]) as address,
         Client(address, set_as_default=False) as client,
-        sl.connect(client) as cluster,
+        sl.connect(client, state_dir=False) as cluster,
     ):
         wait_for_nodes(cluster, 2)
         file = tmp_path / "slow"
@@ -136,7 +136,7 @@ def test_a_retired_worker_keeps_its_lease_until_all_is_saved(tmp_path):
 
 @pytest.mark.slow
 def test_large_acknowledged_state_survives_the_only_worker(tmp_path):
-    with dask_by_hand(tmp_path, ["a"]) as address, sl.connect(address) as cluster:
+    with dask_by_hand(tmp_path, ["a"]) as address, sl.connect(address, state_dir=False) as cluster:
         wait_for_nodes(cluster, 1)
         table = cluster.actor(Counter, 30 * 2**20, name="table", durable=True)
         for number in (1, 2, 3, 4):
@@ -151,7 +151,7 @@ def test_large_acknowledged_state_survives_the_only_worker(tmp_path):
 @pytest.mark.slow
 @pytest.mark.full
 def test_replaced_unnamed_workers_leave_the_quorum(tmp_path):
-    with dask_by_hand(tmp_path, [None, None]) as address, sl.connect(address) as cluster:
+    with dask_by_hand(tmp_path, [None, None]) as address, sl.connect(address, state_dir=False) as cluster:
         wait_for_nodes(cluster, 2)
         for _ in range(2):
             victim = cluster.nodes()[0]
@@ -175,7 +175,7 @@ def test_a_worker_that_is_busy_when_a_sandbox_starts_can_be_retired(tmp_path):
     with (
         dask_by_hand(tmp_path, ["a", "b"]) as address,
         Client(address, set_as_default=False) as client,
-        sl.connect(client) as cluster,
+        sl.connect(client, state_dir=False) as cluster,
     ):
         wait_for_nodes(cluster, 2)
         done = Event("done", client=client)
@@ -220,7 +220,7 @@ def test_busy_worker_restarts_lose_no_acknowledged_call(tmp_path):
     with (
         dask_by_hand(tmp_path, ["a", "b", "c"]) as address,
         Client(address, set_as_default=False) as client,
-        sl.connect(client) as cluster,
+        sl.connect(client, state_dir=False) as cluster,
     ):
         wait_for_nodes(cluster, 3)
         streams = [Stream(cluster.actor(Counter, size, name=f"c{size}")) for size in (0, 10 * 2**20)]
@@ -249,7 +249,7 @@ def test_actor_without_worker_shows_saved_state_and_requests_one(tmp_path):
     with (
         dask_by_hand(tmp_path, ["a"]) as address,
         Client(address, set_as_default=False) as client,
-        sl.connect(client) as cluster,
+        sl.connect(client, state_dir=False) as cluster,
     ):
         counter = cluster.actor(Counter, name="counter")
         counter.increment().result()

@@ -185,10 +185,9 @@ def test_closing_saves_and_the_next_run_reports_a_killed_job(run_program, caplog
 
 
 @pytest.mark.full
-@pytest.mark.filterwarnings("ignore::superlearner.errors.DurabilityWarning")
 @pytest.mark.parametrize("adapts", [False, True])
 def test_state_survives_zero_jobs_without_a_state_directory(run_program, caplog, adapts):
-    with run_program(state_dir=None) as (jobs, cluster):
+    with run_program(state_dir=False) as (jobs, cluster):
         counters = [counter_on(cluster), counter_on(cluster, "durable", durable=True)]
         assert list(map(add, counters)) == [1, 1]
         if adapts:
@@ -326,7 +325,7 @@ def test_a_job_is_kept_for_a_bounded_time_while_its_workers_start(background, qu
     async def never_join(self, worker):
         pass
 
-    with sl.connect(queue) as cluster:
+    with sl.connect(queue, state_dir=False) as cluster:
         creation = background(counter_on, cluster)
         wait_until(queue.jobs_after_adapting)
         (slow,) = queue.workers.values()
@@ -349,7 +348,7 @@ def test_gpu_actors_get_the_jobs_that_they_need_and_no_more(background, queue):
         (job,) = set(queue.workers.values()) - set(known)
         return job
 
-    with sl.connect(queue) as cluster:
+    with sl.connect(queue, state_dir=False) as cluster:
         creation = background(lambda: [counter_on(cluster, name, **GPU) for name in "abc"])
         queue.run(first := next_job(), **GPU)
         queue.run(second := next_job(first), **GPU)

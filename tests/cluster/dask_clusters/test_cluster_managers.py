@@ -25,7 +25,6 @@ from tests.support.pace import scaled
 
 QUIET = {"dashboard": False, "dashboard_address": "127.0.0.1:0"}
 RARELY = sl.Checkpoint(every=3600)
-pytestmark = pytest.mark.filterwarnings("ignore::superlearner.errors.DurabilityWarning")
 
 
 def book_on(cluster, name, **options):
@@ -86,7 +85,7 @@ def start_dask(kind, ssh):
 
 @contextmanager
 def program(kind, state_dir, ssh=None):
-    with start_dask(kind, ssh) as dask, sl.connect(dask, state_dir=state_dir) as cluster:
+    with start_dask(kind, ssh) as dask, sl.connect(dask, state_dir=state_dir or False) as cluster:
         wait_for_nodes(cluster, 2)
         yield dask, cluster, books_on(cluster)
         fired = {event.detail["rule"] for event in cluster.events(kind="alert_firing")}
@@ -173,7 +172,7 @@ def replace_workers(dask, cluster):
 
 @pytest.mark.slow
 def test_a_later_change_survives_if_durable_and_is_reported_otherwise(dask):
-    with sl.connect(dask.address) as cluster:
+    with sl.connect(dask.address, state_dir=False) as cluster:
         books = books_on(cluster)
         busy = books[0].add(0, seconds=2)
         write(books[1:], [0])
@@ -213,7 +212,7 @@ def test_a_sandbox_that_changes_without_a_call_is_reported(dask):
             send_after(self_(), "tick", 5)
             return ticks + 1
 
-    with sl.connect(dask.address) as cluster:
+    with sl.connect(dask.address, state_dir=False) as cluster:
         cluster.actor(Clock, name="task", checkpoint=RARELY).start_task().result()
         cluster.actor(Clock, name="saved-timer", checkpoint=RARELY).tick().result()
         cluster.create_sandbox("server", Ticker, checkpoint=RARELY)
@@ -251,7 +250,10 @@ def test_actors_that_the_last_retirement_has_saved_report_no_loss(dask):
 
         job_stops.SAVE_TIMEOUT = seconds
 
-    with sl.connect(dask.address) as cluster, Client(dask.address, set_as_default=False) as client:
+    with (
+        sl.connect(dask.address, state_dir=False) as cluster,
+        Client(dask.address, set_as_default=False) as client,
+    ):
         client.run_on_scheduler(shorten, scaled(4))
         books = [book_on(cluster, name, checkpoint=RARELY) for name in ("busy", "idle", "one", "two")]
         write(books, [0])
@@ -278,7 +280,10 @@ def test_a_loss_is_reported_if_more_workers_are_killed_than_announced_and_leases
 
     dask = Dask(tmp_path / "dask", env={"DASK_SUPERLEARNER__LEASE": "60"})
     try:
-        with sl.connect(dask.address) as cluster, Client(dask.address, set_as_default=False) as client:
+        with (
+            sl.connect(dask.address, state_dir=False) as cluster,
+            Client(dask.address, set_as_default=False) as client,
+        ):
             wait_for_nodes(cluster, 2)
             books = [book_on(cluster, name, checkpoint=RARELY, node=name) for name in ("alpha", "beta")]
             retire(dask, 0)  # SSHCluster has one name for all workers of a host
@@ -300,7 +305,10 @@ def test_once_no_kill_is_expected_an_exit_is_an_ordinary_crash(dask):
     def is_expected(dask_scheduler):
         return dask_scheduler.plugins["superlearner"]._job_stops.kills._timer is not None
 
-    with sl.connect(dask.address) as cluster, Client(dask.address, set_as_default=False) as client:
+    with (
+        sl.connect(dask.address, state_dir=False) as cluster,
+        Client(dask.address, set_as_default=False) as client,
+    ):
         client.run_on_scheduler(shorten)
         books = books_on(cluster)
         retire(dask, "nobody")

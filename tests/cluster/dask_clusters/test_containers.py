@@ -20,7 +20,6 @@ from tests.support.cluster.dask_processes import Dask
 from tests.support.cluster.power_cut import wait_until
 from tests.support.pace import scaled
 
-pytestmark = pytest.mark.filterwarnings("ignore::superlearner.errors.DurabilityWarning")
 PRELOAD = ["--preload", "superlearner.cluster.preload"]
 
 
@@ -137,7 +136,10 @@ def test_the_local_directory_is_the_only_writable_place(start, tmp_path, method,
     }
     before = ["unshare", "--mount", "sh", "-c", READ_ONLY, str(tmp_path / name)]
     hardened = start(name, env=env, workers=["alpha"], before=before)
-    with sl.connect(hardened.address) as cluster, Client(hardened.address, set_as_default=False) as client:
+    with (
+        sl.connect(hardened.address, state_dir=False) as cluster,
+        Client(hardened.address, set_as_default=False) as client,
+    ):
 
         def hide_files():  # as on another host
             from superlearner.cluster.control import driver

@@ -40,7 +40,7 @@ def test_destroyed_actors_leave_no_series_or_task_groups(address):
 
     with Client(address, set_as_default=False) as client:
         client.wait_for_workers(1)
-        with sl.connect(address) as cluster:
+        with sl.connect(address, state_dir=False) as cluster:
             found = []
             for name in ("cart-of-ann", "cart-of-joe", "basket", "trolley"):
                 cluster.actor(Cart, name=name)

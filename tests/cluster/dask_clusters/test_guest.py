@@ -44,7 +44,7 @@ def test_environment_logs_scaling_down_and_uninstalling(tmp_path):
         Client(address, set_as_default=False) as client,
     ):
         client.wait_for_workers(2)
-        with sl.connect(client) as cluster:
+        with sl.connect(client, state_dir=False) as cluster:
             counter = cluster.actor(Counter, name="counter", node="a")
             names = "TEAM_DATABASE", "OMP_NUM_THREADS", "JUPYTERHUB_API_TOKEN", "DASK_INTERNAL_INHERIT_CONFIG"
             assert counter.variables(*names).result() == ["orders", "1", None, None]

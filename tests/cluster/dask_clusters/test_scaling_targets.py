@@ -39,7 +39,7 @@ async def two_workers(folder):
         dask.scheduler.handlers["restart_workers"] = fail_to_restart
         async with (
             Client(dask, asynchronous=True, set_as_default=False) as client,
-            sl.connect(client, asynchronous=True) as cluster,
+            sl.connect(client, asynchronous=True, state_dir=False) as cluster,
             asyncio.timeout(scaled(30)),
         ):
             yield dask, client, cluster

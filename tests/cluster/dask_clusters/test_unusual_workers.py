@@ -18,7 +18,6 @@ from superlearner.errors import Unsupported
 from tests.support.cluster.host_kit import Counter, spec_cluster, wait_for
 from tests.support.cluster.replica_kit import disk_full, in_a_loop
 
-pytestmark = pytest.mark.filterwarnings("ignore::superlearner.DurabilityWarning")
 #: As the Kubernetes operator names workers.
 LONG = "nightly-demand-forecast-production-eu-west-2027a-default-worker-"
 
@@ -57,7 +56,10 @@ async def test_workers_with_long_names_a_contact_address_and_no_flock_run_actors
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     behind_nat = {"name": LONG + "a", "port": port, "contact_address": f"tcp://localhost:{port}"}
-    async with spec_cluster(tmp_path, behind_nat) as there, sl.connect(there, asynchronous=True) as cluster:
+    async with (
+        spec_cluster(tmp_path, behind_nat) as there,
+        sl.connect(there, asynchronous=True, state_dir=False) as cluster,
+    ):
         counter = await cluster.actor(Counter, name="counter", durable=True)
         assert await counter.add() == 1
         there.new_spec["options"]["name"] = LONG + "b"

@@ -193,7 +193,7 @@ def test_acknowledged_state_survives_without_state_directory(tmp_path, names, re
         request.getfixturevalue("no_unix_socket")
 
     async def work(address):
-        async with sl.connect(address, asynchronous=True) as cluster:
+        async with sl.connect(address, asynchronous=True, state_dir=False) as cluster:
             await kill_under_a_stream(cluster, lambda: sl.connect(address, asynchronous=True))
 
     with dask_by_hand(tmp_path, names) as address:

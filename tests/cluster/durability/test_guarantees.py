@@ -4,7 +4,6 @@ There is a sandbox for each column. Its state is the word that the table uses if
 """
 
 import shutil
-import warnings
 from contextlib import ExitStack, suppress
 from functools import cached_property
 from pathlib import Path
@@ -99,11 +98,9 @@ class Scene:
     def use_plain_dask(self, *options):
         self.dask = self.stack.enter_context(ExitStack())
         address = self.dask.enter_context(dask_by_hand(self.folder, ["a", "b"], worker=options))
-        self.cluster = self.stack.enter_context(sl.connect(address))
+        self.cluster = self.stack.enter_context(sl.connect(address, state_dir=False))
         wait_until(lambda: len(self.cluster.nodes()) == 2)
-        with pytest.warns(sl.DurabilityWarning, match="state_dir") as caught:
-            self.create()
-        assert len(caught) == 1
+        self.create()
 
     def create(self, server=None, extra=tuple, fsync=None, **options):
         self.server = server
@@ -332,7 +329,6 @@ def cases():
 @pytest.mark.timeout(180)
 @pytest.mark.parametrize(("row", "note"), list(cases()))
 def test_table_matches_behaviour(row, note, request, caplog):
-    warnings.simplefilter("error", sl.DurabilityWarning)
     with ExitStack() as stack:
         scene = Scene(request, stack, note)
         FAULTS[row](scene)

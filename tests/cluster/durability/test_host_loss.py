@@ -20,7 +20,6 @@ from tests.support.cluster.host_kit import Counter, spec_cluster, wait_for
 from tests.support.cluster.replica_kit import Node, in_a_loop, until, version
 from tests.support.pace import scaled
 
-pytestmark = pytest.mark.filterwarnings("ignore::superlearner.DurabilityWarning")
 FAR = ("gamma", "tcp://127.0.0.3:1")
 
 
@@ -94,7 +93,7 @@ async def test_acknowledged_writes_survive_both_workers_of_a_host(tmp_path, monk
         async with (
             spec_cluster(tmp_path) as there,
             Client(there, asynchronous=True, set_as_default=False) as client,
-            sl.connect(there, asynchronous=True) as cluster,
+            sl.connect(there, asynchronous=True, state_dir=False) as cluster,
         ):
             try:
                 start("a0", "127.0.0.2")

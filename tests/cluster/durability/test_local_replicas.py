@@ -250,7 +250,7 @@ def test_replies_survive_a_restart_of_all_workers(tmp_path):
     with (
         dask_by_hand(tmp_path, [None] * 3) as address,
         Client(address, set_as_default=False) as client,
-        sl.connect(address) as cluster,
+        sl.connect(address, state_dir=False) as cluster,
     ):
         wait_for_nodes(cluster, 3)
         policy = sl.Checkpoint(durability="reply", copies=1)

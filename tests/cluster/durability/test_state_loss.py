@@ -170,7 +170,10 @@ def test_lost_state_and_its_reset_outlive_the_scheduler(cluster, name):
 
 
 def test_durable_actor_fails_until_reset_when_all_replicas_are_gone(tmp_path):
-    with dask_by_hand(tmp_path, ["a", "b"], worker=["--no-nanny"]) as address, sl.connect(address) as cluster:
+    with (
+        dask_by_hand(tmp_path, ["a", "b"], worker=["--no-nanny"]) as address,
+        sl.connect(address, state_dir=False) as cluster,
+    ):
         with awaiting(cluster, "node_joined", 60) as joined:
             while len(cluster.nodes()) < 2:
                 joined()
@@ -206,7 +209,7 @@ def test_durable_actor_survives_workers_out_of_memory(tmp_path):
 
     with (
         dask_by_hand(tmp_path, ["a", "b"], worker=["--memory-limit", "300MB"]) as address,
-        sl.connect(address) as cluster,
+        sl.connect(address, state_dir=False) as cluster,
         Client(address) as client,
     ):
         wait_for_nodes(cluster, 2)

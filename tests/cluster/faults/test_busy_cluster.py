@@ -217,7 +217,7 @@ def test_quorum_returns_after_all_hosts_are_replaced_under_new_names(tmp_path):
         address = stack.enter_context(
             dask_by_hand(tmp_path, [], scheduler=["--preload", REMOTE_WORKERS], env=env)
         )
-        cluster = stack.enter_context(sl.connect(address))
+        cluster = stack.enter_context(sl.connect(address, state_dir=False))
         workers = []
         stack.callback(end, workers)
 

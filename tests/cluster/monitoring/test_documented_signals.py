@@ -30,7 +30,6 @@ pytestmark = [
     pytest.mark.full,
     pytest.mark.timeout(600),
     pytest.mark.skipif(not shutil.which("prometheus"), reason="Prometheus is not installed"),
-    pytest.mark.filterwarnings("ignore::superlearner.errors.DurabilityWarning"),
 ]
 MANUAL = Path(__file__).parents[3] / "docs" / "operations-reference.md"
 NODES = ["alpha", "beta", "gamma", "delta"]
@@ -71,7 +70,10 @@ def cluster(request, tmp_path):
             yield running
         return
     options = ["--no-nanny", "--dashboard-address", "127.0.0.1:0"]
-    with dask_by_hand(tmp_path, NODES, worker=options) as address, sl.connect(address) as running:
+    with (
+        dask_by_hand(tmp_path, NODES, worker=options) as address,
+        sl.connect(address, state_dir=False) as running,
+    ):
         until(lambda: len(running.nodes()) == len(NODES))
         yield running
 

@@ -45,7 +45,7 @@ def main(address: str) -> None:
         with came:
             seen.clear()
 
-    with sl.connect(address) as cluster:
+    with sl.connect(address, state_dir=False) as cluster:
         cluster.subscribe(take)
         known = {"cluster": cluster, "sl": sl, "shop": shop, "wait": wait, "mark": mark}
         known["wait_for_nodes"] = lambda number: wait_for_nodes(cluster, number)

@@ -92,7 +92,10 @@ class Dask(Local):
             asynchronous=True,
         )
         self.client = await Client(self.dask, asynchronous=True)
-        self.clients = [await sl.connect(self.dask.scheduler_address, asynchronous=True) for _ in range(2)]
+        self.clients = [
+            await sl.connect(self.dask.scheduler_address, asynchronous=True, state_dir=False)
+            for _ in range(2)
+        ]
         self.was_restarted = False
         self.changing_workers = asyncio.Lock()  # Dask's restart fails if a worker leaves meanwhile
 

@@ -130,14 +130,16 @@ class StateWarnings:
         self._deadlocks[sandbox] = first, cycle
 
     async def check_state_dir(self, spec: SandboxSpec, ask: Callable[[str], Awaitable[Any]]) -> None:
-        """Issue a `DurabilityWarning` for the session's first durable sandbox if there is no state directory."""
+        """Issue a `DurabilityWarning` for the first durable sandbox of a local manager without a state directory."""
         if self._checked_state_dir or spec.checkpoint.durability != "reply" or not self._real:
             return
         self._checked_state_dir = True
-        if not (await ask("hello")).get("state_dir", True):
+        hello = await ask("hello")
+        # A Dask cluster refuses the sandbox instead, unless it is an unnamed actor, which ends with its client.
+        if not (hello.get("state_dir", True) or hello.get("external")):
             message = (
-                f"Durable sandbox {spec.id!r} has no state_dir: its state is lost if the scheduler stops, and may be "
-                "lost if all workers stop together. Pass state_dir= to the first connect(), or to the local manager."
+                f"Durable sandbox {spec.id!r} has no state_dir: its state is lost when this manager closes. Pass "
+                "state_dir= to the local manager."
             )
             # The connection's thread has no caller frame to attribute the warning to.
             warnings.warn_explicit(message, DurabilityWarning, "<superlearner>", 0)

@@ -77,6 +77,8 @@ class Declaration:
             self._note_application(self.spec.application)
             return created
 
+        if self.if_exists != "get" and self.session.real:  # before the existing sandbox is changed
+            yield self.session.transport.ask("check_lasting", sandbox=self.spec.id, spec=self.spec)
         self.session.state_warnings.forget_edits(self.spec.id)
         if self.if_exists == "replace":
             created = yield self._replace(create)
