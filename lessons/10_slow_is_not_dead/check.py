@@ -303,7 +303,8 @@ BOARD = Exercise(
             "checkpoint contains nothing else.",
             {
                 'if note["epoch"] < shown["epoch"]': 'self.top = max(note["epoch"], getattr(self, "top", 0))\n'
-                '        if note["epoch"] < self.top'
+                '        if note["epoch"] < self.top',
+                "def init(": '__transient__ = ("top",)\n\n    def init(',
             },
         ),
         Mistake(

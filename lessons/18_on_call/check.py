@@ -233,11 +233,20 @@ RELOAD = Exercise(
             {"if old_version == 1:": "if True:"},
         ),
         Mistake(
+            "on-self",
+            in_phase("unsaved"),
+            "A call failed, because your hall changed an attribute of self.",
+            "A durable reply promises that the sale is saved, and only the state is checkpointed. Can the state hold "
+            "that value too?",
+            {BUY: f"{BUY}\n                self.last = seat"},
+        ),
+        Mistake(
             "outside",
             in_phase("restored"),
             "Your hall lost seats when its OS process was killed.",
-            "Only the state is checkpointed. Do you keep anything on self, or in a global?",
+            "Only the state is checkpointed. Do you keep anything that matters on self?",
             {
+                "def init(": '__transient__ = ("last",)\n\n    def init(',
                 BUY: f"{BUY}\n                self.last = seat",
                 'return Reply(state["seats"].get(customer, []), state)': "return Reply("
                 'state["seats"].get(customer, []) if hasattr(self, "last") else [], state)',

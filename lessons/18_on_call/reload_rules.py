@@ -10,7 +10,7 @@ from typing import NamedTuple
 import cloudpickle
 from incident_report import note_first_problem
 
-from superlearner.errors import CallTimeout, ReloadFailed, SuperlearnerError
+from superlearner.errors import CallTimeout, ReloadFailed, SuperlearnerError, UnsavedChange
 from superlearner.otp import GenServer
 from superlearner.teaching import Mismatch, Raised
 from superlearner.teaching.content.halls import application
@@ -260,7 +260,7 @@ def wrong_reply(error, phase, owners):
         phase = "returning"
     when = WHEN[phase].replace("over", "after a reload over").capitalize()
     if not isinstance(error, WrongReply):
-        return phase, Mismatch(
+        return "unsaved" if isinstance(error, UnsavedChange) else phase, Mismatch(
             f"{when}, your hall replies to every request.", "a reply", str(Raised.of(error))
         )
     request, right, got = error.args

@@ -77,6 +77,7 @@ _STATUSES: Mapping[type[SuperlearnerError], int] = {
     e.InvalidSpec: 422,
     e.BadReturn: 422,
     e.NotSerializable: 422,
+    e.UnsavedChange: 422,
     e.MessageTooLarge: 413,
     # The cluster, or a part of it, is not available.
     e.ProcessDied: 503,

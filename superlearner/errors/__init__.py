@@ -43,6 +43,7 @@ from superlearner.errors.durability import (
     ReplyEvicted,
     RequestExpired,
     RequestIdTaken,
+    UnsavedChange,
     unsaved_advice,
 )
 from superlearner.errors.processes import (
@@ -147,6 +148,7 @@ __all__ = [
     "SuperlearnerError",
     "TooManyTraces",
     "UnknownNode",
+    "UnsavedChange",
     "Unsupported",
     "did_you_mean",
     "in_words",

@@ -111,6 +111,32 @@ class NotDurable(SuperlearnerError):
 
 
 @with_fields
+class UnsavedChange(SuperlearnerError):
+    """A durable call has changed data that no checkpoint saves, so it was not acknowledged."""
+
+    code = "unsaved_change"
+    definite = False  # its calls to others, and its outside effects, are not undone
+
+    #: The names of the class and of its method.
+    cls: str = "the class"
+    method: str = "method"
+    #: What has changed, such as ``"self.sold"``.
+    changed: str = "data"
+    #: Where data is saved.
+    home: str = "on self"
+    #: What ``__transient__`` must list to allow it.
+    names: tuple[str, ...] = ()
+
+    def what(self) -> str:
+        """Include the remedy, as an exit reason is quoted without its advice."""
+        line = f"__transient__ = {self.names!r}".replace("'", '"')
+        return (
+            f"{self.cls}.{self.method}() changed {self.changed}, which no checkpoint saves. Keep such data "
+            f"{self.home}. If it may be lost, as a cache may, write `{line}` in the class {self.cls}."
+        )
+
+
+@with_fields
 class RequestIdTaken(SuperlearnerError):
     """The request id was already used for a different request, which may have taken effect; this one has not."""
 

@@ -26,8 +26,9 @@ class GenServer:
     inspect, checkpoint, migrate and replace it.
 
     If a handler raises, or returns an invalid result, only its own process exits: `terminate` is called with the
-    reason, and the supervisor decides what to restart. Data that a handler keeps on ``self`` is not checkpointed; the
-    event ``state_on_self`` reports it.
+    reason, and the supervisor decides what to restart. Data that a handler keeps on ``self`` is not checkpointed: the
+    event ``state_on_self`` reports it, and in a durable sandbox a call that changes it fails. List the attributes that
+    may be lost, such as a cache, in ``__transient__``.
 
     Examples
     --------

@@ -413,6 +413,16 @@ ERRORS = [
         ),
     ),
     (
+        errors.UnsavedChange("Hall", "handle_call", "self.sold", "in the state", ("sold",)),
+        "unsaved_change",
+        False,
+        (
+            "Hall.handle_call() changed self.sold, which no checkpoint saves. Keep such data in the state. If it may "
+            'be lost, as a cache may, write `__transient__ = ("sold",)` in the class Hall.'
+        ),
+        "",
+    ),
+    (
         errors.RequestIdTaken("r1", "shop/countr"),
         "request_id_taken",
         True,

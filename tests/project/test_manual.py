@@ -233,6 +233,8 @@ LIMITS = {
     "adds up to 8 KiB": "core.durability.change_log:TAIL",
     "from 1,000 such items": "pickling.objects.inline_items:_MANY",
     "of up to 64 KiB": "pickling.objects.inline_items:MAX_EMBEDDED",
+    "1,000 items in all": "pickling.savepoints.outside_data:MAX_ITEMS",
+    "The first 200 that": "pickling.savepoints.installed_variables:MAX_VARIABLES",
     "from 50 of those": "pickling.objects.inline_items:_MANY_NESTED",
     "up to 64 in flight": "core.durability.stored_calls:WINDOW",
     "100,000 pending calls": "core.durability.stored_calls:MAX_CALLS",

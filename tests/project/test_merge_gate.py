@@ -48,6 +48,7 @@ MODULES = [
     "sandbox/actors/test_held_timers.py",
     "sandbox/host/test_large_states.py",
     "sandbox/payloads/test_own_variables.py",
+    "sandbox/actors/test_outside_data.py",
     "sandbox/actors/test_quick_calls.py",
     "sandbox/reloads/test_refused_edits.py",
     "sandbox/instance/test_request_queue.py",

@@ -1,7 +1,8 @@
 """Warns once when a server keeps data on ``self`` instead of in its state: checkpoints do not contain it.
 
 Attributes set by `init` are harmless unless a handler changes them, as `init` runs at every start. The server is not
-instrumented: its attributes are compared between messages, less and less often.
+instrumented: its attributes are compared between messages, less and less often. A durable call that changes
+them is refused instead; see `superlearner.pickling.savepoints.outside_data`.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from collections import deque
 from typing import TYPE_CHECKING
 
 from superlearner.otp._processes.class_host import ClassHost
+from superlearner.pickling.savepoints.outside_data import transient_names
 
 if TYPE_CHECKING:
     from superlearner.otp._processes.server import ServerProcess
@@ -48,6 +50,8 @@ class AttributeCheck:
         process = self._process
         handled = self._process.handled
         changed = [name for name, value in vars(process.server).items() if self._has_changed(name, value)]
+        if changed:
+            changed = [name for name in changed if name not in transient_names(type(process.server))]
         if changed:
             # After several messages it is unknown which of them changed the attributes.
             handler = process.current if handled <= self._checked_at + 1 else None

@@ -159,6 +159,8 @@ class Kernel:
             "options": {},
             "versions": {},
         }
+        #: Whether a reply promises that its call's effect is stored.
+        self.is_durable = False
         #: Classes whose use of ``self`` has been reported; see `AttributeCheck`.
         self.warned_classes: set[str] = set()
         #: Handlers that are changing a state in place; no snapshot is taken meanwhile.

@@ -57,6 +57,7 @@ from superlearner.otp.messages import (
     normalize_reason,
     one_line,
 )
+from superlearner.pickling.savepoints.outside_data import OutsideData, Snapshot
 
 #: Maximum number of messages that a process handles before it yields to others.
 _TURN = 500
@@ -125,6 +126,8 @@ class ServerProcess(Process):
         self._on_call = server.handle_call
         self._on_cast = server.handle_cast
         self._on_info = server.handle_info
+        #: None for an actor, whose turns watch that data.
+        self._outside = None if isinstance(server, ClassHost) else OutsideData(type(server), server)
         for finding in class_findings(type(server)):
             self.kernel.misuse.report(finding)
 
@@ -350,6 +353,9 @@ class ServerProcess(Process):
         request = sender.request
         sender.request = None
         began = sender.arrived and self.kernel.clock()
+        if self.kernel.is_durable and self._outside is not None:
+            check = partial(self._answered_durably, self._outside.snapshot(), sender, request, began)
+            return self._handle_result(self._on_call(request, sender, self.state), check)
         result = self._on_call(request, sender, self.state)
         if result.__class__ is Reply and result.continue_ is ABSENT and result.timeout is None:
             self.state = result.state
@@ -398,6 +404,23 @@ class ServerProcess(Process):
             self.deliver((INFO, Timeout()))
 
     # -- Handler results --------------------------------------------------------------------------
+
+    def _answered_durably(
+        self, before: Snapshot | None, sender: Sender, request: Any, began: float, result: Any
+    ) -> bool:
+        """Handle the result of a durable call; refuse the call if it has changed data outside the state."""
+        if before is None or isinstance(result, Stop) or not (changes := before.changes()):
+            return self._answered(sender, request, began, result)
+        assert self._outside is not None
+        error = self._outside.refusal("handle_call", changes)
+        if self.recovers:  # the restart from the checkpoint undoes the call, even its changes in place
+            before.put_back()  # or `AttributeCheck` would report a loss
+            self.crash(error, request)
+            return False
+        # A crash would lose the whole state. Nothing is put back, as the state may hold the same objects.
+        error.advice = "The call was handled, and its changes stay."
+        sender.fail(error)
+        return self._answered(sender, request, began, result)
 
     def _answered(self, sender: Sender, request: Any, began: float, result: Any) -> bool:
         if sender.arrived and self.kernel.clock() - sender.arrived >= SLOW_CALL:

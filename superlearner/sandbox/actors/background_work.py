@@ -16,7 +16,7 @@ import sys
 import threading
 import traceback
 from collections import defaultdict, deque
-from collections.abc import Iterable, Iterator, MutableMapping, MutableSequence, MutableSet
+from collections.abc import Iterable, Iterator, MutableMapping, MutableSequence, MutableSet, Sequence
 from contextlib import suppress
 from contextvars import Context
 from types import (
@@ -37,6 +37,7 @@ from superlearner._util.cpython_compat.stdlib import owns_files
 from superlearner._util.user_code import is_user_file
 from superlearner.pickling.classes.class_state import is_received
 from superlearner.pickling.conversion.running_work import awaited_frames
+from superlearner.pickling.savepoints.outside_data import transient_names
 from superlearner.sandbox.actors.held_actors import held_actors
 
 _RECREATE = (
@@ -73,19 +74,19 @@ def advice_for(lost: Iterable[str], *, of_entities: bool) -> str:
     return advice.replace(_RECREATE, _IN_ENTITY) if of_entities else advice
 
 
-def threads(cls: type) -> Iterator[str]:
-    """Describe the other threads that run application code or a server, or wait on a timer."""
-    return (description for description, _ in _threads(cls))
+def threads(cls: type, among: Sequence[threading.Thread] = ()) -> Iterator[str]:
+    """Describe the other threads that run application code or a server, or wait on a timer; by default, of all."""
+    return (description for description, _ in _threads(cls, among))
 
 
-def _threads(cls: type) -> Iterator[tuple[str, list[FrameType]]]:
+def _threads(cls: type, among: Sequence[threading.Thread] = ()) -> Iterator[tuple[str, list[FrameType]]]:
     frames = sys._current_frames()  # noqa: SLF001 - documented, despite the underscore
     del frames[threading.get_ident()]
     if held_actors.sandbox is not None:  # a host's main thread runs its loop, in a module named ``__main__``
         frames.pop(threading.main_thread().ident or 0, None)
     if not frames:  # the usual case, which each durable call checks
         return
-    for thread in threading.enumerate():
+    for thread in among or threading.enumerate():
         if thread.ident not in frames:
             continue
         stack = [frame for frame, _ in traceback.walk_stack(frames[thread.ident])]
@@ -284,7 +285,12 @@ def _summarise(cls: type) -> dict[str, _Summary]:
             elif _is_application(function.__code__, function.__globals__, cls):
                 for used, value in named_globals(function).items():
                     found[f"the global {used}"] = _Summary(base, function.__globals__, used, _summary(value))
-    return {description: one for description, one in found.items() if one.summary is not None}
+    transient = transient_names(cls)
+    return {
+        description: one
+        for description, one in found.items()
+        if one.summary is not None and one.name not in transient
+    }
 
 
 def _summary(value: Any) -> float | None:

@@ -14,6 +14,7 @@ from functools import partial
 from typing import Any
 
 from superlearner._util.cpython_compat.stdlib import thread_target
+from superlearner.errors import InvalidSpec
 from superlearner.otp.lowlevel import INFO, Process
 from superlearner.otp.messages import exit_reason, one_line
 from superlearner.pickling.conversion.conversion import collect_discarded
@@ -28,6 +29,10 @@ logger = logging.getLogger(__name__)
 _CANCEL_TIMEOUT = 2.0
 #: Modules whose tasks and timers serve the host or another task, even if the hook has triggered them.
 _INFRASTRUCTURE = ("superlearner.", "asyncio.futures", "asyncio.tasks", "asyncio.timeouts")
+#: With any of these, a class has its own code run after a restore.
+_RESTORERS = (START_HOOK, "__setstate__", "__reduce__", "__reduce_ex__")
+#: Seconds that a thread of ``__init__`` has to reach its code, or to end.
+_THREAD_GRACE = 0.1
 _in_hook: ContextVar[bool] = ContextVar("superlearner_start_hook")
 
 
@@ -112,6 +117,22 @@ class LifecycleHooks:
         survivors.update(name for work, name in background_work.on_loop(cls).items() if work in old)
         state_losses.report_survivors(kernel, survivors)
         state_losses.expect_background(kernel, expected)
+
+
+def refuse_lost_threads(cls: type, earlier: Collection[threading.Thread]) -> None:
+    """Raise if ``__init__`` has left a thread of the application running, which no restore would start again."""
+    started = [thread for thread in threading.enumerate() if thread not in earlier]
+    if not started or any(name in vars(base) for base in cls.__mro__[:-1] for name in _RESTORERS):
+        return
+    for thread in started:
+        with suppress(RuntimeError):  # it is still starting, or is not Python's
+            thread.join(_THREAD_GRACE / len(started))
+    if lost := sorted(set(background_work.threads(cls, among=started))):
+        raise InvalidSpec(
+            f"{cls.__name__}.__init__ leaves its {', '.join(lost)} running, which would be gone after a crash or a "
+            f"migration, as a restore does not run __init__; the actor was not created. Start it in a method "
+            f"{START_HOOK}(self), which runs after __init__ and after every restore."
+        )
 
 
 def has_both_hooks(state: Any) -> bool:

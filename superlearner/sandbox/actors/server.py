@@ -53,7 +53,12 @@ from superlearner.sandbox.actors.actor_thread import ActorThread
 from superlearner.sandbox.actors.class_mismatches import ClassMismatches
 from superlearner.sandbox.actors.dask_client import dask_clients
 from superlearner.sandbox.actors.held_actors import held_actors
-from superlearner.sandbox.actors.lifecycle_hooks import LifecycleHooks, call_stop_hook, log_failed_stop
+from superlearner.sandbox.actors.lifecycle_hooks import (
+    LifecycleHooks,
+    call_stop_hook,
+    log_failed_stop,
+    refuse_lost_threads,
+)
 from superlearner.sandbox.actors.method_calls import Raised, failure, for_caller, invoke, is_async, read
 from superlearner.sandbox.actors.method_runner import MethodRunner, Methods
 from superlearner.sandbox.actors.read_only_calls import ReadOnlyCalls
@@ -233,7 +238,11 @@ class ActorServer(ClassHost):
     def _make(self) -> Any:
         setup = self._setup
         dask_clients.adopt_futures((setup.args, dict(setup.kwargs)))
-        return setup.factory(*setup.args, **setup.kwargs)
+        earlier = threading.enumerate()
+        made = setup.factory(*setup.args, **setup.kwargs)
+        if setup.durable:
+            refuse_lost_threads(type(made), earlier)
+        return made
 
     async def _run_limited(self, name: str, work: Callable[[], Any]) -> Any:
         """Run `work` in the actor's thread; raise `StartFailed` after the actor's ``start_timeout``."""
@@ -361,6 +370,7 @@ class ActorServer(ClassHost):
         self._adopt(cls)
         self.quick.forget()
         self.savepoints.forget_classes()
+        self.turns.forget_classes()
         new = await self._rebuild(self._converted, state, cls, conversion)
         self.timers.convert(conversion)
         self.stored_calls.convert(conversion)

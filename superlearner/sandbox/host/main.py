@@ -686,6 +686,7 @@ class Host:
         if config.durable:
             self._checkpointed = CheckpointedResponses(self._loop, self.write, self._checkpointer.save_soon)
             write_durable = self._checkpointed.write
+            kernel.is_durable = True
             kernel.on_reset = report_reset
             kernel.save_then = self._checkpointed.save_then
             if isinstance(actor, ActorServer):

@@ -2,7 +2,8 @@
 
 A turn begins with a savepoint, and holds back its timers, cancellations and stored calls. So a checkpoint can be taken
 while it is open, and the replies of the finished calls do not wait for it. It ends by pickling what it has changed. It
-is undone if that fails, or if it raises and has no caller: it is then offered for a retry, which must count once.
+is undone if that fails, if it has changed data that no checkpoint saves, or if it raises and has no caller: it is then
+offered for a retry, which must count once.
 """
 
 from collections import Counter, deque
@@ -11,10 +12,12 @@ from concurrent.futures import Executor
 from contextvars import copy_context
 from typing import Any
 
-from superlearner.errors import NotSerializable
+from superlearner.errors import SuperlearnerError, UnsavedChange
 from superlearner.otp.lowlevel import ServerProcess
 from superlearner.pickling.objects.async_locks import one_call
+from superlearner.pickling.savepoints.outside_data import OutsideData
 from superlearner.sandbox.actors.method_calls import Raised, failure
+from superlearner.sandbox.actors.shard import class_of
 from superlearner.sandbox.actors.timers import TimerCall, Timers
 from superlearner.sandbox.actors.turns.turn import Turn
 from superlearner.sandbox.calls.actor_messages import Delivery, MethodResult
@@ -52,6 +55,18 @@ class Turns:
         self._had_running_work = False
         self._earlier_work: list[str] = []
         self._earlier_held: list[Any] = []
+        self._outside: OutsideData | None = None
+
+    @property
+    def _outside_data(self) -> OutsideData:
+        cls = class_of(self._process.state)
+        if self._outside is None or self._outside.cls is not cls:
+            self._outside = OutsideData(cls)
+        return self._outside
+
+    def forget_classes(self) -> None:
+        """Drop all that refers to the classes which a reload replaces."""
+        self._outside = None
 
     @property
     def _gateway(self) -> Any:
@@ -79,6 +94,8 @@ class Turns:
         turn.name = name
         self._note_previous(turn)
         turn.begin()
+        if turn.writes:  # after its savepoint, for which ``__getstate__`` has run
+            turn.outside = self._outside_data.snapshot()
         self._timers.turn = turn
         with self._changes.lock:
             self.open.append(turn)
@@ -125,12 +142,17 @@ class Turns:
         return self._keep(turn, outcome)
 
     def _keep(self, turn: Turn, outcome: MethodResult) -> Any:
-        if (error := turn.save()) is not None:
+        if (error := self._refusal_for_outside(turn) or turn.save()) is not None:
             return self._refuse(turn, error)
         if turn.new_timers or turn.cancelled or turn.stored or not turn.has_caller:
             turn.changes_nothing = False
         self._timers.end_turn(turn)
         return turn.commit(outcome)
+
+    def _refusal_for_outside(self, turn: Turn) -> UnsavedChange | None:
+        if turn.outside is not None and (changes := turn.outside.changes()):
+            return self._outside_data.refusal(turn.name, changes)
+        return None
 
     async def _end_failed(self, turn: Turn, outcome: MethodResult) -> Any:
         """Undo a stored call or a timer that has raised, unless that would erase other work."""
@@ -143,7 +165,7 @@ class Turns:
         ending = await self._in_thread(lambda: self._keep(turn, outcome))
         return ending if type(ending) is tuple else await ending
 
-    async def _refuse(self, turn: Turn, error: NotSerializable) -> MethodResult:
+    async def _refuse(self, turn: Turn, error: SuperlearnerError) -> MethodResult:
         work = self._running_work()
         if not await self._undo(turn, has_running_work=turn.had_running_work or bool(work)):
             await self._in_thread(turn.discard_unpicklable)
@@ -151,7 +173,7 @@ class Turns:
         if not turn.has_caller:
             work = list(Counter(work) - Counter(turn.earlier_work))
             turn.remains += [f"its {one} is still running" for one in work]
-        error.advice = f"{self._describe_undo(turn, work)} {error.advice}"
+        error.advice = f"{self._describe_undo(turn, work)} {error.advice}".rstrip()
         return "error", dumps_error(error)
 
     def _describe_undo(self, turn: Turn, work: list[str]) -> str:
@@ -172,6 +194,10 @@ class Turns:
         return text
 
     async def _undo(self, turn: Turn, *, has_running_work: bool) -> bool:
+        if turn.outside is not None:  # first, since the hooks of an undo may change that data again
+            is_alone = not (has_running_work or self.open)
+            left = turn.outside.put_back() if is_alone else turn.outside.changes()
+            turn.note_changed_variables(list(map(str, left)))
         turn.is_restored = await turn.undo(self._in_thread, has_running_work=has_running_work)
         if turn.is_restored:
             self._timers.end_turn(turn, drops=True)

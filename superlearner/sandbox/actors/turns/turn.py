@@ -9,6 +9,7 @@ from superlearner.core.durability.stored_calls import TimerKey
 from superlearner.core.durability.timer_chains import Tick
 from superlearner.errors import NotSerializable, unsaved_advice
 from superlearner.otp.lowlevel import snapshots
+from superlearner.pickling.savepoints.outside_data import Snapshot
 from superlearner.pickling.savepoints.unpicklable import first_unpicklable
 from superlearner.pickling.savepoints.variables import Variables
 from superlearner.sandbox.actors.held_actors import Reference
@@ -39,6 +40,8 @@ class Turn(ABC):
         self.earlier_held: list[Any] = []
         #: Whether its object could be pickled when it began.
         self.has_savepoint = True
+        #: The variables that no savepoint has, as they were then; None if it cannot change any.
+        self.outside: Snapshot | None = None
         #: The method and the arguments of each timer that it sets, and the timers that it cancels.
         self.new_timers: dict[TimerKey, tuple[str, Any, Any]] = {}
         self.cancelled: set[TimerKey] = set()
@@ -77,6 +80,7 @@ class Turn(ABC):
             self.tick.release()
         self.receivers.clear()
         self.earlier_held = []
+        self.outside = None
         self.has_same_code = lambda: False  # it refers to classes that a reload may replace
 
     @abstractmethod
