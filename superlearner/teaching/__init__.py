@@ -26,6 +26,7 @@ from superlearner.teaching.definition.check import (
     Verdict,
 )
 from superlearner.teaching.definition.figures import Figure
+from superlearner.teaching.definition.goal import Goal
 from superlearner.teaching.definition.lesson import InvalidLesson, Lesson, LessonNotFound
 from superlearner.teaching.definition.walkthroughs import Walkthrough
 from superlearner.teaching.grading import finders as finders
@@ -37,7 +38,6 @@ from superlearner.teaching.questions import NoQuestion, Questions, lesson
 
 if TYPE_CHECKING:
     from superlearner.teaching.protocols.finale import Finale
-    from superlearner.teaching.protocols.goals import Goal
     from superlearner.teaching.protocols.runner import DirectedRun, Suite, broke, exercise
 
 # Lessons lose state on purpose and show it on the stage. With a handler, logging does not fall back to stderr.
@@ -82,7 +82,6 @@ __all__ = [
 _LAZY = {
     "DirectedRun": "runner",
     "Finale": "finale",
-    "Goal": "goals",
     "Suite": "runner",
     "broke": "runner",
     "exercise": "runner",

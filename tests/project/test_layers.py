@@ -41,8 +41,8 @@ INNER_LAYERS = {
         "text", "stage", "controls", "web", "live", "charts", "replay", "debugger", "panels", "widgets",
     ),
     "superlearner.teaching": (
-        "definition", "learner", "grading", "housekeeping", "export", "ui", "loader", "protocols", "questions",
-        "authoring", "submissions", "marking", "site", "room", "content",
+        "definition", "learner", "grading", "housekeeping", "export", "ui", "loader", "protocols", "drill",
+        "questions", "authoring", "submissions", "marking", "site", "room", "content",
     ),
 }  # fmt: skip
 

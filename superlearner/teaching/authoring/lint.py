@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from importlib.util import decode_source
 from itertools import takewhile
 
@@ -17,6 +17,7 @@ from superlearner.teaching.definition.lesson_metadata import topics_and_minutes
 from superlearner.teaching.definition.lesson_text import Cell, prose, unclosed
 from superlearner.teaching.definition.page_markup import unpaired
 from superlearner.teaching.definition.walkthroughs import walkthroughs_of
+from superlearner.teaching.drill.declaration import DRILL_FILE, Drill, drill_of
 
 _IMAGE = re.compile(r"!\[[^]]*\]\((?!\w+:)([^)\s]+)")
 
@@ -42,6 +43,7 @@ def problems(lesson: Lesson) -> list[str]:
                 break
     try:
         questions = lesson.questions()
+        drill = drill_of(lesson)
         found += _image_problems(lesson)
     except InvalidLesson as error:
         return [*found, str(error)]
@@ -52,8 +54,21 @@ def problems(lesson: Lesson) -> list[str]:
         *_question_problems(lesson, exercises),
         *_challenge_problems(questions.values()),
         *_choice_problems(lesson, questions.values()),
+        *_drill_problems(lesson, drill, exercises),
         *cell_problems(lesson, cells, questions),
     ]
+
+
+def _drill_problems(lesson: Lesson, drill: Drill | None, exercises: Mapping[str, Exercise]) -> Iterator[str]:
+    is_shown = "q.drill(" in lesson.text()
+    if drill is None:
+        if is_shown:
+            yield f"{lesson.place('lesson.md', 'q.drill(')}: q.drill() needs a {DRILL_FILE} that defines DRILL."
+        return
+    if not is_shown:
+        yield f"{lesson.place(DRILL_FILE, 'DRILL')}: no cell shows the drill: add one with q.drill(...)."
+    if drill.of is not None and not (drill.of in exercises and exercises[drill.of].defines):
+        yield f"{lesson.place(DRILL_FILE, 'of=')}: of={drill.of!r} is not an exercise that defines a name."
 
 
 def _text_problems(lesson: Lesson) -> Iterator[str]:

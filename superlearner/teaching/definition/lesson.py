@@ -208,7 +208,7 @@ class Lesson:
         """
         if not (self.folder / "check.py").exists():
             return {}
-        declared = getattr(self._checks(), "QUESTIONS", None)
+        declared = getattr(self.module("check.py"), "QUESTIONS", None)
         if not isinstance(declared, tuple) or not all(isinstance(one, Question) for one in declared):
             raise InvalidLesson(
                 f"{self.place('check.py', 'QUESTIONS')}: check.py must define QUESTIONS, a tuple of "
@@ -224,7 +224,7 @@ class Lesson:
         """Return an optional tuple of ``check.py``; it is empty if the name or the file is missing."""
         if not (self.folder / "check.py").exists():
             return ()
-        return getattr(self._checks(), name, ())
+        return getattr(self.module("check.py"), name, ())
 
     def solution(self, exercise: str) -> str:
         """Return the worked solution of one exercise as source.
@@ -251,8 +251,15 @@ class Lesson:
     def _is_imported_by_a_cell(self, module: str) -> bool:
         return any(name.startswith((f"{module}.py", f"{module}/")) for name in notebook_files(self))
 
-    def _checks(self) -> ModuleType:
-        path = self.folder / "check.py"
+    def module(self, file: str) -> ModuleType:
+        """Run one of the lesson's Python files, and return it as a module.
+
+        Raises
+        ------
+        InvalidLesson
+            If it cannot be run; the message names the line.
+        """
+        path = self.folder / file
         module_name = f"superlearner_lesson_{self.name}"
         spec = importlib.util.spec_from_file_location(module_name, path)
         if spec is None or spec.loader is None:
@@ -264,7 +271,7 @@ class Lesson:
             with self.importing():
                 spec.loader.exec_module(module)
         except Exception as error:
-            place = self.locate(error) or f"{self.name}/check.py:1"
+            place = self.locate(error) or f"{self.name}/{file}:1"
             raise InvalidLesson(f"{place}: {type(error).__name__}: {error}") from error
         finally:
             # Its classes are then sent by value, and a reply keeps its class if this file runs again.

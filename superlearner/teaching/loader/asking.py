@@ -12,7 +12,7 @@ from superlearner.teaching.loader.source import Statement, needed_by
 #: The methods of `Questions` that take a question's id, and ask or judge it.
 _ASKING = {"ask", "check", "experiment", "predict", "puzzle", "recall"}
 #: Those that only show something.
-_SHOWING = {"finale", "progress", "replay", "walkthrough"}
+_SHOWING = {"drill", "finale", "progress", "replay", "walkthrough"}
 
 
 def asked(statement: Statement) -> Iterator[str]:

@@ -10,7 +10,7 @@ from superlearner._util.durations import Seconds, convert_fields
 from superlearner._util.immutable import immutable
 from superlearner.errors import CallTimeout
 from superlearner.teaching.definition.check import Exercise, Verdict
-from superlearner.teaching.protocols.goals import Goal, as_goals
+from superlearner.teaching.definition.goal import Goal, as_goals
 from superlearner.teaching.protocols.live_run import LiveRun, Plan
 from superlearner.teaching.protocols.live_verdict import await_first_reply, judge
 from superlearner.teaching.ui.feedback import Shown, show, show_verdict

@@ -1,17 +1,16 @@
-"""Things to try in the live panel, and a learner's way through them. It has no widgets."""
+"""A learner's way through the goals of the live panel. It has no widgets."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
-from superlearner._util.immutable import immutable
-from superlearner.errors import InvalidSpec
 from superlearner.otp.messages import one_line
+from superlearner.teaching.definition.goal import Goal, as_goals
 from superlearner.testing.network.deployment.reported_run import NotReported
-from superlearner.testing.network.simulation.spec import Network, as_properties
+from superlearner.testing.network.simulation.spec import Network
 
 if TYPE_CHECKING:
     from superlearner.core.checking.protocol_trace import TracedMessage
@@ -19,56 +18,6 @@ if TYPE_CHECKING:
 
 #: Seconds between two looks at a run.
 _INTERVAL = 0.2
-
-
-@immutable
-class Goal:
-    """Something for a learner to bring about in the live panel. It never affects a verdict or a mark.
-
-    Its texts may use ``**bold**``, ``*italics*`` and backticks.
-
-    Examples
-    --------
-    >>> goal = Goal(
-    ...     "Lose a replica",
-    ...     "**Kill** alpha. Do the others still answer?",
-    ...     "They do, because each has its own copy.",
-    ...     reached=lambda run: "killed" in run.faults["alpha"],
-    ... )
-    """
-
-    title: str
-    #: Which buttons to press, and what to look for.
-    task: str
-    #: What happens, and why. It opens when the goal is reached.
-    explanation: str
-    #: A condition on the run, or several that must come true in this order.
-    reached: Callable[[Any], object] | Sequence[Callable[[Any], object]]
-    #: Runs other code for this goal: words that say how it differs, and a function that changes the network.
-    variant: tuple[str, Callable[[Network], Network]] | None = None
-
-    def __post_init__(self) -> None:
-        if not as_properties("reached", self.reached):
-            raise InvalidSpec(f"The goal {self.title!r} needs at least one condition in reached=.")
-        match self.variant:
-            case None:
-                pass
-            case (str(), change) if callable(change):
-                pass
-            case _:
-                raise InvalidSpec(
-                    f"variant= of the goal {self.title!r} takes a description and a function of the network, as in "
-                    '("without its disk", forgetful).'
-                )
-
-
-def as_goals(given: Any) -> tuple[Goal, ...]:
-    """Return the value of a ``goals`` option."""
-    goals = tuple(given) if isinstance(given, Iterable) else (given,)
-    for one in goals:
-        if not isinstance(one, Goal):
-            raise InvalidSpec(f"goals= takes a list of Goal, not {one!r:.60}; nothing was run.")
-    return goals
 
 
 class _Observed:
@@ -168,7 +117,7 @@ class GoalList:
         if number in self.reached or not self.fits(run):
             return
 
-        conditions = as_properties("reached", self.goals[number].reached)
+        conditions = self.goals[number].conditions
         try:
             while attempt.met < len(conditions) and conditions[attempt.met](_Observed(run, attempt)):
                 attempt.met += 1

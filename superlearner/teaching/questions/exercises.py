@@ -20,6 +20,7 @@ from superlearner.teaching.grading.recorder import with_recorded_events
 from superlearner.teaching.grading.schedules import describe_steps, play, repeat, run_solution
 from superlearner.teaching.grading.starter_classes import is_starter_class
 from superlearner.teaching.grading.thorough import THOROUGH_FACTOR, effort
+from superlearner.teaching.housekeeping.background_runs import close_drills
 from superlearner.teaching.housekeeping.forgotten_faults import forgotten_faults
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.teaching.questions import challenges, my_code, results
@@ -299,6 +300,7 @@ def _run(
     only: Observation | None = None,
 ) -> Observation:
     """Run a solution as the exercise prescribes, or in the case of one earlier record; return what was observed."""
+    close_drills("A check has started.")
     cluster = cluster or (context.connect() if exercise.needs_cluster else context.cluster)
     name = exercise.defines
     if (failed := NOTEBOOK.failed.get(name)) is not None:

@@ -13,18 +13,19 @@ from superlearner.errors import Unsupported
 from superlearner.teaching.definition.check import Exercise, Verdict
 from superlearner.teaching.definition.course import FINALE_NEEDS_REAL
 from superlearner.teaching.definition.exercise_script import worked_solution
+from superlearner.teaching.definition.goal import Goal, as_goals
 from superlearner.teaching.housekeeping.background_runs import REPLACED, stop_all
 from superlearner.teaching.housekeeping.forgotten_faults import forgotten_faults
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.teaching.protocols.filming import Camera
 from superlearner.teaching.protocols.finale import TITLE, Finale, play_script
-from superlearner.teaching.protocols.goal_text import all_goals
-from superlearner.teaching.protocols.goals import Goal, GoalList, as_goals
+from superlearner.teaching.protocols.goals import GoalList
 from superlearner.teaching.protocols.live_run import LiveRun, Plan
 from superlearner.teaching.protocols.live_verdict import not_started
 from superlearner.teaching.questions import exercises, results, unfinished
 from superlearner.teaching.questions.context import LessonContext, NoQuestion
 from superlearner.teaching.ui.feedback import Shown, show, show_note, show_verdict
+from superlearner.teaching.ui.goal_text import all_goals
 from superlearner.testing import VirtualCluster
 from superlearner.testing.network.deployment.watched import WatchedDeployment
 from superlearner.testing.network.simulation.spec import Network

@@ -21,6 +21,7 @@ from superlearner.teaching.grading.error_hints import RAISED_HINTS
 from superlearner.teaching.grading.kernel_history import interruptible
 from superlearner.teaching.grading.printed import printed_by_members
 from superlearner.teaching.grading.recorder import MAIN, ClusterRecorder, LocalNamesStream, local_names
+from superlearner.teaching.housekeeping.background_runs import close_drills
 from superlearner.teaching.housekeeping.forgotten_faults import forgotten_faults
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.teaching.ui.experiment_recording import ExperimentRecording
@@ -70,6 +71,7 @@ class Experiment(Observer):
         self._runs: list[Any] = []
 
     def __enter__(self) -> Self:
+        close_drills("An experiment has started.")
         self._faults = forgotten_faults(self._cluster)
         try:
             self._begin()

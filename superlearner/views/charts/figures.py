@@ -22,7 +22,7 @@ from superlearner._util.assets import asset
 from superlearner._util.install_command import install_command
 from superlearner.errors import Unsupported
 from superlearner.views.charts.hall_plots import SEAT_AXES, SEAT_COLUMNS, SEATS_PER_ROW
-from superlearner.views.charts.plot import COLUMNS, Properties
+from superlearner.views.charts.plot import COLUMNS, GREY, Properties
 
 if tuple(map(int, bokeh.__version__.split(".")[:2])) < (3, 8):
     raise Unsupported(
@@ -112,6 +112,7 @@ def _add_glyphs(fig: Any, x_axis: str) -> None:
     fig.scatter("x", "y", size=22, color="color", fill_alpha=0, line_width=1.5, source=source["rings"])
     points = fig.scatter("x", "y", size="size", **marker, source=source["points"])
     fig.scatter("x", "y", alpha=0, source=source["extent"])
+    _add_marks(fig, source["marks"])
 
     # The series are not known yet, so the legend has a data source of its own, whose glyphs have no position.
     nowhere = [value(math.nan)] * 2
@@ -145,6 +146,19 @@ def _add_glyphs(fig: Any, x_axis: str) -> None:
             visible=False,
         ),
     )
+
+
+def _add_marks(fig: Any, source: Any) -> None:
+    """Add a vertical line for each mark, with a label that hangs from the top of the frame."""
+    fig.vspan("x", color=GREY, line_width=1.5, level="underlay", source=source)
+    fig.extra_y_ranges = {"frame": models.Range1d(0, 1, bounds="auto")}
+    fig.extra_y_scales = {"frame": models.LinearScale()}
+    labels = models.LabelSet(
+        x="x", y=1, text="label", source=source, y_range_name="frame", name="mark_labels"
+    )
+    labels.update(angle=math.pi / 2, text_align="right", text_baseline="bottom", text_font_size="11px")
+    labels.update(x_offset=-2, background_fill_alpha=0.7)
+    fig.add_layout(labels)
 
 
 def update(fig: Any, properties: Properties, previous: Properties) -> None:

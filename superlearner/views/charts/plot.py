@@ -8,7 +8,7 @@ Failover: outage (s) by lease (s)
 
 import math
 from collections.abc import Iterator, Sequence
-from itertools import pairwise
+from itertools import groupby, pairwise
 from typing import Any, Literal, get_args
 
 from superlearner._util.immutable import immutable
@@ -32,6 +32,7 @@ COLUMNS = {
     "points": ("x", "y", "label", "color", "key", "tip", "marker", "size", "fill"),
     "bars": ("x", "y", "label", "color", "key", "tip", "width"),
     "bands": ("start", "end", "label", "color", "tip"),
+    "marks": ("x", "label"),
     "entries": ("label", "color", "dash", "line", "marker", "outline", "fill"),
     "extent": ("x", "y"),
 }
@@ -52,6 +53,8 @@ _LISTED = 24
 #: The width of one bar and of all bars of a category, as fractions of the distance between categories.
 _MAX_BAR_WIDTH = 0.4
 _BAR_GROUP_WIDTH = 0.8
+#: The fraction of the x axis that the upright label of a mark covers in a narrow figure.
+_MARK_WIDTH = 0.055
 
 
 @immutable
@@ -92,6 +95,14 @@ class Band:
 
 
 @immutable
+class Mark:
+    """A named instant of a numeric or time axis, such as a click."""
+
+    x: float
+    label: str
+
+
+@immutable
 class Plot:
     """The content of one figure. On a ``time`` scale, x is Unix time in seconds."""
 
@@ -103,6 +114,8 @@ class Plot:
     x_scale: Scale | Literal["category"] = "linear"
     #: The interval that a time axis shows, and that a numeric axis shows at least; by default that of the data.
     x_range: tuple[float, float] | None = None
+    #: Oldest first.
+    marks: Sequence[Mark] = ()
 
     def __post_init__(self) -> None:
         _require("x_scale", self.x_scale, (*get_args(Scale), "category"))
@@ -126,6 +139,7 @@ class Plot:
             f"{self._x(band.start)} to {self._x(band.end)}: {band.note or band.label}"
             for band in self.bands[-_LISTED:]
         ]
+        lines += [f"at {self._x(mark.x)}: {mark.label}" for mark in self.marks[-_LISTED:]]
         return "\n  ".join([": ".join(filter(None, (self.title, axes))), *lines])
 
     def _is_decoration(self, series: Series) -> bool:
@@ -136,7 +150,7 @@ class Plot:
         if series.label or not others:
             return False
         is_marker = len(series.keys) == 1 and any(series.keys[0] in other.keys for other in others)
-        return is_marker or all(y is None for y in series.y)
+        return is_marker or all(None in point for point in _points(series))
 
     def _values(self, series: Series) -> str:
         if self.axes[1] == "category" or (self.x_scale != "time" and len(series.x) <= _LISTED):
@@ -172,6 +186,7 @@ class Plot:
             "y_axis": {"axis_label": self.y_label},
         }
         ends: list[Any] = [] if x_axis == "category" else _coordinates(self.x_range or (), x_axis)
+        rows["marks"] = self._mark_rows(x_axis, ends or all_x)
         if x_axis == "category":
             found["x_range"] = {"factors": list(dict.fromkeys(all_x)) or [""]}
         elif x_axis == "time":
@@ -195,6 +210,23 @@ class Plot:
         for name, columns in COLUMNS.items():
             found[name] = {"data": {key: [row[i] for row in rows[name]] for i, key in enumerate(columns)}}
         return found
+
+    def _mark_rows(self, x_axis: str, extent: list[Any]) -> list[tuple[Any, ...]]:
+        """Return a row for each mark. Of marks whose labels would overlap, the latest has them all."""
+        if not self.marks:
+            return []
+        xs: list[Any] = _coordinates([mark.x for mark in self.marks], x_axis)
+        room = (max(extent + xs) - min(extent + xs)) * _MARK_WIDTH
+        rows: list[tuple[Any, list[str]]] = []
+        group: list[str] = []
+        labelled = math.inf
+        for x, mark in reversed(list(zip(xs, self.marks, strict=True))):
+            if labelled - x > room:
+                labelled = x
+                group = []
+            group.insert(0, mark.label)
+            rows.append((x, group if len(group) == 1 else []))
+        return [(x, _joined(labels)) for x, labels in reversed(rows)]
 
     def _rows(self, index: int, xs: list[Any], ys: list[Any]) -> Iterator[tuple[str, tuple[Any, ...]]]:
         """Yield the rows that draw one series, each with the name of its data source."""
@@ -249,6 +281,16 @@ class Plot:
         if self.x_label and self.y_label:
             return f"{self.y_label}: {_format(y)}\n{self.x_label}: {self._x(x)}\n{note}".rstrip()
         return f"{_format(y)} {self.y_label}".rstrip() + f" at {self._x(x)}\n{note}".rstrip()
+
+
+def _joined(labels: Sequence[str]) -> str:
+    """Join the labels of marks.
+
+    >>> _joined(["Freeze", "Kill", "Kill"])
+    'Freeze, Kill ×2'
+    """
+    runs = [(label, len(list(same))) for label, same in groupby(labels)]
+    return ", ".join(label if times == 1 else f"{label} ×{times}" for label, times in runs)
 
 
 def _points(series: Series) -> list[tuple[Any, Any]]:

@@ -103,3 +103,8 @@ def in_browser() -> bool:
 def row(*widgets: Any) -> Any:
     """Return widgets side by side, wrapping in a narrow window."""
     return ipywidgets.HBox(widgets).add_class("sl-row")
+
+
+def set_class(widget: Any, name: str, wanted: bool) -> None:
+    """Add or remove a CSS class."""
+    (widget.add_class if wanted else widget.remove_class)(name)

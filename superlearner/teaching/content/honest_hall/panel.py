@@ -16,7 +16,7 @@ from superlearner.teaching.learner.this_notebook import own_sandbox
 from superlearner.views.charts.chart import Chart
 from superlearner.views.charts.hall_plots import SeatPlot, WaitPlot
 from superlearner.views.live.board import refuse_async
-from superlearner.views.panels.panel import Panel, row
+from superlearner.views.panels.panel import Panel, row, set_class
 from superlearner.views.text.error_text import explain
 from superlearner.views.text.numbers import table
 from superlearner.views.text.status_marks import origin
@@ -118,12 +118,12 @@ class HonestHall(Panel):
         office = self._office
         show = office.show
         self._doors.description = words.doors_label(office)
-        _set_class(self._doors, "sl-next", not office.is_selling)
+        set_class(self._doors, "sl-next", not office.is_selling)
         for button in self._faults:  # a disabled button would lose the keyboard focus
-            _set_class(button, "sl-unavailable", office.is_recovering)
+            set_class(button, "sl-unavailable", office.is_recovering)
         for saving, button in self._savings.items():
             button.description = f"{'●' if saving == show.saving else '○'} {saving}"
-            _set_class(button, "sl-chosen", saving == show.saving)
+            set_class(button, "sl-chosen", saving == show.saving)
         self._draw_caption(words.caption(office))
         self._results.value = self._results_html()
         seats, waits = self._plots()
@@ -191,7 +191,3 @@ class HonestHall(Panel):
 def _link_output(reading: words.Reading) -> dict[str, Any]:
     link = f'<a href="{reading.notebook}">{reading.title}</a>'
     return {"output_type": "display_data", "data": {"text/html": link}, "metadata": {}}
-
-
-def _set_class(widget: Any, name: str, wanted: bool) -> None:
-    (widget.add_class if wanted else widget.remove_class)(name)

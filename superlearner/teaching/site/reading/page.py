@@ -14,7 +14,6 @@ from superlearner.teaching.definition.course import REAL_ONLY, TOUR
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.definition.page_markup import for_notebook, for_page
 from superlearner.teaching.definition.walkthroughs import walkthroughs_of
-from superlearner.teaching.protocols.goal_text import all_goals
 from superlearner.teaching.questions.walkthroughs import show_walkthrough
 from superlearner.teaching.site.links import notebook_url, page_url, puzzle_name, puzzle_url
 from superlearner.teaching.site.reading.outputs import is_interactive, is_sweep, output_html
@@ -24,6 +23,7 @@ from superlearner.teaching.site.reading.starters import using_starters
 from superlearner.teaching.site.syllabus import facts_html, numbered_title
 from superlearner.teaching.site.tour_recording import tour_image
 from superlearner.teaching.ui.choices import arranged
+from superlearner.teaching.ui.goal_text import all_goals
 
 _TITLE = re.compile(r"^#[ \t]+.*$", re.MULTILINE)
 _SECTION = re.compile(r"^#{1,6}[ \t]+.*$", re.MULTILINE)
