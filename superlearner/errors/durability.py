@@ -185,7 +185,7 @@ class ReplyEvicted(SuperlearnerError):
         "The request {request_id!r} was executed earlier, but its reply is no longer stored; "
         "it was not executed again."
     )
-    advice = "Read the result with a new request. To keep more replies, raise superlearner.request-ids.reply-bytes."
+    advice = "Read the result with a new request. The settings superlearner.request-ids say how long replies are kept."
     plain_advice = "Read the result with a new request."
 
     #: The id.

@@ -26,7 +26,7 @@ _warned: dict[str | tuple[str, type[Warning], int], int] = {}
 _DURATIONS = frozenset(
     {
         *("start-timeout", "connect-timeout", "call-timeout", "move-timeout", "lease", "store-lease"),
-        *("request-ids.age", "telemetry.interval"),
+        *("request-ids.age", "request-ids.digest-age", "telemetry.interval"),
         *("alerts.interval", "alerts.resource-wait", "alerts.flapping-window"),
     }
 )

@@ -47,15 +47,23 @@ properties:
           limit:
             type: integer
             minimum: 1
-            description: Number of completed request ids that each sandbox remembers for deduplication; the oldest are evicted first. Every checkpoint includes them, so set it well above the number of calls that can arrive between a request and its retry, but no higher.
+            description: Number of replies that each sandbox stores with their request ids, for retries; the oldest are evicted first. Every checkpoint includes them, so set it well above the number of calls that can arrive between a request and its retry, but no higher.
           age:
             type: [number, string]
             exclusiveMinimum: 0
-            description: Maximum number of seconds that a request id is remembered.
+            description: Maximum number of seconds that such a reply is stored.
           reply-bytes:
             type: integer
             minimum: 0
             description: Maximum total size of the replies that each sandbox stores with these ids. Beyond it the oldest large replies are evicted, and retrying their requests raises ReplyEvicted. Actors also drop each reply once its caller has acknowledged it.
+          digest-age:
+            type: [number, string]
+            exclusiveMinimum: 0
+            description: Seconds of a sandbox's running time for which it remembers a request id that the caller has chosen, even without its reply.
+          digest-limit:
+            type: integer
+            minimum: 1
+            description: Maximum number of such ids in one sandbox, each of which takes about 45 bytes of memory. Beyond it, requests with new ids raise Overloaded.
       labels:
         type: object
         additionalProperties:

@@ -16,6 +16,8 @@ superlearner:
     limit: 1000
     age: 600
     reply-bytes: 134217728
+    digest-age: 86400
+    digest-limit: 1000000
   labels: {}
   spares: 16
   state-dir: null

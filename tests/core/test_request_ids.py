@@ -227,6 +227,6 @@ def test_a_request_can_be_withdrawn_until_it_has_a_reply():
     memory.defer("deferred", now=0.0)
     memory.complete("complete", 0, b"1", now=0.0)
     for id in ids:
-        assert memory.digest_of(id) == id.encode()
+        assert memory.digest_of(id, 0.0) == id.encode()
         memory.withdraw_deferred(id)
     assert [memory.classify(id, b"other", now=1.0) for id in ids] == ["new", "new", "another"]

@@ -471,7 +471,7 @@ ERRORS = [
         "reply_evicted",
         False,
         "The request 'r1' was executed earlier, but its reply is no longer stored; it was not executed again.",
-        "Read the result with a new request. To keep more replies, raise superlearner.request-ids.reply-bytes.",
+        "Read the result with a new request. The settings superlearner.request-ids say how long replies are kept.",
     ),
     (
         errors.ReloadFailed("counter", "no money"),

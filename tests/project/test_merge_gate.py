@@ -42,6 +42,7 @@ MODULES = [
     "sandbox/actors/test_class_mismatches.py",
     "sandbox/calls/test_deduplication.py",
     "sandbox/calls/test_durable_replies.py",
+    "sandbox/calls/test_repeated_requests.py",
     "sandbox/reloads/test_edited_keys.py",
     "sandbox/host/test_forked_checkpoints.py",
     "sandbox/limits/test_full_disk.py",

@@ -143,6 +143,6 @@ class SegmentReader:
                 if content is not None:
                     self._found[id] = content
                 elif id in ids_in(own_part(version).manifest):
-                    raise DamagedSegment(f"the DurableDict segment {where} is missing or damaged")
+                    raise DamagedSegment(f"the segment {where} is missing or damaged")
         found = [id for id in ids if id in self._found]
         return replace(version, manifest=b"".join(found), segments=tuple(self._found[id] for id in found))

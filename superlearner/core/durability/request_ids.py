@@ -8,6 +8,9 @@ A reply may be evicted to stay within a byte budget. Its id stays, so that a dup
 A caller that numbers its requests, as ``<caller>.<number>``, acknowledges all of them below some number. One entry with
 that number, the caller's watermark, then replaces theirs. This keeps the checkpoints of durable actors small.
 
+An id that a caller has *chosen* may be repeated by hand, much later. So it also goes into
+`superlearner.core.durability.used_ids`, which outlasts its record.
+
 Ids expire, so a late retry could look like a new request. Its stamp reveals it; see
 `superlearner.core.durability.stamps`.
 """
@@ -17,12 +20,13 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
 from superlearner.core.durability.stamps import Horizon, SavedHorizon, Stamp, highest_per_client, split
+from superlearner.core.durability.used_ids import UsedIds
 from superlearner.errors import InvalidSpec
 
 LONGEST_ID = 200
 #: A request is ``new``; ``running``, so that a duplicate waits for its reply; uses the id of ``another``; was
-#: executed, and its reply ``evicted``; or is a retry whose id may have ``expired``.
-Verdict = Literal["new", "running", "another", "evicted", "expired"]
+#: executed, and its reply ``evicted``; is a retry whose id may have ``expired``; or is new, but the memory is ``full``.
+Verdict = Literal["new", "running", "another", "evicted", "expired", "full"]
 #: The status of a request whose reply was dropped; and that of a watermark, whose digest is its number.
 EVICTED = -1
 _WATERMARK = -2
@@ -73,7 +77,7 @@ class RequestMemory:
     """The requests with ids of one sandbox: those in flight, and the last `limit` that have taken effect.
 
     An id is kept for `age` seconds of the sandbox's running time. Beyond `budget` bytes, the oldest replies are
-    evicted, except for small ones.
+    evicted, except for small ones. A chosen id also stays in `used`, without its reply.
 
     >>> memory = RequestMemory(limit=2, age=60.0)
     >>> memory.classify("a", b"increment", now=0.0)
@@ -88,7 +92,10 @@ class RequestMemory:
     'evicted'
     """
 
-    def __init__(self, limit: int, age: float, budget: float = math.inf) -> None:
+    def __init__(self, limit: int, age: float, budget: float = math.inf, used: UsedIds | None = None) -> None:
+        self.used = UsedIds() if used is None else used
+        #: The chosen ids that are not in `used` yet: their requests are in flight, or have no reply.
+        self._chosen: set[str] = set()
         self._limit = limit
         self._age = age
         self.budget = budget
@@ -106,27 +113,28 @@ class RequestMemory:
         return len(self._records)
 
     def classify(
-        self, id: str, digest: bytes, now: float, stamp: Stamp = b"", *, retry: bool = False
+        self,
+        id: str,
+        digest: bytes,
+        now: float,
+        stamp: Stamp = b"",
+        *,
+        retry: bool = False,
+        chosen: bool = False,
     ) -> Verdict | RequestRecord:
         """Classify a request; a `RequestRecord` has its stored reply.
 
-        `retry`: whether an earlier attempt with this `stamp` may have taken effect.
+        `retry`: whether an earlier attempt with this `stamp` may have taken effect. `chosen`: whether the id is the
+        caller's own, rather than one that a proxy has made up.
         """
         self._expire(now)
         plain = self._records.get(id)
         record = None if plain is None else RequestRecord(*plain)
         known = self._running.get(id) if record is None else record.digest
         if known is None:
-            caller, _, number = id.rpartition(".")
-            watermark = self._watermark(caller)
-            if watermark and number.isdecimal() and int(number) < watermark:
-                return "evicted"
-            # A request that was in flight at the checkpoint has had no effect, even if later ones are forgotten.
-            if retry and stamp in self._forgotten and stamp not in split(self._stamps.get(id, b"")):
-                return "expired"
-            self._running[id] = digest
-            self._add_stamp(id, stamp)
-            return "new"
+            if chosen and (used := self.used.find(id, now)) is not None:
+                return "evicted" if used == digest else "another"
+            return self._begin(id, digest, now, stamp, retry=retry, chosen=chosen)
         if known != digest:
             return "another"
         self._add_stamp(id, stamp)
@@ -134,9 +142,35 @@ class RequestMemory:
             return "running"
         return "evicted" if record.status == EVICTED else record
 
-    def digest_of(self, id: str) -> bytes:
+    def _begin(
+        self, id: str, digest: bytes, now: float, stamp: Stamp, *, retry: bool, chosen: bool
+    ) -> Verdict:
+        """Classify a request whose id is unknown."""
+        caller, _, number = id.rpartition(".")
+        watermark = self._watermark(caller)
+        if watermark and number.isdecimal() and int(number) < watermark:
+            return "evicted"
+        # A request that was in flight at the checkpoint has had no effect, even if later ones are forgotten.
+        if retry and stamp in self._forgotten and stamp not in split(self._stamps.get(id, b"")):
+            return "expired"
+        if chosen:
+            if self.used.room(now) <= len(self._chosen):
+                return "full"
+            self._chosen.add(id)
+        self._running[id] = digest
+        self._add_stamp(id, stamp)
+        return "new"
+
+    def digest_of(self, id: str, now: float) -> bytes:
         """Return the digest of the request that has taken an id."""
-        return self._records[id][0] if id in self._records else self._running[id]
+        if id in self._records:
+            return self._records[id][0]
+        return self._running.get(id) or self.used.find(id, now) or b""
+
+    def _note_used(self, id: str, digest: bytes, now: float) -> None:
+        if id in self._chosen:
+            self._chosen.remove(id)
+            self.used.add(id, digest, now)
 
     def _add_stamp(self, id: str, stamp: Stamp) -> None:
         """Record a request's stamp; a duplicate may be a separate call with retries of its own."""
@@ -165,6 +199,7 @@ class RequestMemory:
                 return
             del self._records[id]  # entries are ordered by reply
         self._records[id] = (digest, now, status, body)
+        self._note_used(id, digest, now)
         self.size += len(body)
         self._expire(now)
         self._enforce_budget()
@@ -210,21 +245,24 @@ class RequestMemory:
         """Record that a request in flight certainly had no effect, so that its id counts as new again."""
         if self._running.pop(id, None) is not None:
             del self._stamps[id]
+            self._chosen.discard(id)
 
     def withdraw_deferred(self, id: str) -> None:
         """Like `withdraw`, but also for a request whose reply was deferred."""
         if id in self._records and RequestRecord(*self._records[id]).status is None:
             del self._records[id]
             self._stamps.pop(id, None)
+            self._chosen.discard(id)
         self.withdraw(id)
 
     def _expire(self, now: float) -> None:
         while self._records:
-            id, (_, at, _, body) = next(iter(self._records.items()))
+            id, (digest, at, _, body) = next(iter(self._records.items()))
             if len(self._records) <= self._limit and at >= now - self._age:
                 return
             del self._records[id]
             self.size -= len(body)
+            self._note_used(id, digest, now)  # its reply has never come
             for stamp in split(self._stamps.pop(id, b"")):
                 self._forgotten.add(stamp)
 
@@ -245,6 +283,8 @@ class RequestMemory:
             id: (digest, at + later, status, body) for id, (digest, at, status, body) in records.items()
         }
         self.size = sum(len(body) for *_, body in records.values())
+        # Only a GenServer replies later than its effect, and it has no proxy.
+        self._chosen = {id for id, (_, _, status, _) in records.items() if status is None}
         self._enforce_budget()
 
     def snapshot_stamps(self) -> SavedStamps | None:

@@ -23,7 +23,7 @@ from superlearner.core.durability.retention import Version
 
 SegmentId = NewType("SegmentId", bytes)
 #: Why a checkpoint is unusable if its node no longer has the whole content of a segment.
-SEGMENT_LOST = "a DurableDict segment in the node's temporary files is missing or truncated"
+SEGMENT_LOST = "a segment in the node's temporary files is missing or truncated"
 _ID = struct.Struct(">8sQI")
 _NAME = re.compile(r"(\d+)-[0-9a-f]+(-[0-9a-f]+)?\.segment")
 
@@ -56,7 +56,7 @@ def checksum_of(id: SegmentId) -> int:
 def verified(id: SegmentId, content: bytes) -> bytes:
     """Return the content of a segment; raise `OSError` if it is damaged."""
     if (len(content), zlib.crc32(content)) != (size_of(id), checksum_of(id)):
-        raise OSError("a DurableDict segment does not match its checksum")
+        raise OSError("a segment does not match its checksum")
     return content
 
 

@@ -4,8 +4,8 @@ the options set by change_supervisor.
 A snapshot is a dict with a pickle of each state, by its path in the supervision tree. It is the payload of a
 ``CheckpointVersion``, which nodes and stores never unpickle. Its format number is 1 in every release, because keys
 that were added later are optional. Among them, ``versions`` has each GenServer's ``StateVersion`` as a pickled tuple,
-``shapes`` describes the imported classes in the states, ``answers`` has the stored replies, and ``stamps`` shows
-whether a retried request may have been forgotten.
+``shapes`` describes the imported classes in the states, ``answers`` has the stored replies, ``used_ids`` the request
+ids that outlast those, and ``stamps`` shows whether a retried request may have been forgotten.
 """
 
 import builtins

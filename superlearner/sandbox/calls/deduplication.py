@@ -13,8 +13,9 @@ from superlearner._util.clocks import monotonic
 from superlearner._util.stored_names import stored_as
 from superlearner.core.durability.request_ids import EVICTED, RequestMemory, RequestRecord
 from superlearner.core.durability.stamps import Stamp
-from superlearner.errors import ReplyEvicted, RequestExpired, RequestIdTaken
+from superlearner.errors import Overloaded, ReplyEvicted, RequestExpired, RequestIdTaken
 from superlearner.otp.lowlevel import Kernel, Pid, Sender
+from superlearner.sandbox.calls.call_texts import ticket_of
 from superlearner.sandbox.calls.checkpointed_responses import running_handler
 from superlearner.sandbox.calls.request_digests import is_same_request, request_digest
 from superlearner.sandbox.payloads.parcel import Payload
@@ -133,18 +134,18 @@ class OnceCalls:
 
         `request` was unpickled from `received`. `admit` is called only for a new request, and may refuse it by raising.
 
-        Raises `RequestIdTaken` or `NoProcess` without any effect, `ReplyEvicted` if an earlier request with this id
-        was executed, and `RequestExpired` if that is no longer known.
+        Raises `RequestIdTaken`, `Overloaded` or `NoProcess` without any effect, `ReplyEvicted` if an earlier request
+        with this id was executed, and `RequestExpired` if that is no longer known.
         """
         future: asyncio.Future[Response] = kernel.loop.create_future()
         now = monotonic()
-        verdict = self.memory.classify(
-            id, request_digest(target, request, received), now, stamp, retry=retry > 0
-        )
+        chosen = not ticket_of(request)
+        digest = request_digest(target, request, received)
+        verdict = self.memory.classify(id, digest, now, stamp, retry=retry > 0, chosen=chosen)
         if verdict == "another" and is_same_request(
-            stored := self.memory.digest_of(id), target, request, received
+            stored := self.memory.digest_of(id, now), target, request, received
         ):
-            verdict = self.memory.classify(id, stored, now, stamp, retry=retry > 0)
+            verdict = self.memory.classify(id, stored, now, stamp, retry=retry > 0, chosen=chosen)
         match verdict:
             case "new":
                 if admit is not None:
@@ -162,6 +163,8 @@ class OnceCalls:
                 raise ReplyEvicted(id, target)
             case "expired":
                 raise RequestExpired(id, target)
+            case "full":
+                raise _too_many_ids(kernel.sandbox, self.memory.used.limit)
         others = [waiting for waiting in self._waiting.get(id, ()) if not waiting.done()]
         self._waiting[id] = [*others, future]
         return future
@@ -242,6 +245,8 @@ class OnceCalls:
             snapshot["answers"] = self.memory.snapshot(monotonic())
         if stamps := self.memory.snapshot_stamps():
             snapshot["stamps"] = stamps
+        if self.memory.used:
+            snapshot["used_ids"] = self.memory.used.snapshot(monotonic())
 
     def restore(self, snapshot: Mapping[str, Any]) -> None:
         """Restore the recorded requests from a checkpoint."""
@@ -249,3 +254,14 @@ class OnceCalls:
             self.memory.restore(snapshot["answers"], monotonic())
         if "stamps" in snapshot:
             self.memory.restore_stamps(snapshot["stamps"])
+        if "used_ids" in snapshot:
+            self.memory.used.restore(snapshot["used_ids"], snapshot.get("contents", {}), monotonic())
+
+
+def _too_many_ids(sandbox: str, limit: float) -> Overloaded:
+    error = Overloaded(sandbox, f"it remembers {limit:,} request ids, and must not forget one early")
+    error.advice = (
+        "The request was not executed. Retry once older ids have expired; or raise the setting "
+        "superlearner.request-ids.digest-limit on the workers, and restart the sandbox."
+    )
+    return error

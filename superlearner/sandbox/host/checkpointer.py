@@ -1,7 +1,7 @@
 """Takes a host's checkpoints: on request or by its policy, in the host itself or in a forked child.
 
 If pickling is slow, a child writes the file while calls continue; once a child has stalled, the host stops forking. It
-does not fork for a state whose `DurableDict` has segments, except for an actor's timers, whose segments it sends first.
+does not fork for a state whose `DurableDict` has segments. It sends those of timers and request ids first.
 """
 
 import functools
@@ -101,7 +101,7 @@ class Checkpointer:
         self._write = write
         self._loop = kernel.loop
         self._unsaved = UnsavedStates(kernel)
-        self._segments = SegmentSender(config.manifest, config.states, write)
+        self._segments = SegmentSender(config.manifest, config.states, write, once_calls.memory.used)
         self._pace = CheckpointPace()
         self._slow_saves = SlowSaves(kernel)
         #: Called before each requested checkpoint during a planned stop.
@@ -456,7 +456,7 @@ class Checkpointer:
                 self._on_fork_finished(frame, began)
 
         try:
-            take = functools.partial(self._take_checkpoint, 0, path, self._save_timers(), forked=True)
+            take = functools.partial(self._take_checkpoint, 0, path, self._send_own_segments(), forked=True)
             self._forked = forked = ForkedTask(self._loop, lambda: encode(take()), finish, _FORK_TIMEOUT)
         except OSError:
             self._forks = False
@@ -491,19 +491,23 @@ class Checkpointer:
     def _state_needs_segments(self) -> bool:
         """Return whether the application has a large `DurableDict`, whose changes only this process can track."""
         timers = None if self._timers is None else self._timers.updated_table()
-        return self._segments.in_use() if timers is None else not all_small(besides=timers)
+        if timers is None and not self._once_calls.memory.used.needs_segments:
+            return self._segments.in_use()
+        return not all_small(besides=timers)
 
-    def _save_timers(self) -> Saving | None:
-        """Send the segments of the actor's timers, so that a forked child can take the rest of the checkpoint."""
-        if self._timers is None or (table := self._timers.updated_table()) is None:
+    def _send_own_segments(self) -> Saving | None:
+        """Send the segments of the timers and request ids, so that a forked child can take the rest."""
+        table = None if self._timers is None else self._timers.updated_table()
+        if table is None and not self._once_calls.memory.used.needs_segments:
             return None
         saving = self._segments.begin()
         assert saving is not None
-        saving.save_only(self._timers.path, table)
+        if self._timers is not None and table is not None:
+            saving.save_only(self._timers.path, table)
         self._segments.send(saving)
         # The node now drops the segments that earlier pickles need, so those cannot be carried forward.
         self._unsaved.saved_by_child({})
-        return saving
+        return None if table is None else saving
 
     def _take_checkpoint(
         self,

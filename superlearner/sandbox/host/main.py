@@ -21,6 +21,7 @@ from typing import Any, NoReturn, TextIO, assert_never
 from superlearner.core.durability.request_ids import RequestMemory
 from superlearner.core.durability.segments import SegmentId, verified
 from superlearner.core.durability.stamps import Stamp
+from superlearner.core.durability.used_ids import UsedIds
 from superlearner.core.snapshot.saved_values import INCOMPLETE
 from superlearner.core.spec import Resources
 from superlearner.core.supervision.restart import is_normal
@@ -589,8 +590,9 @@ class Host:
         self._gateway.is_tentative = config.tentative
         data_before = data_size() if config.forks else 0
         encoder = ResponseEncoder(config.message_limit)
+        used = UsedIds(config.request_ids_digest_limit, config.request_ids_digest_age)
         memory = RequestMemory(
-            config.request_ids_limit, config.request_ids_age, config.request_ids_reply_bytes
+            config.request_ids_limit, config.request_ids_age, config.request_ids_reply_bytes, used
         )
         once_calls = OnceCalls(memory, encoder.encode)
         try:

@@ -6,6 +6,7 @@ from itertools import chain, count
 
 from superlearner.core.durability.change_log import Store
 from superlearner.core.durability.segments import SegmentId, ids_in
+from superlearner.core.durability.used_ids import UsedIds
 from superlearner.pickling.objects.durable_dict import Saving, all_small, any_exist
 from superlearner.sandbox.protocol.checkpoints import Manifest, NewSegment
 from superlearner.sandbox.state_files import (
@@ -20,12 +21,18 @@ from superlearner.sandbox.state_files import (
 class SegmentSender:
     """Tracks the segments that the node holds for this host: those of the last manifest, initially `restored`.
 
-    Large ones are passed as files in `folder`, if there is one. `write` sends a frame.
+    They hold the items of each `DurableDict`, and the `used_ids`. Large ones are passed as files in `folder`, if
+    there is one. `write` sends a frame.
     """
 
     def __init__(
-        self, restored: bytes, folder: str | None, write: Callable[[NewSegment | Manifest], None]
+        self,
+        restored: bytes,
+        folder: str | None,
+        write: Callable[[NewSegment | Manifest], None],
+        used_ids: UsedIds,
     ) -> None:
+        self._used_ids = used_ids
         self._folder = folder
         self._write = write
         self._store: Store = dict.fromkeys(ids_in(restored))
@@ -39,11 +46,15 @@ class SegmentSender:
 
     def begin(self) -> Saving | None:
         """Begin a checkpoint; return what to pass to `send`, or None if it can have no segments."""
-        return Saving(self._store) if any_exist() or self._manifest != [] else None
+        if self._used_ids.needs_segments:
+            self._used_ids.seal(self._store)
+        elif not any_exist() and self._manifest == []:
+            return None
+        return Saving(self._store)
 
     def send(self, saving: Saving) -> None:
         """Send the new segments and the manifest of a checkpoint, before the checkpoint itself."""
-        needed = list(dict.fromkeys(chain.from_iterable(saving.needed.values())))
+        needed = list(dict.fromkeys(chain(*saving.needed.values(), self._used_ids.segments)))
         # Segments left unsent by an error are kept for the next attempt.
         self._store = {id: self._store[id] for id in needed}
         if needed == self._manifest:

@@ -499,6 +499,8 @@ class Instance:
             request_ids_limit=setting.get("request-ids.limit"),
             request_ids_age=setting.get("request-ids.age"),
             request_ids_reply_bytes=setting.get("request-ids.reply-bytes"),
+            request_ids_digest_limit=setting.get("request-ids.digest-limit"),
+            request_ids_digest_age=setting.get("request-ids.digest-age"),
             message_limit=setting.get("message-limit"),
             tentative=self._checkpoints.tentative,
             dirty=dirty,

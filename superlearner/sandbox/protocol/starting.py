@@ -98,6 +98,8 @@ class Start(Frame):
     request_ids_limit: int
     request_ids_age: float
     request_ids_reply_bytes: int
+    request_ids_digest_limit: int
+    request_ids_digest_age: float
     message_limit: int
 
     #: Whether it always reports its messages; and otherwise for how many seconds.

@@ -101,6 +101,8 @@ def _start_frame(checkpoint: bytes | None) -> starting.Start:
         request_ids_limit=1,
         request_ids_age=1.0,
         request_ids_reply_bytes=2**20,
+        request_ids_digest_limit=1,
+        request_ids_digest_age=1.0,
         message_limit=2**20,
         traced=False,
         traced_for=0.0,

@@ -61,6 +61,8 @@ READABLE = "the final state can be read"
 FINISHES = "the run finishes without an unexpected error"
 #: Length of the lease in seconds; short, so that frozen and disconnected nodes are replaced during the run.
 LEASE = 1.0
+#: A digest lasts up to a second longer than its setting, and must not hide a retry whose id is forgotten.
+_SETTINGS = {"lease": LEASE, "request-ids.age": REQUEST_AGE, "request-ids.digest-age": REQUEST_AGE - 1}
 CLIENTS = ("ann", "bob", "cleo", "dan")
 #: Maximum seconds until everything must run again after the faults have ended, and seconds between two checks.
 SETTLE = 60.0
@@ -88,7 +90,7 @@ async def run_nemesis(
         schedule = FaultSchedule.generate(schedule)
     clock = SteppedClock()
     with (
-        dask.config.set({"superlearner.lease": LEASE, "superlearner.request-ids.age": REQUEST_AGE}),
+        dask.config.set({f"superlearner.{name}": value for name, value in _SETTINGS.items()}),
         clock.in_use(),
         nullcontext() if disk is None else disk.in_use(),
     ):
@@ -117,7 +119,7 @@ def simulate_nemesis(schedule: FaultSchedule) -> NemesisReport:
         reports.append(replace(report, verdicts=verdicts))
 
     nodes: dict[str, dict[str, str]] = {name: {} for name in schedule.nodes}
-    with setting.overridden({"lease": LEASE, "request-ids.age": REQUEST_AGE}):
+    with setting.overridden(_SETTINGS):
         failure = play(Scenario(scenario, nodes, schedule.seed, schedule.seconds + 5 * SETTLE), ()).failure
     if failure is None:
         return reports[0]

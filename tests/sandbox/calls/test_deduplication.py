@@ -132,6 +132,7 @@ async def test_a_retry_of_a_forgotten_request_is_refused_after_a_restore():
         await host.call("a", "add", stamp=forgotten)
         await host.call("b", "add", stamp=kept)
         checkpoint = host.checkpoint()
+    del checkpoint["used_ids"]  # as a day later
     async with started(checkpoint, limit=1) as host:
         with pytest.raises(RequestExpired):
             await host.call("a", "add", stamp=forgotten, retry=True)

@@ -222,14 +222,19 @@ def test_a_new_sandbox_does_not_inherit_the_replica_of_a_destroyed_one(cluster):
 
 def test_request_ids_are_kept_as_the_settings_say():
     limits = {"request-ids.limit": 2, "request-ids.age": 10, "request-ids.reply-bytes": 1500}
-    with setting.overridden(limits), VirtualCluster() as cluster:
+    with setting.overridden(limits | {"request-ids.digest-age": "20s"}), VirtualCluster() as cluster:
         shop = start(cluster, DURABLE)
-        assert [shop.call("tally", "add", request_id=id) for id in "abcba"] == [1, 2, 3, 2, 4]
+        assert [shop.call("tally", "add", request_id=id) for id in "abcb"] == [1, 2, 3, 2]
+        with pytest.raises(ReplyEvicted):
+            shop.call("tally", "add", request_id="a")
         cluster.sleep(8)
         shop.migrate("beta")
-        assert shop.call("tally", "add", request_id="a") == 4
+        assert shop.call("tally", "add", request_id="c") == 3
         cluster.sleep(3)
-        assert shop.call("tally", "add", request_id="a") == 5
+        with pytest.raises(ReplyEvicted):
+            shop.call("tally", "add", request_id="c")
+        cluster.sleep(20)
+        assert shop.call("tally", "add", request_id="c") == 4
         shop.call("tally", "large reply", request_id="large")
         with pytest.raises(ReplyEvicted):
             shop.call("tally", "large reply", request_id="large")

@@ -8,13 +8,15 @@ import time
 import psutil
 import pytest
 
-from superlearner import Checkpoint, DurableDict
+from superlearner import Checkpoint, DurableDict, setting
 from superlearner.core.durability import checkpoint_pace
-from superlearner.errors import CheckpointFailed
+from superlearner.core.durability.used_ids import TAIL
+from superlearner.errors import CheckpointFailed, ReplyEvicted
 from superlearner.sandbox.host import checkpointer, forked_task
 from superlearner.sandbox.state_files import LARGE
 from tests.support.cluster.replica_kit import until
 from tests.support.sandbox.checkpoint_kit import HOLDER, crash, put, saved_state, with_state_files
+from tests.support.sandbox.sandbox_kit import first_attempt, open_answer
 
 
 class Witness:
@@ -144,3 +146,20 @@ async def test_checkpoints_have_segments_exactly_while_the_state_needs_them(node
     await until(lambda: node.checkpoints.newest("shop")[0].manifest)
     await box.call(dict.clear)
     await until(lambda: not node.checkpoints.newest("shop")[0].manifest)
+
+
+@with_state_files
+async def test_a_host_with_segments_of_request_ids_still_forks(node):
+    async def once(id):
+        return open_answer(await box.ask("once", first_attempt("counter"), (None, id, len)))
+
+    with setting.overridden({"request-ids.limit": 1}):
+        box = await start(node)
+        for number in range(TAIL + 1):
+            await once(str(number))
+        await box.call(change(1))
+        assert (await saved(node, 1))["forked"]
+        assert node.checkpoints.newest("shop")[0].manifest
+        await crash(node, box)
+        with pytest.raises(ReplyEvicted):
+            await once("0")

@@ -161,9 +161,8 @@ class SandboxHandle(HasMode[Mode]):
             failover or a migration it therefore skips requests whose effects survived, and executes those whose
             effects were lost. A duplicate gets the stored reply, or waits for the request in progress. Ids are still
             remembered after a process crashes and, as in OTP, loses its state. A call whose reply is deferred with
-            ``NoReply`` survives if the process keeps the sender in its state. A sandbox remembers the
-            last 1,000 ids for 10 minutes (the settings ``superlearner.request-ids.limit`` and ``.age``); a request
-            repeated after that is handled again. It keeps up to 128 MiB of their replies (``.reply-bytes``).
+            ``NoReply`` survives if the process keeps the sender in its state. A sandbox remembers an id
+            for a day, and the last 1,000 replies for 10 minutes; see the settings ``superlearner.request-ids``.
 
         Raises
         ------
@@ -171,6 +170,8 @@ class SandboxHandle(HasMode[Mode]):
             Each says whether the request may have taken effect (``definite``).
         NotDurable
             The sandbox has ``durability="reply"``, and the effect could not be stored.
+        UnsavedChange
+            The sandbox is durable, and the handler has changed data outside its state.
         RequestIdTaken
             The id was used for a different request, which may have taken effect; this one was not executed.
         ClassMismatch
