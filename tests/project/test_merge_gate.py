@@ -30,6 +30,7 @@ MODULES = [
     "cluster/actors/test_unpicklable_variables.py",
     "cluster/client/test_dual_manager.py",
     "cluster/client/test_if_exists.py",
+    "cluster/client/test_redeclared_options.py",
     "cluster/collections/test_collection_reloads.py",
     "cluster/collections/test_crashing_entities.py",
     "cluster/collections/test_neighbours.py",

@@ -676,8 +676,8 @@ class Manager(HasMode[Mode]):
             Whether a reply waits until its effect is stored: short for ``Checkpoint(durability="reply")``.
         if_exists
             What to do if the id is in use, instead of raising `SandboxExists`. ``"replace"`` validates the new spec,
-            then deletes the old sandbox with its state. ``"reload"`` keeps the state and the options, and reloads the
-            code if it differs; it raises `InvalidSpec` if the durability differs.
+            then deletes the old sandbox with its state. ``"reload"`` keeps the state, and applies the code and the
+            options that differ, as for `actor`.
         accept_edits
             With ``if_exists="reload"``: the classes whose edits are meant, as for `SandboxHandle.reload`.
         **options
@@ -852,14 +852,16 @@ class Manager(HasMode[Mode]):
             wait until none is running. It requires ``durable=False``.
         get_if_exists
             Whether to return the actor called `name` as it is, if there is one. A warning names the code, options and
-            literal arguments that differ.
+            literal arguments that differ. With ``durable=True``, one that is not durable raises `InvalidSpec`.
         if_exists
             ``"replace"`` deletes an actor of that name with its state, and starts afresh. ``"reload"`` keeps its
-            state, arguments and options, and reloads its code if that differs, without running ``__init__``. It makes
-            an actor durable that is declared so, but raises `InvalidSpec` instead of weakening one. Reload only in the
-            one program that owns the actor.
+            state, and reloads its code if that differs, without running ``__init__``; so other arguments raise
+            `ReloadFailed`. It restarts the actor to apply the options that are passed and differ, except ``node``.
+            Another ``group``, or giving up durability, raises `InvalidSpec`. Reload only in the one program that owns
+            the actor.
         accept_edits
-            With ``if_exists="reload"``: the classes whose edits are meant, as for `SandboxHandle.reload`.
+            With ``if_exists="reload"``: the classes whose edits are meant, as for `SandboxHandle.reload`, and the
+            parameters whose new arguments are only to be recorded.
 
         Returns
         -------
@@ -1084,7 +1086,14 @@ class Manager(HasMode[Mode]):
         application = new.application()
         spec = sandbox_spec(new.id, validation.serialized_application(application), new.options)
         declaration = Declaration(
-            self._session, spec, application, new.passed, new.if_exists, first_shard, new.accepted
+            self._session,
+            spec,
+            application,
+            new.passed,
+            new.if_exists,
+            first_shard,
+            new.accepted,
+            requires_durable=new.durable and not new.is_durable_by_default,
         )
         actor = yield from declaration.apply(lambda: self._make_actor(new, spec.application))
         if actor is None:

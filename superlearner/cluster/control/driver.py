@@ -42,6 +42,7 @@ from superlearner.core.control.events import (
     NodeForgotten,
     NodeJoined,
     NodeLost,
+    RespecifyRequested,
 )
 from superlearner.core.control.instructions import (
     AbandonNode,
@@ -460,7 +461,7 @@ class ControlDriver(Effects):
 
     async def ask(self, event: ControlEvent) -> Any:
         """Handle a request; return the value of its `Reply`, or raise the error of its refusal."""
-        if isinstance(event, CreateRequested) and event.spec.checkpoint.fsync:
+        if isinstance(event, CreateRequested | RespecifyRequested) and event.spec.checkpoint.fsync:
             self._require_directory(event.spec.id)
         future: asyncio.Future[Any] = self._loop.create_future()
         self._waiting[event.cause] = future
@@ -475,8 +476,8 @@ class ControlDriver(Effects):
     def _require_directory(self, sandbox: str) -> None:
         if self.has_disks and self._directory is None:
             raise Unsupported(
-                f"Sandbox {sandbox!r} was not created: fsync=True needs a state directory, and there is none. Pass "
-                "state_dir to the cluster or manager, or omit fsync."
+                f"Sandbox {sandbox!r} cannot have fsync=True, which needs a state directory; nothing was changed. "
+                "Pass state_dir to the cluster or manager, or omit fsync."
             )
 
     def refuse_temporary(self, spec: SandboxSpec) -> None:

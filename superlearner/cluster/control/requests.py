@@ -73,7 +73,7 @@ from superlearner.core.scheduling.rebalance import Suggestion, planning
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.rows import MEASURED, EventWithRows, Rows
 from superlearner.core.snapshot.serialization import event_to_plain
-from superlearner.core.spec import Checkpoint, GroupSpec, SandboxSpec, validate_labels
+from superlearner.core.spec import GroupSpec, SandboxSpec, validate_labels
 from superlearner.errors import (
     CheckpointFailed,
     GroupFailed,
@@ -87,6 +87,7 @@ from superlearner.errors import (
     SuperlearnerError,
     UnknownNode,
     Unsupported,
+    in_words,
     sandbox_failure,
 )
 from superlearner.errors.sandboxes import needs_reload
@@ -558,21 +559,37 @@ class Requests:
         self._plane.versions.add(before, application, unix_time())
         await self._plane.require_stored(sandbox, "reloaded")
 
-    async def respecify(
-        self, sandbox: str, checkpoint: Checkpoint, application: bytes, replaces: str
-    ) -> None:
-        """Restart a sandbox, with its state, under another checkpoint policy and an application that suits it.
+    async def respecify(self, sandbox: str, changes: Mapping[str, Any], replaces: str) -> None:
+        """Restart a sandbox, with its state, after these `changes` to its spec; undo them if it does not start.
 
-        Raises `VersionChanged` if `replaces` is not the digest of the running version.
+        Raises `VersionChanged` if `replaces` is not the digest of its application.
         """
         async with self._plane.versions.lock(sandbox):
-            await self._owner(sandbox)
-            spec = await self.spec(sandbox)
-            if replaces != digest(spec.application):
+            if (await self.sandbox(sandbox)).status == "lost":
+                await self._plane.wait_for_place(replace(await self.spec(sandbox), **changes))
+            is_down = (await self.sandbox(sandbox)).status in ("failed", "stopped", "lost")
+            if is_down:
+                self._plane.hold_timers(sandbox)  # its declaration may bring new code too
+            else:
+                await self._owner(sandbox)
+            before = await self.spec(sandbox)
+            if replaces != digest(before.application):
                 raise VersionChanged
-            self._plane.versions.forget(sandbox)  # they suit the old policy
-            spec = replace(spec, checkpoint=checkpoint, application=application)
-            await self._ask("respecify", RespecifyRequested, sandbox, spec)
+            spec = replace(before, **changes)
+            if spec == before and not is_down:  # another program was faster
+                return
+            try:
+                await self._ask("respecify", RespecifyRequested, sandbox, spec)
+            except (SandboxFailed, GroupFailed) as error:
+                with suppress(SuperlearnerError):  # it may have been down before
+                    await self._ask("respecify", RespecifyRequested, sandbox, before)
+                status = (await self.sandbox(sandbox)).status
+                raise InvalidSpec(
+                    f"{sandbox!r} did not start with the new options: {in_words(error.reason)}. It has its earlier "
+                    f"options again, and its status is {status!r}. Fix the cause, and declare it again."
+                ) from error
+            if spec.application != before.application:
+                self._plane.versions.forget(sandbox)  # they have the earlier options
             await self._plane.require_stored(sandbox, "restarted")
 
     async def sandboxes(self, node: str | None = None, status: str | None = None) -> list[SandboxInfo]:

@@ -133,9 +133,9 @@ class RestartRequested(ControlEvent):
 
 @immutable
 class RespecifyRequested(ControlEvent):
-    """A client requests that a running or failed sandbox continue, with its state, as a new instance of another spec.
+    """A client requests that a sandbox continue, with its state, as a new instance of another spec.
 
-    The spec must have the same group, and reserve the same resources.
+    The sandbox must be running or down, and the spec must have the same group.
     """
 
     sandbox: str

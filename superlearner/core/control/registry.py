@@ -1,6 +1,8 @@
 """The registry: which instance owns which sandbox, indexed so that an event visits only the sandboxes it affects."""
 
 from collections import OrderedDict
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any
 
@@ -111,6 +113,18 @@ class Registry:
                 f"{entry.id!r} would start on {node!r} while {entry.record.node!r} owns it."
             )
         self.by_node.add(node, entry.id)
+        entry.placed_at = at
+        self._nodes.reserve(node, entry.record.spec)
+
+    @contextmanager
+    def without_reservation(self, entry: SandboxEntry, at: float) -> Iterator[None]:
+        """Release what a sandbox has reserved on its node, if any; afterwards, reserve what its spec then asks for."""
+        if entry.phase not in OWNED:
+            yield
+            return
+        node = str(entry.record.node)
+        self._nodes.release(node, entry.record.spec, entry.placed_at)
+        yield
         entry.placed_at = at
         self._nodes.reserve(node, entry.record.spec)
 

@@ -102,19 +102,25 @@ class Requests:
             self._lifecycle.apply(entry, RestartCommand(), event)
 
     def respecify(self, event: RespecifyRequested) -> None:
-        """Give a running or failed sandbox another spec, and a new instance: each keeps the spec it started with."""
+        """Give a sandbox another spec, and a new instance: each keeps the spec it started with."""
         if (entry := self._existing(event)) is None:
             return
-        if entry.phase not in ("running", "failed"):
+        if entry.phase not in ("running", "failed", "stopped", "lost"):
             self._output.add(Refuse(event.cause, SandboxDown(entry.id, entry.status)))
             return
-        self._registry.set(entry, entry.phase, spec=event.spec)
+        with self._registry.without_reservation(entry, event.at):
+            placement = self._nodes.place(event.spec)
+            if placement.node is None:
+                self._output.add(Refuse(event.cause, self._sandboxes.no_node(entry, placement)))
+                return
+            self._registry.set(entry, entry.phase, spec=event.spec)
         saved = SavedSandbox(event.spec, entry.highest_epoch)
+        if entry.phase in ("failed", "stopped"):
+            saved = saved._replace(down=entry.phase, reason=entry.record.reason)
+        self._output.add(SaveSandbox(saved))
         if entry.phase == "running":
-            self._output.add(SaveSandbox(saved))
             entry.restarter.replace_instance(entry, event)
         else:
-            self._output.add(SaveSandbox(saved._replace(down="failed", reason=entry.record.reason)))
             self._start_again(entry, event)
 
     def reset(self, event: ResetRequested) -> None:

@@ -96,7 +96,7 @@ __all__ = [
     "actor_application",
     "described_by",
     "setup_of",
-    "with_class",
+    "with_setup",
 ]
 
 #: The label of the sandboxes of actors that are destroyed with their proxy.
@@ -708,27 +708,19 @@ def actor_application(
     return supervisor([process], id="root", max_restarts=0)
 
 
-def with_class(application: Any, cls: type, functions: Mapping[Any, Any] | None = None) -> Any:
-    """Return the application of an actor with a new class; None if the application runs no actor.
-
-    `functions` has the new versions of functions among its arguments.
+def with_setup(application: Any, **changes: Any) -> Any:
+    """Return the application of an actor with another class, arguments or options; None if it runs no actor.
 
     >>> class Counter: ...
     >>> class Renamed: ...
-    >>> new = with_class(actor_application(Counter, (41,), {}), Renamed)
+    >>> new = with_setup(actor_application(Counter, (41,), {}), factory=Renamed)
     >>> new.children[0].id, new.children[0].args[:4] == (Renamed, (41,), {}, False)
     ('Counter', True)
     """
-    if setup_of(application) is None:
+    if (setup := setup_of(application)) is None:
         return None
     (actor,) = application.children
-    _, args, kwargs, *options = actor.args
-    new = {
-        id(old): function for old, function in (functions or {}).items()
-    }  # other arguments may be unhashable
-    args = tuple(new.get(id(value), value) for value in args)
-    kwargs = {name: new.get(id(value), value) for name, value in kwargs.items()}
-    return replace(application, children=(replace(actor, args=(cls, args, kwargs, *options)),))
+    return replace(application, children=(replace(actor, args=tuple(setup._replace(**changes))),))
 
 
 def described_by(application: Any) -> ActorClass | None:

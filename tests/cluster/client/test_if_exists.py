@@ -174,9 +174,10 @@ def test_reload_accepts_an_equivalent_fsync(cluster, cell, caplog, stored, decla
 
 
 def test_reload_does_not_pass_an_unsynced_actor_off_as_synced(cluster, cell):
-    cluster.actor(cell().Bank, name="bank", checkpoint=sl.Checkpoint(fsync=False))
-    with pytest.raises(sl.InvalidSpec, match=r"fsync=False.*nothing was changed"):
-        cluster.actor(cell().Bank, name="bank", if_exists="reload")
+    cluster.actor(cell().Bank, name="bank", checkpoint=sl.Checkpoint(fsync=False, keep=5))
+    cluster.actor(cell().Bank, name="bank", if_exists="reload")
+    policy = cluster.sandbox("bank").info().options["checkpoint"]
+    assert (policy["fsync"], policy["keep"]) == (None, 5)
 
 
 def test_reload_refuses_to_weaken_durability(cluster, cell):
@@ -236,6 +237,23 @@ def test_get_if_exists_says_how_a_plain_actor_becomes_durable(cluster, cell, cap
     cluster.actor(cell().Bank, name="bank", get_if_exists=True)
     assert 'is not durable. Declare it once with if_exists="reload"' in caplog.text
     assert "replace" not in caplog.text
+
+
+@pytest.mark.parametrize(
+    "asked", [{"durable": True}, {"checkpoint": sl.Checkpoint(durability="reply")}], ids=str
+)
+def test_get_if_exists_refuses_a_plain_actor_if_it_asks_for_a_durable_one(cluster, cell, asked):
+    declare = partial(cluster.actor, cell().Bank, name="bank")
+    declare(durable=False).add(5).result()
+    with pytest.raises(sl.InvalidSpec, match=r'not durable; nothing was changed.*if_exists="reload"'):
+        declare(get_if_exists=True, **asked)
+    assert cluster.sandbox("bank").info().epoch == 1
+
+    declare(if_exists="reload")
+    bank = declare(get_if_exists=True, **asked)
+    bank.add(1).result()
+    cluster.chaos.kill_sandbox("bank")
+    assert bank.add(1).result() == 7
 
 
 @pytest.mark.parametrize("durable", [True, False])
@@ -307,26 +325,29 @@ def test_get_if_exists_names_edited_code_once(cluster, cell, name, caplog):
     assert 'if_exists="reload"' in warning
 
 
-@pytest.mark.slow_after(1)
-@pytest.mark.parametrize("mode", [{"get_if_exists": True}, {"if_exists": "reload"}], ids=str)
-def test_options_and_arguments_are_named_without_their_values(cluster, cell, mode, caplog):
-    bank = cell().Bank
-    cluster.actor(bank, 1234, [], name="bank", env={"KEY": "secret"}, shutdown=2, max_restarts=9)
-    cluster.actor(bank, total=1234, notes=[], name="bank", shutdown="2s", **mode)
+def test_get_if_exists_names_options_and_arguments_without_their_values(cluster, cell, caplog):
+    declare = partial(cluster.actor, cell().Bank, name="bank", get_if_exists=True)
+    declare(1234, [], env={"KEY": "secret"}, shutdown=2, max_restarts=9)
+    declare(total=1234, notes=[], shutdown="2s")
     assert not caplog.text
     for _ in range(2):
-        cluster.actor(bank, 5678, [], name="bank", env={"KEY": "hidden"}, **mode)
+        declare(5678, [], env={"KEY": "hidden"})
     (warning,) = caplog.messages
-    assert "differs in option env, argument total. The stored values stay" in warning
+    assert "differs in option env, argument total of Bank. The stored values stay" in warning
     assert not any(value in warning for value in ("1234", "5678", "secret", "hidden"))
+    assert cluster.sandbox("bank").info().epoch == 1
 
 
-def test_literals_inside_an_argument_are_compared(cluster, cell, caplog):
-    for rate, warnings in [(0.1, 0), (0.1, 0), (0.2, 1)]:
+def test_literals_inside_an_argument_are_compared(cluster, cell):
+    def declare(rate):
         main = cell()
         notes = [object(), float("nan"), main.Row({"rate": rate})]
         cluster.actor(main.Bank, notes=notes, name="bank", if_exists="reload")
-        assert caplog.text.count("differs in argument notes") == warnings
+
+    declare(0.1)
+    declare(0.1)
+    with pytest.raises(sl.errors.ReloadFailed, match="argument notes"):
+        declare(0.2)
 
 
 TRAINER = """
@@ -380,10 +401,6 @@ arguments = [Config(), loss, lambda: 0.5, argparse.Namespace(batch=32)]
         ("Net(), SEED", "Net(), -SEED", 110, "edited build."),
         ("width = 8", "width = 9", 110, "edited the constructor of Net."),
         ("epochs = 3", "epochs = 4", 110, "edited the constructor of Base."),
-        ("= 0.1", "= 0.2", 110, "argument config."),
-        ("(), loss,", "(), other,", 110, "argument loss."),
-        ("0.5", "0.6", 110, "argument schedule."),
-        ("32", "64", 110, "argument flags."),
         ("= 0.1", "= 0.1\n    decay: int = 0", 110, None),
         ("return 100", "return 200", 210, None),
         ("return 10\n", "return 20\n", 120, None),
@@ -399,6 +416,28 @@ def test_an_edit_of_what_built_the_object_takes_effect_or_is_named(
     assert reloads(cluster) <= 1
     assert len(caplog.messages) == bool(told)
     assert told is None or told in caplog.text
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("old", "new", "name"),
+    [
+        ("= 0.1", "= 0.2", "config"),
+        ("(), loss,", "(), other,", "loss"),
+        ("0.5", "0.6", "schedule"),
+        ("32", "64", "flags"),
+    ],
+)
+def test_an_edit_of_an_argument_is_refused_once(cluster, cell, old, new, name):
+    def run(*edit, **options):
+        main = cell(*edit, source=TRAINER)
+        trainer = cluster.actor(main.Trainer, *main.arguments, name="bank", if_exists="reload", **options)
+        return trainer.step().result(), reloads(cluster)
+
+    assert run() == (110, 0)
+    with pytest.raises(sl.errors.ReloadFailed, match=f"argument {name} of Trainer"):
+        run(old, new)
+    assert run(old, new, accept_edits=[name]) == run(old, new) == (110, 1)
 
 
 @pytest.mark.slow

@@ -40,8 +40,9 @@ with sl.Cluster(nodes=1, state_dir="state") as cluster:
 EDITS = [
     ("", "", "1 100", 0, ""),
     ("BUG = 1", "BUG = 1\n    IDEA = 2", "2 100", 1, ""),
-    ("Tally, 100", "Tally, 500", "3 100", 0, "differs in argument limit"),
-    ("Tally, 500", "Tally, 100", "4 100", 0, ""),
+    ("Tally, 100", "Tally, 500", "", None, "another argument limit of Tally"),
+    ("500, name", "500, accept_edits='limit', name", "3 100", 1, ""),
+    ("accept_edits='limit', ", "", "4 100", 0, ""),
     ("WEIGHT = 1", "WEIGHT = 10", "14 100", 1, ""),
     ("return 0", "return 100", "124 100", 1, ""),
     ("title: str", "title: str\n    done: bool = False", "234 100 Ticket(title='a', done=False)", 1, ""),
@@ -50,18 +51,18 @@ EDITS = [
     ("import enum", "# A comment.\nimport enum", "264 100", 0, ""),
     ("self.limit = limit", "self.limit = 2 * limit", "274 100", 1, "__init__ did not run"),
     ("durable=True", "durable=False", "", None, "now declared as not durable"),
-    ("durable=False", "durable=True, env={'MODE': 'fast'}", "284 100", 0, "differs in option env"),
+    ("durable=False", "durable=True, env={'MODE': 'fast'}", "284 100", 0, ""),
     ("BUG", "DEFECT", "", None, "ReloadFailed"),
     ("durable=True", "durable=False", "", None, "now declared as not durable"),
-    ('"reload"', '"replace"', "10 200", 0, ""),
+    ('"reload"', '"replace"', "10 1000", 0, ""),
     (
         "durable=False, env={'MODE': 'fast'}, if_exists=\"replace\"",
-        "durable=True, env={'MODE': 'fast'}, get_if_exists=True",
-        "20 200",
+        "env={'MODE': 'fast'}, get_if_exists=True",
+        "20 1000",
         0,
         "already exists, and is not durable",
     ),
-    ("WEIGHT = 10", "WEIGHT = 7", "30 200", 0, "another version of WEIGHT"),
+    ("WEIGHT = 10", "WEIGHT = 7", "30 1000", 0, "another version of WEIGHT"),
 ]
 
 

@@ -184,10 +184,10 @@ class Driver:
     def restart(self, sandbox):
         self.tell(RestartRequested(sandbox, cause=self.cause(), at=self.at()))
 
-    def make_durable(self, sandbox):
+    def make_durable(self, sandbox, **options):
         record = self.state.sandboxes.get(sandbox)
         spec = SandboxSpec(sandbox) if record is None else record.spec
-        spec = replace(spec, checkpoint=replace(spec.checkpoint, durability="reply"))
+        spec = replace(spec, checkpoint=replace(spec.checkpoint, durability="reply"), **options)
         self.tell(RespecifyRequested(sandbox, spec, cause=self.cause(), at=self.at()))
 
     def reset(self, sandbox, checkpoint=None):

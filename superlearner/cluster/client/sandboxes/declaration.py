@@ -11,11 +11,11 @@ from typing import Any, Literal, cast
 from superlearner import setting
 from superlearner._util.interrupts import raise_if_interrupt, suppress_errors
 from superlearner.cluster.client.connection.session import Session, Steps
-from superlearner.cluster.client.sandboxes.differences import Differences
-from superlearner.cluster.client.sandboxes.durable_upgrade import make_durable, needs_upgrade
+from superlearner.cluster.client.sandboxes.differences import Argument, Differences
 from superlearner.cluster.client.sandboxes.first_shard import FirstShard
 from superlearner.cluster.client.sandboxes.handle import SandboxHandle
 from superlearner.cluster.client.sandboxes.hanging_calls import Hanging, HangingCalls
+from superlearner.cluster.client.sandboxes.new_options import NewOptions, needs_upgrade
 from superlearner.cluster.client.sandboxes.options import IfExists
 from superlearner.cluster.client.sandboxes.reload_request import next_version
 from superlearner.core.control.version_history import VersionChanged, digest
@@ -25,6 +25,7 @@ from superlearner.errors import (
     InvalidSpec,
     NoPlacement,
     NoSandbox,
+    ReloadFailed,
     SandboxExists,
     SandboxFailed,
     SuperlearnerError,
@@ -32,7 +33,7 @@ from superlearner.errors import (
 )
 from superlearner.errors.sandboxes import needs_reload
 from superlearner.pickling.classes.program_edits import CodeComparison, StoredCode, edited_names
-from superlearner.sandbox.actors.server import ActorClass, setup_of, with_class
+from superlearner.sandbox.actors.server import ActorClass, setup_of, with_setup
 from superlearner.sandbox.payloads import imported_code, payload
 from superlearner.sandbox.payloads.by_value import objects_in
 
@@ -40,6 +41,7 @@ from superlearner.sandbox.payloads.by_value import objects_in
 _WARNING_TIMEOUT = 2.0
 _RELOAD_TIMEOUT = 60.0
 _REPLACE = 'if_exists="replace" starts afresh as declared, but deletes the state.'
+_UPGRADE = 'Declare it once with if_exists="reload" to make it durable with its state, or pass durable=False.'
 
 
 @dataclass(frozen=True)
@@ -56,8 +58,10 @@ class Declaration:
     if_exists: IfExists | Literal["get"] | None
     #: For a shard: guards against another program that declares its collection concurrently.
     first_shard: FirstShard | None = None
-    #: The names of the classes whose doubtful edits are meant.
+    #: The names of the classes whose doubtful edits are meant, and of the arguments that may differ.
     accepted: Sequence[str] = ()
+    #: Whether the caller has asked for a durable actor, rather than left that to the default.
+    requires_durable: bool = False
 
     def apply[T](self, create: Callable[[], Coroutine[Any, Any, T]]) -> Steps[T | None]:
         """Return the result of `create`, or None if the existing sandbox stays."""
@@ -86,6 +90,7 @@ class Declaration:
         if self.if_exists == "reload":
             yield from self._reload_with_receivers()
         else:
+            yield from self._check_durable()
             # It only warns, so it must not fail: not on an earlier release's cluster, nor in an argument's own code.
             with suppress_errors(Exception):
                 yield from self._keep()
@@ -107,7 +112,7 @@ class Declaration:
 
     async def _replace[T](self, create: Callable[[], Coroutine[Any, Any, T]]) -> T:
         with suppress(NoSandbox):  # another program was faster
-            await self._check_placement()
+            await self._check_placement(self.spec)
             await self.session.transport.ask("destroy", sandbox=self.spec.id)
         try:
             return await create()
@@ -120,10 +125,9 @@ class Declaration:
                 error.add_note(gone)
             raise
 
-    async def _check_placement(self) -> None:
-        """Raise if the cluster would refuse the spec even without the old sandbox."""
+    async def _check_placement(self, spec: SandboxSpec) -> None:
+        """Raise if the cluster would refuse a spec even without the old sandbox."""
         ask = self.session.transport.ask
-        spec = self.spec
         if spec.group is not None:
             await ask("group", group=spec.group)
         if spec.node != "auto":
@@ -151,6 +155,17 @@ class Declaration:
 
     # -- Keeping the state
 
+    def _check_durable(self) -> Steps[None]:
+        if not self.requires_durable:
+            return
+        stored = yield self.session.transport.ask("spec", sandbox=self.spec.id)
+        old = _loaded(stored)
+        is_actor = old is None or setup_of(old) is not None
+        if is_actor and needs_upgrade(stored, old, self.application):
+            raise InvalidSpec(
+                f"{self.spec.id!r} already exists, and is not durable; nothing was changed. {_UPGRADE}"
+            )
+
     def _keep(self) -> Steps[None]:
         stored = yield self.session.transport.ask("spec", sandbox=self.spec.id)
         old = _loaded(stored)
@@ -162,11 +177,13 @@ class Declaration:
         self.session.state_warnings.warn_of_edits(self.spec.id, found.code.edited)
         if needs_upgrade(stored, old, self.application):
             found.options.discard("durable")
+            self._warn(f"already exists, and is not durable. {_UPGRADE}")
+        if names := [*(f"option {name}" for name in sorted(found.options)), *map(str, found.arguments)]:
+            stays = "The stored value stays" if len(names) == 1 else "The stored values stay"
             self._warn(
-                'already exists, and is not durable. Declare it once with if_exists="reload" to make it durable with '
-                "its state, or pass durable=False."
+                f"already exists, and differs in {', '.join(names)}. {stays}. Only the program that owns it should "
+                'change that, with if_exists="reload".'
             )
-        self._warn_of_ignored(found)
 
     def _reload_with_receivers(self) -> Steps[None]:
         """Reload it, and then the actors that were declared before it, if they are in a call with its old code.
@@ -231,11 +248,104 @@ class Declaration:
         old = _loaded(stored)
         self._check_reloadable(stored, old)
         found = self._compare(stored, old)
+        self._check_arguments(found.arguments)
+        options = NewOptions.of(stored, old, self.spec, self.application, found.options - {"node"})
         actor = setup_of(self.application)
         becomes_durable = needs_upgrade(stored, old, self.application)
+        if options:
+            if old is not None and not becomes_durable and (yield self._needs_start()):
+                # First, since its old limits may be why it is down.
+                with suppress(VersionChanged):
+                    yield from self._restart_with(options, old, stored.application)
+                return None
+            yield self._check_placement(replace(stored, node="auto", **options.of_spec))
+
         is_durable = actor is not None and actor.durable and not becomes_durable
         # Before the actor is asked: it does not respond if its call blocks the event loop.
         hanging.blocks_a_fix = is_durable and (bool(found.code.edited) or self._has_edited_globals(stored))
+        yield from self._compare_started(stored, found)
+        # An actor keeps its options until its restart, and the id of its process even if the class was renamed.
+        new = self.application
+        if actor is not None and old is not None:
+            new = with_setup(old, factory=actor.factory, args=actor.args, kwargs=actor.kwargs)
+        running = stored.application
+        self._note_application(running)
+        try:
+            if found.code.edited or found.arguments:
+                hanging.blocks_a_fix = is_durable
+                running = yield from self._load(new, running)
+                self._warn_of_constructors(found)
+            if options:  # after the reload, whose code may be what lets the state be saved
+                hanging.blocks_a_fix = False
+                yield from self._restart_after_reload(
+                    options, new, running, is_new=running != stored.application
+                )
+        except VersionChanged:
+            return None
+        if "node" in found.options:
+            self._warn(
+                "already exists, so the option node has no effect. To move it, call migrate_sandbox()."
+            )
+        return found.code.edited
+
+    def _check_arguments(self, changed: list[Argument]) -> None:
+        """Refuse other arguments, which would have no effect on the state, unless the caller has accepted them."""
+        refused = [one for one in changed if not {one.name, one.receiver} & {*self.accepted}]
+        if not refused:
+            return
+        # Naming only the parameter leaves the checks of its class in force.
+        names = sorted({one.name if one.name.isidentifier() else one.receiver for one in refused})
+        constructor = "init" if setup_of(self.application) is None else "__init__"
+        error = ReloadFailed(
+            self.spec.id,
+            f"it was created with another {', '.join(map(str, refused))}, and {constructor} does not run again",
+        )
+        error.advice += (
+            f" To keep the state as it is, declare it once with accept_edits={names!r}; then change the state in a "
+            "call, if necessary. If the value differs in every run, as a time does, remove the parameter and compute "
+            f"the value in {constructor}. {_REPLACE}"
+        )
+        raise error
+
+    def _load(self, new: Any, running: bytes) -> Steps[bytes]:
+        """Replace the `running` application, and return the new one, pickled."""
+        id = self.spec.id
+        if self.first_shard is not None:
+            yield from self.first_shard.try_later_shards(id, new, self.accepted)
+            yield self.first_shard.check(id)
+        handle: SandboxHandle[Any] = SandboxHandle(self.session, id)
+        prepared = yield handle._prepare_reload(new)  # noqa: SLF001
+        application = next_version(prepared[0], prepared[1:])(running)
+        yield handle._reload(  # noqa: SLF001
+            *prepared, replaces=digest(running), accepted=self.accepted, application=application
+        )
+        self._note_application(application)
+        return application
+
+    async def _needs_start(self) -> bool:
+        """Return whether the sandbox is down, and its stored code may be able to start."""
+        info = await self.session.transport.ask("sandbox", sandbox=self.spec.id)
+        return info.status in ("failed", "stopped", "lost") and not needs_reload(info.reason)
+
+    def _restart_with(self, options: NewOptions, application: Any, running: bytes) -> Steps[None]:
+        if self.first_shard is not None:
+            yield self.first_shard.check(self.spec.id)
+        self._note_application((yield from options.apply(self.session, application, running)))
+
+    def _restart_after_reload(
+        self, options: NewOptions, application: Any, running: bytes, *, is_new: bool
+    ) -> Steps[None]:
+        try:
+            yield options.check_state(self.session)
+            yield from self._restart_with(options, application, running)
+        except SuperlearnerError as error:
+            if is_new:
+                error.definite = False
+                error.add_note(f"However, {self.spec.id!r} was reloaded, and runs the new code.")
+            raise
+
+    def _compare_started(self, stored: SandboxSpec, found: Differences) -> Steps[None]:
+        """Compare the running code, after starting the sandbox if it has failed."""
         try:
             yield from self._compare_running(stored, found, _RELOAD_TIMEOUT)
         except SandboxFailed as error:
@@ -245,45 +355,6 @@ class Declaration:
                 yield self._restart_failed()
                 self._warn("had failed, and was restarted to reload it.", alone=True)
                 yield from self._compare_running(stored, found, _RELOAD_TIMEOUT)
-        # An actor keeps its stored arguments, and the id of its process even if the class was renamed.
-        new = self.application
-        if actor is not None and old is not None:
-            new = with_class(old, actor.factory, found.functions)
-        self._note_application(stored.application)
-        if found.code.edited or old is None:
-            if self.first_shard is not None:
-                yield from self.first_shard.try_later_shards(id, new, self.accepted)
-                yield self.first_shard.check(id)
-            hanging.blocks_a_fix = is_durable
-            handle: SandboxHandle[Any] = SandboxHandle(self.session, id)
-            prepared = yield handle._prepare_reload(new)  # noqa: SLF001
-            application = next_version(prepared[0], prepared[1:])(stored.application)
-            try:
-                yield handle._reload(  # noqa: SLF001
-                    *prepared,
-                    replaces=digest(stored.application),
-                    accepted=self.accepted,
-                    application=application,
-                )
-            except VersionChanged:
-                return None
-            self._note_application(application)
-            if actor is not None:
-                self._warn_of_constructor(found.constructors | found.code.edits_behind(actor.factory))
-            if actor is None and found.arguments:
-                self._warn(
-                    f"was reloaded, but its processes keep their states, so the new {', '.join(found.arguments)} "
-                    f"takes effect only when a process starts afresh. {_REPLACE}"
-                )
-                found.arguments.clear()
-        if becomes_durable:  # after the reload, whose code may be what lets the state be saved
-            try:
-                yield from make_durable(self.session, self.spec, new)
-            except VersionChanged:
-                return None
-            found.options -= {"durable", "max_concurrency"}
-        self._warn_of_ignored(found)
-        return found.code.edited
 
     def _has_edited_globals(self, stored: SandboxSpec) -> bool:
         """Return whether the constants or helper functions in the two applications differ, without asking the actor."""
@@ -302,14 +373,11 @@ class Declaration:
             raise
 
     def _check_reloadable(self, stored: SandboxSpec, old: Any) -> None:
-        pairs = []
-        if not needs_upgrade(stored, old, self.application):
-            pairs.append((_durability(stored), _durability(self.spec)))
-        is_unsynced = stored.checkpoint.durability == "reply" and stored.checkpoint.fsync is False
-        if is_unsynced and self.spec.checkpoint.fsync is not False:
-            pairs.append(("stored with fsync=False", "synced"))
-        if old is not None:
-            pairs.insert(0, (_kind(old), _kind(self.application)))
+        pairs = [] if old is None else [(_kind(old), _kind(self.application))]
+        if _is_durable(stored, old) and not _is_durable(self.spec, self.application):
+            pairs.append(("durable", "not durable"))
+        if "group" in self.passed:
+            pairs.append((_membership(stored), _membership(self.spec)))
         for existing, declared in pairs:
             if existing != declared:
                 raise InvalidSpec(
@@ -346,19 +414,21 @@ class Declaration:
             )
             found.code.edited.update(outdated)
 
-    def _warn_of_constructor(self, edited: Collection[str]) -> None:
-        if edited:
+    def _warn_of_constructors(self, found: Differences) -> None:
+        actor = setup_of(self.application)
+        if actor is None:
+            if found.constructors:
+                self._warn(
+                    "was reloaded, but its processes keep their states, so the new "
+                    f"{', '.join(sorted(found.constructors))} takes effect only when a process starts afresh. "
+                    f"{_REPLACE}"
+                )
+        elif edited := found.constructors | found.code.edits_behind(actor.factory):
             self._warn(
-                "was reloaded, but __init__ did not run, so the object keeps the attributes that it had before you "
-                f"edited {', '.join(sorted(edited))}. Unless its __setstate__ converts them, set them in a method, "
-                f"or give new ones a default in the class. {_REPLACE}"
+                "was reloaded, but __init__ did not run, so the object keeps the values that it had before you "
+                f"edited {', '.join(sorted(edited))}. Unless its __setstate__ converts them, set them in a method. "
+                f"{_REPLACE}"
             )
-
-    def _warn_of_ignored(self, found: Differences) -> None:
-        names = [*(f"option {name}" for name in sorted(found.options)), *found.arguments]
-        if names:
-            stays = "The stored value stays" if len(names) == 1 else "The stored values stay"
-            self._warn(f"already exists, and differs in {', '.join(names)}. {stays}. {_REPLACE}")
 
     def _warn(self, text: str, *, alone: bool = False) -> None:
         self.session.state_warnings.warn_once(self.spec.id, f"sandbox {self.spec.id!r} {text}", alone=alone)
@@ -399,8 +469,13 @@ def _check_successor(id: str, old: Any, new: Any) -> None:
         )
 
 
-def _durability(spec: SandboxSpec) -> str:
-    return "durable" if spec.checkpoint.durability == "reply" else "not durable"
+def _is_durable(spec: SandboxSpec, application: Any) -> bool:
+    actor = setup_of(application)
+    return spec.checkpoint.durability == "reply" and (actor is None or actor.durable)
+
+
+def _membership(spec: SandboxSpec) -> str:
+    return "a sandbox without a group" if spec.group is None else f"a member of the group {spec.group!r}"
 
 
 def _kind(application: Any) -> str:

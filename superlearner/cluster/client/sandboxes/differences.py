@@ -12,9 +12,9 @@ from types import FunctionType, NoneType, SimpleNamespace
 from typing import Any, NamedTuple
 
 from superlearner._util.signatures import signature_of
+from superlearner.cluster.client.sandboxes.new_options import OWN_LABELS
 from superlearner.core.childspec import ChildSpec, SupervisorSpec
-from superlearner.core.message_reports import TRACED
-from superlearner.core.spec import PROMOTION, SandboxSpec
+from superlearner.core.spec import SandboxSpec
 from superlearner.otp import GenServer
 from superlearner.otp.application import ByPath
 from superlearner.otp.supervisor import is_subclass
@@ -36,6 +36,19 @@ class _Call(NamedTuple):
     kwargs: Mapping[str, Any]
 
 
+class Argument(NamedTuple):
+    """An argument that differs."""
+
+    #: The name of its parameter, or else its position.
+    name: str
+    #: The name of the class or function that gets it.
+    receiver: str
+
+    def __str__(self) -> str:
+        """Return it in words."""
+        return f"argument {self.name} of {self.receiver}"
+
+
 @dataclass
 class Differences:
     """Collects what differs; each method takes the stored value first."""
@@ -44,11 +57,9 @@ class Differences:
     passed: Collection[str]
     code: CodeComparison = field(default_factory=CodeComparison)
     options: set[str] = field(default_factory=set)
-    arguments: list[str] = field(default_factory=list)
-    #: The edited code that builds an actor's first state, and so does not run again.
+    arguments: list[Argument] = field(default_factory=list)
+    #: The edited code that builds the first state, and so does not run again.
     constructors: set[str] = field(default_factory=set)
-    #: This program's versions of the functions among an actor's stored arguments.
-    functions: dict[FunctionType, FunctionType] = field(default_factory=dict)
 
     def compare_specs(self, old: SandboxSpec, new: SandboxSpec) -> None:
         """Compare the options of the sandbox."""
@@ -70,6 +81,7 @@ class Differences:
             self._compare_arguments(
                 _Call(before.factory, before.args, before.kwargs),
                 _Call(after.factory, after.args, after.kwargs),
+                after.factory.__name__,
             )
         elif isinstance(old, SupervisorSpec) and isinstance(new, SupervisorSpec):
             if _outline(old) != _outline(new):
@@ -83,10 +95,12 @@ class Differences:
                 self.code.edited.add("the supervision tree")
             self.code.compare(old.start, new.start)
             if _has_other_init(old.start, new.start):
-                self.arguments.append(f"init() of {new.id!r}")
-            self._compare_arguments(_Call(None, old.args, {}), _Call(None, new.args, {}), f" of {new.id!r}")
+                self.constructors.add(f"init() of {new.id!r}")
+            receiver = getattr(new.start, "__name__", str(new.id))
+            self._compare_arguments(_Call(None, old.args, {}), _Call(None, new.args, {}), receiver)
         elif isinstance(old, ByPath) and isinstance(new, ByPath) and old.path == new.path:
-            self._compare_arguments(_Call(None, old.args, {}), _Call(None, new.args, {}))
+            receiver = new.path.rpartition(":")[2].rpartition(".")[2]
+            self._compare_arguments(_Call(None, old.args, {}), _Call(None, new.args, {}), receiver)
         elif old != new:
             self.code.edited.add("the application")
 
@@ -99,30 +113,31 @@ class Differences:
                 f"the constructor of {new.__qualname__}" if inspect.isclass(new) else new.__name__
             )
 
-    def _compare_arguments(self, old: _Call, new: _Call, suffix: str = "") -> None:
-        # Both are bound to the new signature, so that renaming a parameter does not change its argument.
+    def _compare_arguments(self, old: _Call, new: _Call, receiver: str) -> None:
         parameters = _parameters(new.code)
-        before = dict(_named_arguments(old, parameters))
+        earlier = _parameters(old.code)
+        if len(earlier) == len(parameters):  # renaming a parameter does not change its argument
+            earlier = parameters
         after = dict(_named_arguments(new, parameters))
+        removed = earlier.keys() - parameters.keys() - after.keys()
+        before = {name: value for name, value in _named_arguments(old, earlier) if name not in removed}
         for name in before | after:
             default = parameters[name].default if name in parameters else _ABSENT
             one = before.get(name, default)
             other = after.get(name, default)
-            is_code = isinstance(one, type | FunctionType) and isinstance(other, type | FunctionType)
-            if is_code and new.code is None and _ABSENT not in (one, other):  # such as the function of a Task
+            is_code = _both((type, FunctionType), one, other) and _ABSENT not in (one, other)
+            is_child_code = is_code and new.code is None  # such as the function of a Task
+            if is_child_code or _is_same_function(one, other):
                 self.code.compare(one, other)
-            elif _is_same_function(one, other):
-                self.code.compare(one, other)
-                self.functions[one] = other
             elif _is_other_literal(one, other):
-                self.arguments.append(f"argument {name}{suffix}")
+                self.arguments.append(Argument(name, receiver))
 
 
 def _option(spec: SandboxSpec, name: str) -> Any:
     """Return an option in a form in which equivalent values are equal."""
     value = getattr(spec, name)
     if name == "labels":
-        return {key: label for key, label in value.items() if key not in (TRACED, PROMOTION)}
+        return {key: label for key, label in value.items() if key not in OWN_LABELS}
     if name == "checkpoint":  # it exists, so it has the state directory that fsync=True asks for
         return replace(value, fsync=None) if value.fsync else value
     if name == "workers":

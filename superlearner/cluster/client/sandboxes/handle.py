@@ -56,7 +56,7 @@ from superlearner.otp.messages import safe_repr
 from superlearner.otp.supervisor import is_behaviour
 from superlearner.pickling.conversion.doubtful_edits import accepted_names
 from superlearner.sandbox.actors.actor_class import is_private
-from superlearner.sandbox.actors.server import with_class
+from superlearner.sandbox.actors.server import with_setup
 from superlearner.sandbox.calls.actor_messages import PROCESS, Invoke
 from superlearner.sandbox.calls.ticketed import Ticketed, with_ticket
 from superlearner.sandbox.payloads import payload
@@ -1047,7 +1047,8 @@ class SandboxHandle(HasMode[Mode]):
         if isinstance(new_app, type) and not is_behaviour(new_app):
             stored = await self._session.transport.ask("application", sandbox=self.id)
             with contextlib.suppress(Exception):  # its code cannot be loaded here
-                if (actor := with_class(payload.loads(stored, "the application"), new_app)) is not None:
+                old = payload.loads(stored, "the application")
+                if (actor := with_setup(old, factory=new_app)) is not None:
                     return actor
         return to_send(new_app)
 
