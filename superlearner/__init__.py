@@ -55,6 +55,7 @@ if TYPE_CHECKING:
     from superlearner.otp import GenServer, Reply, child, supervisor
     from superlearner.pickling.classes.read_only import read_only
     from superlearner.pickling.objects.durable_dict import DurableDict
+    from superlearner.sandbox.actors.steps.submit import submit
     from superlearner.sandbox.actors.timers import call_later
     from superlearner.teaching.questions import lesson
     from superlearner.teaching.ui.course_map import progress
@@ -103,6 +104,7 @@ _WHERE = {
     "open_history": "cluster.client.history",
     "progress": "teaching.ui.course_map",
     "read_only": "pickling.classes.read_only",
+    "submit": "sandbox.actors.steps.submit",
     "supervisor": "otp",
 }
 
@@ -152,6 +154,7 @@ __all__ = [
     "open_history",
     "progress",
     "read_only",
+    "submit",
     "supervisor",
 ]
 

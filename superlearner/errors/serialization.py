@@ -74,7 +74,7 @@ class MessageTooLarge(NotSerializable):
     def what(self) -> str:
         setting = (
             ""
-            if self.what_is in ("the application", "the stored call")
+            if self.what_is in ("the application", "the stored call", "the step", "the step's result")
             else " (the setting superlearner.message-limit)"
         )
         return (

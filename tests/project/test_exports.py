@@ -13,9 +13,9 @@ import superlearner as sl
 ROOT = Path(__file__).parents[2]
 
 
-def test_there_are_at_most_43_names_and_they_are_sorted():
+def test_there_are_at_most_44_names_and_they_are_sorted():
     names = list(sl.__all__)
-    assert len(names) <= 43
+    assert len(names) <= 44
     assert names == sorted(names)
     assert len(set(names)) == len(names)
 

@@ -17,6 +17,8 @@ MODULES = [
     "cluster/actors/test_exact_undo.py",
     "cluster/actors/test_failed_calls.py",
     "cluster/actors/test_failed_timers.py",
+    "cluster/actors/test_steps.py",
+    "cluster/actors/test_steps_on_dask.py",
     "cluster/actors/test_generated_turns.py",
     "cluster/actors/test_held_locks.py",
     "cluster/actors/test_interrupted_deliveries.py",

@@ -15,6 +15,7 @@ from superlearner._util.stored_names import STORED_NAMES
 from superlearner.otp.lowlevel import Pid, SandboxAddress, Sender, dumps
 from superlearner.pickling.savepoints.pickler import Constants
 from superlearner.pickling.savepoints.savepoint import Savepoint
+from superlearner.sandbox.actors.steps.task import Task
 from superlearner.sandbox.calls.actor_messages import Invoke
 from superlearner.sandbox.calls.deduplication import OnceSender
 from superlearner.testing import VirtualCluster
@@ -44,6 +45,7 @@ WRITTEN = {
     "pickling.objects.locks",
     "pickling.objects.own_functions",
     "pickling.objects.savepoint",
+    "sandbox.actors.steps.task",
     "sandbox.host.actor",
     "sandbox.host.deduplication",
     "sandbox.host.outbox",
@@ -63,6 +65,7 @@ def rarely_stored() -> bytes:
     pid = Pid.of("alpha", "shop", 1)
     savepoint = Savepoint([sl.DurableDict(a=1)], Constants())
     kept = [Sender(pid), OnceSender("order-1", None, pid), SandboxAddress("shop", pid), sl.read_only]
+    kept.append(Task("abs", (-1,), abs, "abs-1", 0, 0.0, {}))
     weights = np.zeros(2)
     kept += [weights, weights[:1]]
     return dumps([savepoint, *kept, Invoke("pay", b"", 0)])

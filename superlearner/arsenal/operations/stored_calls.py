@@ -67,7 +67,7 @@ class FailedCallQuery(Page, CallFilters):
 
 
 class FailedCallRow(Result):
-    """A stored call, or a timer of a durable actor, that has failed."""
+    """A stored call, a step, or a timer of a durable actor, that has failed."""
 
     id: str = Field(description="Identifies this failure; if a retry fails too, the call gets a new id.")
     holder: str = Field(description="The actor that keeps it: its receiver, or its sender if it was dropped.")
@@ -81,6 +81,7 @@ class FailedCallRow(Result):
     at: float = Field(description="When it failed, in Unix time.")
     may_have_run: bool = Field(description="Whether it was dropped without an answer.")
     is_timer: bool
+    is_step: bool
     has_set_timer: bool = Field(
         description="Whether it is a timer whose periodic job has gone on without it."
     )

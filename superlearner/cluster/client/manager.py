@@ -403,8 +403,8 @@ class Manager(HasMode[Mode]):
         - ``queue``: messages that have not started, and ``blocking``: the method that they wait behind;
         - ``in_flight``: calls without a reply, and ``oldest``: the age of the first, in seconds;
         - while timers are running, ``timer_age``: the seconds since the first of them began;
-        - if it has used stored calls, ``outbox``: how many are pending; and of the oldest, ``outbox_call``,
-          ``outbox_age`` in seconds and the last ``outbox_error``.
+        - if it has used stored calls or steps, ``outbox``: how many are pending, ``outbox_steps`` of them steps; and of
+          the oldest, ``outbox_call``, ``outbox_age`` in seconds and the last ``outbox_error``.
         """
         return self._session.ask("metrics")
 
@@ -548,7 +548,7 @@ class Manager(HasMode[Mode]):
 
     @awaitable_if_async
     def wait_for_deliveries(self, timeout: Duration | None = None) -> None:
-        """Wait until every stored call in the cluster has been delivered, including those that they cause.
+        """Wait until every stored call and step in the cluster has run, including those that they cause.
 
         It first waits for this connection's unfinished calls to durable actors, which may store more. It does not wait
         for a call whose delay has yet to end. A call that has raised or was dropped counts as done; see `failed_calls`.
@@ -575,7 +575,7 @@ class Manager(HasMode[Mode]):
     def failed_calls(
         self, actor: SandboxLike | Collection | Entity | None = None, *, skip_unreadable: bool = False
     ) -> FailedCalls[Mode]:
-        """List the stored calls, and the timers of durable actors, that have raised, were skipped or were dropped.
+        """List the stored calls, steps and timers of durable actors that have raised, were skipped or were dropped.
 
         Each has ``retry()`` and ``discard()``, and the list's own ``retry()`` retries all that are safe to repeat.
         Listing also works while a holder hangs.

@@ -17,6 +17,7 @@ from typing import Any, Protocol
 
 from superlearner import setting
 from superlearner.cluster.control.deliveries import Deliveries
+from superlearner.cluster.control.held_tasks import HeldTasks
 from superlearner.cluster.control.known_node import KnownNode
 from superlearner.cluster.control.protocols import ClusterView, EventSink
 from superlearner.cluster.control.snapshot_publisher import SnapshotPublisher
@@ -87,6 +88,7 @@ class MonitoredCluster(ClusterView, EventSink, Protocol):
     snapshots: SnapshotPublisher
     thresholds: Thresholds
     deliveries: Deliveries
+    held_tasks: HeldTasks
     #: Why each node failed to start.
     failed: dict[str, str]
 
@@ -190,6 +192,7 @@ class AlertMonitor:
         recent += self._mismatches.conditions(now)
         recent += self.overloads.conditions(now)
         recent += self._deadlocks.conditions()
+        recent += self._plane.held_tasks.conditions
         recent += overdue_conditions(self._plane.deliveries.statuses)
         recent += self._kept.conditions(self._plane.deliveries.statuses)
         recent += self._unconfirmed()

@@ -84,17 +84,20 @@ class Deliveries:
             self.awaited.discard(actor)
             self._started.discard(actor)
 
-    def warn(self, actor: str, what: Intervention, before: OutboxStatus | None) -> None:
-        """Report an intervention, unless the actor had never used stored calls."""
-        if before is not None:
-            self._plane.record(after_intervention(actor, what, before, self._plane.now()))
+    def warn(
+        self, actor: str, what: Intervention, before: OutboxStatus | None, after: OutboxStatus | None = None
+    ) -> None:
+        """Report an intervention, unless the actor had never used stored calls, and has lost no step."""
+        if before is not None and (
+            event := after_intervention(actor, what, before, self._plane.now(), after)
+        ):
+            self._plane.record(event)
 
     async def warn_of_restore(self, actor: str, before: OutboxStatus | None) -> None:
         """As `warn`, after a restore, which may also have revived failed calls."""
         if before is not None:
             status = (await self.sweep([actor], saves=False)).get(actor)
-            after = status if isinstance(status, OutboxStatus) else None
-            self._plane.record(after_intervention(actor, "restored", before, self._plane.now(), after))
+            self.warn(actor, "restored", before, status if isinstance(status, OutboxStatus) else None)
 
     async def status_of(self, actor: str) -> OutboxStatus | None:
         """Return an actor's status now, or its last report if it is not running."""

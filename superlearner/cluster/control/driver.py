@@ -23,6 +23,7 @@ from superlearner.cluster.control.distances import announce_distances, distance_
 from superlearner.cluster.control.effects import Effects
 from superlearner.cluster.control.faults import FaultControl
 from superlearner.cluster.control.held_states import hold_copy, hold_here
+from superlearner.cluster.control.held_tasks import HeldTasks
 from superlearner.cluster.control.known_node import KnownNode
 from superlearner.cluster.control.lease_grants import LeaseGrants
 from superlearner.cluster.control.protocols import NodeLauncher
@@ -158,6 +159,7 @@ class ControlDriver(Effects):
         self.grants = LeaseGrants(policy.lease, self.send_to_node, self.on_report)
         self.requests: Requests = Requests(self)
         self.deliveries = Deliveries(self)
+        self.held_tasks = HeldTasks(self)
         self.actor_collector = ActorCollector(self, self._spawn)
         self.unnamed_actors = UnnamedActors(self.actor_collector.expire, self._spawn)
         self.thresholds = Thresholds(
@@ -174,7 +176,7 @@ class ControlDriver(Effects):
             changes=self.snapshots,
         )
         self.alert_monitor = AlertMonitor(self, self.prefix)
-        self.deliveries.check_alerts = self.alert_monitor.evaluate_soon
+        self.deliveries.check_alerts = self.held_tasks.check_alerts = self.alert_monitor.evaluate_soon
         self._changed = asyncio.Event()
         #: By sandbox: futures waiting for its record to change, with the record they saw.
         self._record_waiters: defaultdict[str, dict[asyncio.Future[None], SandboxRecord]] = defaultdict(dict)
@@ -187,6 +189,7 @@ class ControlDriver(Effects):
         """Cancel all running effects and start no new ones."""
         self._ended = True
         self.save_unwritten()
+        self.held_tasks.close()
         await self.alert_monitor.close()
         for timer in self._timers.values():
             timer.cancel()
@@ -563,6 +566,7 @@ class ControlDriver(Effects):
                 self.alert_monitor.note(event)
                 self.actor_collector.note(event)
                 self.deliveries.note(event)
+                self.held_tasks.note(event)
                 if event.kind in ("sandbox_started", "sandbox_restarted", "sandbox_destroyed"):
                     self._reopened.discard(event.sandbox)
                 if event.kind == "sandbox_destroyed" and self.snapshots.faults:

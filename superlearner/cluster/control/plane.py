@@ -20,6 +20,7 @@ from distributed.diagnostics.plugin import SchedulerPlugin
 from superlearner import setting
 from superlearner._util.protocol_version import PROTOCOL_VERSION
 from superlearner.cluster.control import prometheus
+from superlearner.cluster.control.dask_workers import DaskWorkers
 from superlearner.cluster.control.driver import ControlDriver
 from superlearner.cluster.control.faults import FaultControl
 from superlearner.cluster.control.job_stops import JobStops
@@ -212,6 +213,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         # Dask destroys actors with the client that created them, so this client lives as long as the scheduler.
         address = await servers.listen_in_process(scheduler)  # without TLS, as nothing leaves this process
         self.client = await Client(address, asynchronous=True, set_as_default=False)
+        self.held_tasks.workers = DaskWorkers(scheduler, self.client)
         totals = prometheus.Totals(
             self.durations, self.alert_monitor.losses, self.alert_monitor.overloads, self.deliveries.statuses
         )

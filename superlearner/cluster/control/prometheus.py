@@ -30,8 +30,8 @@ _SANDBOXES: tuple[Metric, ...] = (
     ("sandbox_calls_total", "answered", 1, "Calls handled by a sandbox since it started on its node"),
     ("sandbox_errors_total", "errors", 1, "Failed calls of a sandbox, including an actor's exceptions"),
     ("sandbox_queue_length", "queue", 1, "Messages that have arrived for a sandbox, but have not started"),
-    ("sandbox_outbox_length", "outbox", 1, "Stored calls that an actor has yet to deliver"),
-    ("sandbox_outbox_age_seconds", "outbox_age", 1, "Age of an actor's oldest pending stored call"),
+    ("sandbox_outbox_length", "outbox", 1, "Stored calls and steps that an actor has pending"),
+    ("sandbox_outbox_age_seconds", "outbox_age", 1, "Age of an actor's oldest pending stored call or step"),
     ("sandbox_calls_per_second", "calls", 1, "Calls handled by a sandbox per second"),
     ("sandbox_latency_seconds", "latency", 1, "Duration of the slowest call since the last sample"),
 )

@@ -25,6 +25,7 @@ from superlearner.cluster.control.actor_collector import ActorCollector, Collect
 from superlearner.cluster.control.alert_monitor import AlertMonitor
 from superlearner.cluster.control.application_versions import ApplicationVersions
 from superlearner.cluster.control.faults import FaultControl, FaultTarget
+from superlearner.cluster.control.held_tasks import HeldTasks
 from superlearner.cluster.control.offer_registry import OfferRegistry
 from superlearner.cluster.control.protocols import NodeLauncher
 from superlearner.cluster.control.unnamed_actors import LONG_GRACE, UnnamedActors
@@ -49,6 +50,7 @@ from superlearner.core.control.version_history import VersionChanged, digest
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.listings import merge_listings
 from superlearner.core.durability.stamps import CONNECTIONS_PER_ERA
+from superlearner.core.durability.steps import Claim, TaskOrder, TaskOutcome
 from superlearner.core.health.alerts import Alert
 from superlearner.core.health.bottlenecks import Bottlenecks
 from superlearner.core.health.deliveries import Sweep
@@ -124,6 +126,7 @@ class ServedPlane(CollectorHost, FaultTarget, Protocol):
     actor_collector: ActorCollector
     alert_monitor: AlertMonitor
     faults: FaultControl
+    held_tasks: HeldTasks
     versions: ApplicationVersions
     unnamed_actors: UnnamedActors
 
@@ -709,6 +712,15 @@ class Requests:
     async def outboxes(self, saves: bool = True) -> Sweep:
         """Return the status of each actor's stored calls; see `Deliveries.sweep`."""
         return await self._plane.deliveries.sweep(saves=saves)
+
+    async def run_task(self, sandbox: str, claim: Claim, order: TaskOrder) -> TaskOutcome | None:
+        """Return the outcome of a step's task to a node; see `HeldTasks.run`."""
+        return await self._plane.held_tasks.run(sandbox, claim, order)
+
+    async def release_tasks(self, sandbox: str, claim: Claim, ids: list[str]) -> bool:
+        """Let Dask forget the tasks of steps that have ended."""
+        self._plane.held_tasks.release(sandbox, ids)
+        return True
 
     async def metrics(self) -> dict[str, list[dict[str, Any]]]:
         """Return the newest samples of each node, oldest first."""

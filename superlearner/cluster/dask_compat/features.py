@@ -182,6 +182,11 @@ TASK_RUNS = Feature(
     ),
     "a replay does not show that a task is lost with its node",
 )
+TASK_SIZES = Feature(
+    "reading the size of a step's result",
+    ("distributed:Scheduler#tasks", "distributed.scheduler:TaskState#nbytes"),
+    "an actor gets the results of all its steps as they arrive, whatever memory they need",
+)
 WORKER_MEMORY = Feature(
     "reading a worker's memory limit",
     ("distributed:Worker#memory_manager", "distributed.worker_memory:WorkerMemoryManager#memory_limit"),
@@ -240,7 +245,17 @@ SHARED_IMPORTS = Feature(
 
 FEATURES: dict[Role, tuple[Feature, ...]] = {
     "client": (HELPERS, TRANSPORT, FAST_FRAMES, QUIET_CLOSE, STOP_SENDER, ACTOR_FUTURES, DASHBOARD_LINK),
-    "scheduler": (SCHEDULER, RETIREMENT, JOBS, WORKER_TTL, STREAM_FLUSH, TASK_SUBMITTERS, TASK_RUNS, SPANS),
+    "scheduler": (
+        SCHEDULER,
+        RETIREMENT,
+        JOBS,
+        WORKER_TTL,
+        STREAM_FLUSH,
+        TASK_SUBMITTERS,
+        TASK_RUNS,
+        TASK_SIZES,
+        SPANS,
+    ),
     "worker": (WORKER, SIGTERM, WORKER_MEMORY, WORKER_RESOURCES, STREAM_FLUSH, TASK_INPUTS),
     "daemon": (DAEMON, QUIET_SCHEDULER, SLEEP_GRACE, FAST_NANNY, SHARED_IMPORTS),
 }

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import cloudpickle
 
 from superlearner import setting
-from superlearner.cluster.dask_compat.features import TASK_INPUTS, TASK_RUNS, TASK_SUBMITTERS
+from superlearner.cluster.dask_compat.features import TASK_INPUTS, TASK_RUNS, TASK_SIZES, TASK_SUBMITTERS
 from superlearner.cluster.dask_compat.servers import add_handlers
 from superlearner.pickling.classes import cloudpickle_hook
 from superlearner.pickling.classes import copies as class_copies
@@ -73,6 +73,12 @@ def worker_of_run(scheduler: Scheduler, key: Any, run_id: int) -> str | None:
     if task is None or task.processing_on is None or task.run_id != run_id:
         return None
     return str(task.processing_on.address)
+
+
+def result_size(scheduler: Scheduler, key: Any) -> int:
+    """Return the bytes of a task's result; 0 if it has none."""
+    task = scheduler.tasks.get(key) if TASK_SIZES.available else None
+    return 0 if task is None else max(0, int(task.nbytes))
 
 
 def has_worker(scheduler: Scheduler, address: str) -> bool:

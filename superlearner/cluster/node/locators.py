@@ -14,13 +14,19 @@ from superlearner.cluster.client.connection.transport import ClusterTransport, I
 from superlearner.cluster.wire.channel import PEER_OP, Channel, ChannelClosed
 from superlearner.cluster.wire.pool import ChannelPool
 from superlearner.core.durability.stamps import Stamps
+from superlearner.core.durability.steps import TaskOutcome
 from superlearner.core.info import SandboxInfo
-from superlearner.errors import SuperlearnerError
+from superlearner.errors import SuperlearnerError, Unsupported
+from superlearner.sandbox.payloads.payload import dumps_error
 
 #: Events that change where sandboxes run.
 LOCATION_EVENTS = (
     *("node_joined", "node_lost", "sandbox_restarting", "sandbox_started", "sandbox_restarted"),
     *("sandbox_moved", "sandbox_failed", "sandbox_stopped", "sandbox_destroyed"),
+)
+
+_NO_DASK = (
+    "This manager has no Dask cluster, so the task has not run. Create the actor on superlearner.Cluster()."
 )
 
 Lookup = Callable[[str, InstanceAddress | None, float | None], Awaitable[tuple[Any, ...]]]
@@ -58,10 +64,7 @@ class ClusterLocator:
         self, sandbox: str, stale: InstanceAddress | None, patience: float | None
     ) -> tuple[InstanceAddress, Channel | None]:
         """Return the address of a sandbox and the channel to its node; no channel if that is this node."""
-        async with self._opening:
-            if not self._opened:
-                await self._transport.open()
-                self._opened = True
+        await self._open()
         place, channel = await self._transport.connect_to_sandbox(sandbox, stale, patience)
         peer = cast("Channel | None", channel)
         if peer is not None and peer not in self._served:
@@ -70,6 +73,17 @@ class ClusterLocator:
                 await peer.request("hello")
             self._served.add(peer)
         return place, peer
+
+    async def _open(self) -> None:
+        async with self._opening:
+            if not self._opened:
+                await self._transport.open()
+                self._opened = True
+
+    async def ask(self, verb: str, **fields: Any) -> Any:
+        """Send a request to the control plane."""
+        await self._open()
+        return await self._transport.ask(verb, **fields)
 
     async def has_left(self, sandbox: str, epoch: int) -> bool:
         """Return whether a later instance of a sandbox is starting or running on another node."""
@@ -128,6 +142,10 @@ class LocalLocator:
     async def has_left(self, sandbox: str, epoch: int) -> bool:
         """Return False: there is no other node."""
         return False
+
+    async def ask(self, verb: str, **fields: Any) -> Any:
+        """Respond to each request about tasks that there is no Dask."""
+        return TaskOutcome(is_error=True, body=dumps_error(Unsupported(_NO_DASK)))
 
     async def close(self) -> None:
         """Do nothing: no connection is open."""

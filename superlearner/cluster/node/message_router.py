@@ -47,6 +47,9 @@ class Locator(Protocol):
     async def has_left(self, sandbox: str, epoch: int) -> bool:
         """Return whether a later instance of a sandbox is starting or running on another node."""
 
+    async def ask(self, verb: str, **fields: Any) -> Any:
+        """Send a request to the control plane."""
+
     async def close(self) -> None:
         """Close every channel."""
 
@@ -89,6 +92,10 @@ class MessageRouter:
     ) -> OutgoingMessages:
         """Return the outbound message queue for one host of `sandbox`."""
         return OutgoingMessages(self, sandbox, answer, wait)
+
+    async def ask(self, verb: str, **fields: Any) -> Any:
+        """Send a request to the control plane, over the locator's connection."""
+        return await self._locator.ask(verb, **fields)
 
     async def serve(self, comm: Comm) -> None:
         """Serve the message senders of another node until it disconnects."""

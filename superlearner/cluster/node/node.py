@@ -252,6 +252,10 @@ class Node(NodeServices):
         """Return the outbound message queue for one host."""
         return self.message_router.outgoing(sandbox, answer, wait)
 
+    async def ask_about_tasks(self, sandbox: str, pid: int, verb: str, **fields: Any) -> Any:
+        """Send a request about the tasks of steps to the control plane."""
+        return await self.message_router.ask(verb, sandbox=sandbox, claim=(self.node, pid), **fields)
+
     # -- Instances -----------------------------------------------------------------------------------
 
     async def expect(self, spec: SandboxSpec, peers: Iterable[str]) -> None:

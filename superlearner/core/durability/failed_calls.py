@@ -2,7 +2,7 @@
 
 This is a dead-letter queue. A receiver holds the calls that raise, do not load or are skipped, because only its own
 checkpoint can both count a call and keep it: a sender could take a lost error reply for success. A sender holds the
-calls that it drops. A durable actor also holds its own timers.
+calls that it drops. A durable actor also holds its own timers and steps.
 """
 
 from typing import Any, NamedTuple
@@ -38,6 +38,8 @@ class Past(NamedTuple):
     is_undone: bool = False
     #: Of a timer: the name of its chain.
     chain: str = ""
+    #: Of a step, which is a timer too: the name of its task's function.
+    step: str = ""
 
     def after_failure(self, *, is_undone: bool = True) -> Past:
         """Count a failure. What an earlier attempt has left is not undone by a later one.

@@ -18,9 +18,9 @@ IF_HANGING = (
 
 
 class OutboxStatus(NamedTuple):
-    """The report of an actor that has ever sent or received a stored call. It has none of their arguments."""
+    """The report of an actor that has ever had a stored call, a step or a failed call. It has no arguments."""
 
-    #: The number of unanswered calls, and of calls whose delay has not ended.
+    #: The number of unanswered calls and unfinished steps, and of calls whose delay has not ended.
     pending: int = 0
     delayed: int = 0
     #: The number of its host's newest call, which is too large for a frame's integers.
@@ -41,6 +41,11 @@ class OutboxStatus(NamedTuple):
     newest_failed: str = ""
     #: The number of its pending calls that are retries of failed ones.
     retrying: int = 0
+    #: How many of the pending ones are steps, and the id of its host's newest step.
+    steps: int = 0
+    newest_step: str = ""
+    #: Whether it has never sent or received a stored call, so that no total across actors depends on its state.
+    is_self_contained: bool = False
 
     def at(self, now: float) -> OutboxStatus:
         """Return the status at a Unix time."""
@@ -53,12 +58,13 @@ class OutboxStatus(NamedTuple):
         "2 stored calls pending, starting with bob.deposit() ('bob' has failed)"
         """
         why = f" ({self.error.rstrip('.')})" if self.error else ""
-        return f"{count_calls(self.pending)} pending, starting with {self.oldest}(){why}"
+        return f"{count_pending(self.pending, self.steps)} pending, starting with {self.oldest}(){why}"
 
     def metrics(self, now: float) -> dict[str, Any]:
         """Return its part of a sandbox's sample, at a Unix time."""
         return {
             "outbox": self.pending,
+            "outbox_steps": self.steps,
             "outbox_age": max(0.0, now - self.stored_at) if self.pending else 0.0,
             "outbox_call": without_keys(self.oldest) or None,
             "outbox_error": without_keys(self.error) or None,
@@ -72,6 +78,18 @@ Sweep = Mapping[str, OutboxStatus | str]
 def count_calls(count: int) -> str:
     """Return a number of stored calls in words."""
     return "1 stored call" if count == 1 else f"{count:,} stored calls"
+
+
+def count_pending(count: int, steps: int) -> str:
+    """Return a number of stored calls and steps in words, given how many of them are `steps`.
+
+    >>> count_pending(2, 0), count_pending(1, 1), count_pending(3, 2)
+    ('2 stored calls', '1 step', '1 stored call and 2 steps')
+    """
+    if not steps:
+        return count_calls(count)
+    text = "1 step" if steps == 1 else f"{steps:,} steps"
+    return text if count == steps else f"{count_calls(count - steps)} and {text}"
 
 
 def count_failed(count: int) -> str:
@@ -137,10 +155,16 @@ def overdue_conditions(statuses: Mapping[str, OutboxStatus]) -> list[Condition]:
 
 def after_intervention(
     actor: str, what: Intervention, status: OutboxStatus, at: float, after: OutboxStatus | None = None
-) -> Event:
-    """Return the event that warns of an intervention, given the actor's last status before it, and any `after` it."""
+) -> Event | None:
+    """Return the event that warns of an intervention, given the actor's last status before it, and any `after` it.
+
+    >>> after_intervention("jobs", "destroyed", OutboxStatus(is_self_contained=True), at=0) is None
+    True
+    >>> after_intervention("jobs", "destroyed", OutboxStatus(pending=2, steps=2), at=0).reason
+    'it was destroyed with 2 steps unfinished, as last reported'
+    """
     after = after or OutboxStatus()
-    undelivered = status.pending + status.delayed
+    undelivered = status.pending - status.steps + status.delayed
     had = []
     advice = []
     if undelivered:
@@ -150,6 +174,10 @@ def after_intervention(
             f"{fate} are no longer sent. Totals across actors may have changed: check the receivers. "
             "wait_for_deliveries() waits for pending calls beforehand."
         )
+    if status.steps:
+        had.append(f"{count_pending(status.steps, status.steps)} unfinished")
+        fate = "The steps that its checkpoint lacks" if what == "restored" else "Its steps"
+        advice.append(f"{fate} are cancelled, although their tasks may have run.")
     # Between two states with the same newest call, calls were only removed. So equal counts mean the same calls.
     if (status.failed, status.newest_failed) != (after.failed, after.newest_failed):
         had.append(count_failed(status.failed))
@@ -159,6 +187,8 @@ def after_intervention(
             if after.failed
             else "Its failed calls are lost, and can no longer be retried."
         )
+    if not had and status.is_self_contained:
+        return None
     if not had:
         reason = f"it was {what}, which undoes no stored call in other actors, so totals may have changed"
         return Event("stored_calls_diverged", at=at, sandbox=actor, reason=reason)

@@ -169,6 +169,7 @@ class ActorServer(ClassHost):
         self.outbox = self.stored_calls.outbox
         self.inbox = self.stored_calls.inbox
         self.timers = self._timers_class(self._process, self.outbox, self._check_sender)
+        self.timers.replaced = self.inbox.replaced
         self.savepoints = ActorSavepoints(
             self._process, self.timers, self.dump, self._threads, self.running_work
         )
@@ -330,10 +331,10 @@ class ActorServer(ClassHost):
             self._is_being_created = False
         return self._is_being_created and not is_complete
 
-    def _check_sender(self) -> None:
-        """Raise `InvalidSpec` unless the calling code may store a call to another actor."""
+    def _check_sender(self, is_step: bool) -> None:
+        """Raise `InvalidSpec` unless the calling code may store a call to another actor, or submit a step."""
         if not self._setup.durable:
-            raise not_durable(self._process.kernel.sandbox)
+            raise not_durable(self._process.kernel.sandbox, is_step=is_step)
         is_method = self.would_deadlock()  # and not a background task or thread
         if in_stop_hook.get():
             why = f"{STOP_HOOK} runs after the last checkpoint"
@@ -343,9 +344,8 @@ class ActorServer(ClassHost):
             why = "A read-only method may run more than once"
         else:
             return
-        raise InvalidSpec(
-            f"{why}, so it cannot store a call; no call was stored. Do that in an ordinary method."
-        )
+        what = "submit a step; no step was submitted" if is_step else "store a call; no call was stored"
+        raise InvalidSpec(f"{why}, so it cannot {what}. Do that in an ordinary method.")
 
     def dump(self, pickle: Callable[[], Any]) -> Any:
         """Pickle the object; in the actor's idle thread only if necessary, as switching threads slows durable calls."""

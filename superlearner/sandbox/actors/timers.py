@@ -6,6 +6,8 @@ applies the edits to the table. While a `Turn` is open, that holds the edits bac
 
 A durable actor keeps a timer that fails among its failed calls. A retry is a stored call of the actor to itself.
 Cancelling the timer discards both. `superlearner.core.durability.timer_chains` has the rules for periodic jobs.
+
+A step is a timer too; see `superlearner.sandbox.actors.steps`.
 """
 
 import asyncio
@@ -20,6 +22,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, 
 from concurrent.futures import Future
 from contextlib import contextmanager
 from functools import partial
+from itertools import islice
 from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary
 
@@ -27,7 +30,7 @@ from superlearner._util.durations import Duration, in_seconds
 from superlearner._util.immutable import immutable
 from superlearner._util.signatures import signature_of
 from superlearner._util.stored_names import stored_as
-from superlearner.core.durability.failed_calls import Past
+from superlearner.core.durability.failed_calls import FailedRecord, Past
 from superlearner.core.durability.shards import split_entities
 from superlearner.core.durability.stored_calls import TimerKey as Key
 from superlearner.core.durability.timer_chains import Chains, Link, NewTimer, Start, Tick
@@ -37,9 +40,12 @@ from superlearner.otp.lowlevel import INFO, Process, Sender, ServerProcess, curr
 from superlearner.otp.messages import one_line
 from superlearner.pickling.classes.class_state import content_hash
 from superlearner.pickling.conversion.conversion import Conversion
+from superlearner.pickling.conversion.replaced_classes import ReplacedClasses
 from superlearner.pickling.objects.durable_dict import DurableDict, peek, peek_items
 from superlearner.sandbox.actors.held_actors import held_actors
 from superlearner.sandbox.actors.shard import method_of
+from superlearner.sandbox.actors.steps.copies import copied_step, loaded_result
+from superlearner.sandbox.actors.steps.task import Task, new_id, task_in
 from superlearner.sandbox.actors.stored_calls.failed_calls import FailingCall
 from superlearner.sandbox.actors.stored_calls.failures import SKIPPED, loaded_error
 from superlearner.sandbox.actors.stored_calls.outbox import Outbox
@@ -136,7 +142,7 @@ def call_later(delay: Duration, callback: Callable[..., Any], /, *args: Any, **k
     ...         self.balance -= amount
     ...         call_later(0, other.deposit, amount)
     """
-    return _as_actor(partial(_set_timer, delay, callback, args, kwargs))
+    return as_actor(partial(_set_timer, delay, callback, args, kwargs))
 
 
 def _set_timer(delay: Any, callback: Callable[..., Any], args: Any, kwargs: Any) -> TimerHandle:
@@ -169,8 +175,21 @@ def _collection_or_entity(callback: Any) -> Any:
     return owner if hasattr(type(owner), "_as_stored_call") else None
 
 
+def is_proxy_method(callback: Any) -> bool:
+    """Return whether a callback belongs to the proxy of an actor, a collection or an entity."""
+    return _collection_or_entity(callback) is not None or ProxyMethod.of(callback) is not None
+
+
+def how_to_test(function: str) -> str:
+    """Return the advice for a unit test that has called one of superlearner's functions outside an actor."""
+    return (
+        "In a unit test, create the actor on superlearner.testing.VirtualCluster(nodes=1), or use "
+        f'unittest.mock.patch("superlearner.{function}").'
+    )
+
+
 def _outside_an_actor(callback: Any) -> NotInProcess:
-    if _collection_or_entity(callback) is None and ProxyMethod.of(callback) is None:
+    if not is_proxy_method(callback):
         error = NotInProcess("call_later() works only inside an actor; no timer was set.")
         error.advice = "Create the object with cluster.actor(); in a GenServer, use send_after()."
     else:
@@ -180,19 +199,20 @@ def _outside_an_actor(callback: Any) -> NotInProcess:
             "`actor.method().result()` in a script. A crash of the caller can lose or repeat that call. For one that "
             "takes effect exactly once, make the caller a durable actor too."
         )
+    error.advice += f" {how_to_test('call_later')}"
     return error
 
 
 @immutable
 class TimerHandle:
-    """A timer from `call_later`. It can be kept in the actor's state; dropping it does not cancel the timer."""
+    """A timer from `call_later`, or a step from `submit`. The state may keep it; dropping it cancels nothing."""
 
     #: The name of the actor that has set it, or an entity such as ``carts['ann']``.
     actor: str | None
     key: Key
 
     def when(self) -> float:
-        """Return the deadline in Unix time."""
+        """Return the deadline in Unix time; of a step, when it was submitted."""
         return self.key[0]
 
     def cancel(self) -> bool:
@@ -201,7 +221,7 @@ class TimerHandle:
         A timer that has failed has started, so the result is False. Its failed call is discarded all the same, and a
         retry that has not begun does not run.
         """
-        return _as_actor(self._cancel)
+        return as_actor(self._cancel)
 
     def _cancel(self) -> bool:
         timers = timers_here()
@@ -234,10 +254,16 @@ class Timers:
     #: The timers of the actor that this OS process runs, for threads that do not inherit its context.
     hosted: Timers | None = None
 
-    def __init__(self, process: ServerProcess, outbox: Outbox, check_sender: Callable[[], None]) -> None:
+    def __init__(self, process: ServerProcess, outbox: Outbox, check_sender: Callable[[bool], None]) -> None:
         self._process = process
         self.outbox = outbox
-        #: Raises unless the calling code may store a call.
+        self.steps = outbox.steps
+        self.steps.task_of = self._task_of
+        self.steps.on_outcome = self._push
+        outbox.retry_step = self._retry_step
+        #: The classes that reloads have replaced, which the result of a step may still have.
+        self.replaced: ReplacedClasses
+        #: Raises unless the calling code may store a call; given True, submit a step.
         self._check_sender = check_sender
         self.actor = process.kernel.sandbox
         #: The actor's path in the supervision tree.
@@ -337,6 +363,29 @@ class Timers:
             callback = self.own_method(method.name)
         return self.add(seconds, callback, loads(dumps((args, kwargs), "the timer's arguments")))
 
+    def submit(self, then: Any, args: tuple[Any, ...], kwargs: Any) -> TimerHandle:
+        """Implement `submit`; the last of the `args` is the task."""
+        self._check_sender(True)
+        if self._start is not None:
+            raise InvalidSpec(
+                f"{START_HOOK} runs again at every restore and after an undo, so it cannot submit a step; no step was "
+                "submitted. Do that in __init__ or an ordinary method."
+            )
+        return self.add(0.0, then, copied_step(args, kwargs))
+
+    def _task_of(self, key: Key) -> Task | None:
+        table = self.updated_table()
+        return task_in(peek(table, key)[1]) if table is not None and key in table else None
+
+    def _retry_step(self, record: FailedRecord) -> None:
+        """Set a failed step again: with its key, so that its handle cancels it, but a new id, as Dask keeps errors."""
+        (*args, task), kwargs = loads(record.arguments, "the step")
+        key = Past(*record.past).timer
+        assert key is not None
+        task = task._replace(id=new_id(task.name), past=record.past)
+        with self._lock:
+            self._set(key, (record.method, (*args, task), kwargs))
+
     def cancel(self, handle: TimerHandle) -> bool:
         """Implement `TimerHandle.cancel`."""
         if handle.actor != self.actor:
@@ -362,12 +411,13 @@ class Timers:
         with self._lock:
             if key not in self._keys:
                 return False
-            tick = self._chains.tick_of(key, entry[0], entry[1:])
+            # A step belongs to no periodic job, so its undo drops all that it has set.
+            tick = None if task_in(entry[1]) else self._chains.tick_of(key, entry[0], entry[1:])
             if self.turn is not None:
                 self.turn.consumed = key
                 self.turn.tick = tick
                 return True
-            if tick.is_linked:
+            if tick is not None and tick.is_linked:
                 self._ticks[key] = tick
             return self.remove(key)
 
@@ -429,7 +479,7 @@ class Timers:
 
     def add_stored_call(self, seconds: float, method: ProxyMethod, args: Any, kwargs: Any) -> TimerHandle:
         """Store a call to another actor; with a delay, set a timer that will."""
-        self._check_sender()
+        self._check_sender(False)
         method.check(args, kwargs)
         arguments = serialize(args, method.addressed(kwargs))
         if seconds > 0:
@@ -458,11 +508,11 @@ class Timers:
                 self._spare_from(self._created)
             if (turn := self.own_turn()) is None:
                 self._set(key, (name, args, kwargs))
-                if self._ticks:
+                if self._ticks and not task_in(args):
                     self._link_now(name, NewTimer(key, seconds, (args, kwargs)))
             else:
                 turn.new_timers[key] = name, args, kwargs
-                if turn.tick is not None and turn.tick.method == name:
+                if turn.tick is not None and turn.tick.method == name and not task_in(args):
                     turn.tick.candidates.append(NewTimer(key, seconds, (args, kwargs)))
                 if receiver := name.rpartition(".")[0]:
                     turn.receivers.append(held_actors.reference(receiver))
@@ -479,10 +529,15 @@ class Timers:
     def _set(self, key: Key, entry: Entry) -> None:
         """Set a timer, with the lock held."""
         self._note_receiver(key, entry[0])
+        if task := task_in(entry[1]):
+            self.steps.add(key, task)
         self._edits.append((key, entry))
         self._keys.add(key)
         self.on_change()
-        self._process.loop.call_soon_threadsafe(self._push, key)
+        if task:
+            self.steps.begin(key)
+        else:
+            self._process.loop.call_soon_threadsafe(self._push, key)
 
     def _is_new_work(self) -> bool:
         """Return whether the calling code is certainly not being repeated after a restart."""
@@ -505,7 +560,7 @@ class Timers:
         while self._owners:
             if self._owners.pop() is not made:
                 raise InvalidSpec(
-                    "call_later() was given another object's method; pass a method of the actor."
+                    "call_later() or submit() was given another object's method; pass a method of the actor."
                 )
 
     def remove(self, key: Key) -> bool:
@@ -517,6 +572,7 @@ class Timers:
             self.outbox.delayed.pop(key, None)
             self._edits.append((key, None))
             self._chains.unlink(key)
+            self.steps.end(key)
         self.on_change()
         return True
 
@@ -549,7 +605,12 @@ class Timers:
             self._restore_links(saved.links)
         if self.outbox.in_use and isinstance(self.table, DurableDict):
             for key in self.table:
-                self._note_receiver(key, peek(self.table, key)[0])
+                name, args, _ = peek(self.table, key)
+                self._note_receiver(key, name)
+                if task := task_in(args):
+                    self.steps.add(key, task)
+                    self.steps.begin(key)
+            self.steps.take_new()
             self.outbox.update_deadlines()
         self._rebuild_heap()
         return saved.object
@@ -576,6 +637,7 @@ class Timers:
     def pause(self, paused: bool) -> None:
         """Start timers only while this instance owns and serves the sandbox; others would run again after a restore."""
         self._paused = paused
+        self.steps.pause(paused)
         self.set_alarm()
 
     def pending(self, limit: int) -> list[tuple[str, float]]:
@@ -583,7 +645,10 @@ class Timers:
         table = self.table
         if not isinstance(table, DurableDict):
             return []
-        keys = sorted(key for key in self._heap[: 50 * limit] if key in self._keys and key in table)
+        steps = (step.key for step in islice(self.steps.pending.values(), limit))
+        keys = sorted(
+            key for key in {*self._heap[: 50 * limit], *steps} if key in self._keys and key in table
+        )
         return [(_entry_text(peek(table, key)), max(0.0, key[0] - self._now())) for key in keys[:limit]]
 
     def take_due(self) -> TimerCall | None:
@@ -598,7 +663,11 @@ class Timers:
     def _call_of(self, key: Key) -> TimerCall | None:
         self.updated_table()
         entry = self.table.get(key)
-        return None if entry is None else TimerCall(self, self._process, key, entry)
+        return (
+            None
+            if entry is None or self.steps.is_waiting(key)
+            else TimerCall(self, self._process, key, entry)
+        )
 
     def begin(self, key: Key) -> TimerCall | None:
         """Return the call to run for a timer. In a shard it may have been queued, and cancelled or converted since."""
@@ -606,6 +675,9 @@ class Timers:
             self._push(key)
             return None
         if (call := self._call_of(key)) is None:
+            return None
+        if call.outcome is not None and call.outcome.is_error:
+            call.fail_task(call.outcome.body)
             return None
         self.report(call.id, True)
         if call.id in self.skipped:
@@ -633,7 +705,7 @@ class Timers:
 
     def _earliest(self) -> Key | None:
         """Return the next timer; None if there is none, or none may run."""
-        while self._heap and self._heap[0] not in self._keys:
+        while self._heap and (self._heap[0] not in self._keys or self.steps.is_waiting(self._heap[0])):
             heapq.heappop(self._heap)
         return self._heap[0] if self._heap and not self._paused else None
 
@@ -678,7 +750,12 @@ class TimerCall(Sender):
         self.id = f"{key[1]} {self.method}"
         #: It has the arguments as they were before the method could change them.
         self._before: FailingCall | None = None
-        self._past = Past() if self.is_for_receiver else timers.past_of(key)
+        #: Of a step: how its task has ended.
+        self.outcome = timers.steps.outcome(key)
+        if task := task_in(self._args):
+            self._past = Past(*task.past)._replace(is_timer=True, timer=key, step=task.name)
+        else:
+            self._past = Past() if self.is_for_receiver else timers.past_of(key)
 
     @property
     def keywords(self) -> Mapping[str, Any]:
@@ -711,12 +788,18 @@ class TimerCall(Sender):
         if receiver:
             self._timers.outbox.add(receiver, method, serialize(self._args, self._kwargs), self.key)
             return None
+        args, kwargs = self._arguments()
         if (tracer := self._process.kernel.tracer) is not None:
-            tracer.note_timer(self, self.method, self._args, self._kwargs)
-        self._before = self._to_keep()
-        # A copy, since a checkpoint during the turn has the timer.
-        args, kwargs = (self._args, self._kwargs) if self._before is None else loads(self._before.arguments)
+            tracer.note_timer(self, self.method, args, kwargs)
         return _call(state, self.method, args, kwargs)
+
+    def _arguments(self) -> tuple[Any, Any]:
+        """Return the arguments of the method: copies, since a checkpoint during the turn has the timer."""
+        if self.outcome is not None:  # a failure keeps the task instead of the result, which may be large
+            args, kwargs = loads(dumps((self._args[:-1], self._kwargs)))
+            return (*args, loaded_result(self.outcome.body, self._timers.replaced)), kwargs
+        self._before = self._to_keep()
+        return (self._args, self._kwargs) if self._before is None else loads(self._before.arguments)
 
     def answer(self, value: Any) -> None:
         """Handle the result of a concurrent call, whose handler has returned long before."""
@@ -740,6 +823,11 @@ class TimerCall(Sender):
             error = loaded_error(pickled_error)
             traceback.print_exception(error)
             self._alert_dropped(f"was dropped, as it raised {one_line(error)}")
+
+    def fail_task(self, pickled_error: bytes) -> None:
+        """Consume a step whose task has failed, without running its method."""
+        if self._timers.remove(self.key):  # otherwise a thread has cancelled it
+            self._fail(pickled_error, None)
 
     def give_up(self, what: str) -> None:
         """Consume the timer without running it; `what` continues "It"."""
@@ -785,18 +873,27 @@ def _check_storable(args: Any, kwargs: Any) -> None:
         snapshots.dumps((args, kwargs))
     except Exception as raised:
         why = snapshots.describe_failure(raised)
-        error = NotSerializable("the timer's arguments", why)
-        error.advice = "No timer was set. Pass plain data instead, such as a future's result."
+        is_step = task_in(args) is not None
+        error = NotSerializable("the step" if is_step else "the timer's arguments", why)
+        effect = "No step was submitted" if is_step else "No timer was set"
+        error.advice = f"{effect}. Pass plain data instead, such as a future's result."
         raise error from None
 
 
 def _entry_text(entry: Entry) -> str:
     name, args, kwargs = entry
     entities, _ = split_entities(kwargs)
-    return timer_text(entities.method(name.rpartition(".")[2]) if entities.receiver else name, args, kwargs)
+    return pending_text(entities.method(name.rpartition(".")[2]) if entities.receiver else name, args, kwargs)
 
 
-def _as_actor[T](work: Callable[[], T]) -> T:
+def pending_text(method: str, args: Any, kwargs: Any) -> str:
+    """Return a timer or a step as one line."""
+    if task := task_in(args):
+        return f"{timer_text(task.name, task.args, {})}, then {timer_text(method, args[:-1], kwargs)}"
+    return timer_text(method, args, kwargs)
+
+
+def as_actor[T](work: Callable[[], T]) -> T:
     """Call `work`; in a thread of a simulated actor, as that actor."""
     if timers_here() is None and (run := simulated_threads.get(threading.current_thread())):
         result: T = run(work)
@@ -814,6 +911,12 @@ def timers_here() -> Timers | None:
 def checked_name(callback: Any, args: Any, kwargs: Any, *, is_own: bool, of: str) -> str:
     """Return the name under which a timer's method is stored; raise unless it `is_own`, and takes the arguments."""
     name = _name_of(callback) if is_own and inspect.ismethod(callback) else None
+    is_step = task_in(args) is not None
+    if name is None and is_step:
+        raise InvalidSpec(
+            f"then={callback!r} is not a method of this {of}; no step was submitted. It is stored by name: pass "
+            "then=self.method, or functools.partial(self.method, job)."
+        )
     if name is None:
         raise InvalidSpec(
             f"{callback!r} is not a method of this {of}; no timer was set. Timers are stored by the name of "
@@ -822,7 +925,9 @@ def checked_name(callback: Any, args: Any, kwargs: Any, *, is_own: bool, of: str
     try:
         signature_of(callback, follow_wrapped=False).bind(*args, **kwargs)
     except TypeError as error:
-        raise InvalidSpec(f"The arguments do not fit {name}(): {error}; no timer was set.") from None
+        what = "The result and the arguments before it" if is_step else "The arguments"
+        effect = "no step was submitted" if is_step else "no timer was set"
+        raise InvalidSpec(f"{what} do not fit {name}(): {error}; {effect}.") from None
     return name
 
 

@@ -415,6 +415,9 @@ class Host:
             case actors.SaveAnswers():
                 if isinstance(actor := actor_of(self._kernel), ActorServer):
                     actor.outbox.save_answers()
+            case actors.TaskEnded():
+                if isinstance(actor := actor_of(self._kernel), ActorServer):
+                    actor.outbox.steps.finish(frame.id, frame.outcome)
             case _:
                 assert_never(frame)
 
@@ -676,6 +679,7 @@ class Host:
             actor.on_raised = lambda: self.write(actors.Raised())
             actor.mismatches = self._mismatches
             self._waits = MethodWaits(kernel, actor, self._gateway.open_calls)
+            actor.outbox.steps.write = self.write
             actor.timers.report = self._report_timer
             actor.timers.deaths = config.timer_deaths
             actor.timers.skipped = config.skipped_timers

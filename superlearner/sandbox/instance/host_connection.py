@@ -7,6 +7,7 @@ import socket
 from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, replace
+from functools import partial
 from typing import Any, Protocol, assert_never
 
 from superlearner._util.signal_numbers import SIGKILL
@@ -25,6 +26,7 @@ from superlearner.sandbox.instance.host_gate import HostGate
 from superlearner.sandbox.instance.inspections import Inspections
 from superlearner.sandbox.instance.request_queue import RequestQueue
 from superlearner.sandbox.instance.services import NodeServices, OutgoingMessages
+from superlearner.sandbox.instance.task_relay import TaskRelay
 from superlearner.sandbox.instance.tentative_messages import TentativeMessages
 from superlearner.sandbox.instance.watchdog import Watchdog
 from superlearner.sandbox.limits.limits import (
@@ -168,6 +170,7 @@ class HostConnection:
         self._delayed = False
         #: None unless its actor has used stored calls.
         self.outbox: OutboxStatus | None = None
+        self._tasks = TaskRelay(partial(services.ask_about_tasks, spec.id, self.pid), self.write)
         self.runs_stored_call = False
         self.stop_hook_pending = False
         #: Whether a server of its application has a ``terminate`` that runs when it stops.
@@ -397,6 +400,7 @@ class HostConnection:
         # Read its last frames: they contain used serials and responses.
         await asyncio.wait((self._drained,), timeout=_DRAIN_TIMEOUT)
         self._watchdog.close()
+        self._tasks.close()
         self._report_outbox()
         self._segments = {}
         self._manifest = None
@@ -585,6 +589,10 @@ class HostConnection:
         match frame:
             case actors.OutboxChanged():
                 self._on_outbox(frame.status)
+            case actors.RunTask():
+                self._tasks.run(frame.order)
+            case actors.ReleaseTasks():
+                self._tasks.release(frame.ids)
             case actors.StoredCallRunning():
                 self._requests.note_stored_call(frame.call)
                 self.runs_stored_call = frame.call is not None

@@ -116,6 +116,9 @@ class NodeServices(Protocol):
         sends faster than the messages arrive, and with False when it may continue.
         """
 
+    async def ask_about_tasks(self, sandbox: str, pid: int, verb: str, **fields: Any) -> Any:
+        """Send a request about the tasks of steps to the control plane, for the host with this pid."""
+
     def output_log(self, sandbox: str) -> Callable[[bytes], None] | None:
         """Return a sink for one host's output, which gets empty bytes at its end; None if output is not logged."""
         return None

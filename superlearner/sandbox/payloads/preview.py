@@ -91,6 +91,10 @@ class _Label(_StandIn):
     """An object whose text is its only argument."""
 
 
+class _Task(_StandIn):
+    """The task of a step, whose first fields are the name and the arguments of its function."""
+
+
 def _is_class(value: Any) -> bool:
     return isinstance(value, type) and issubclass(value, _StandIn)
 
@@ -102,6 +106,9 @@ def _stand_in_text(value: Any, depth: int) -> str | None:
         return None
     if isinstance(value, _Label):
         return str(value.arguments[0])
+    if isinstance(value, _Task):
+        function, args, *_ = value.arguments
+        return f"<result of {function}({', '.join(preview_text(one, depth - 1) for one in args[:MAX_TEXT])})>"
     name = type(value).__name__
     if shape := _shape(value):
         return f"{'ndarray' if value.package == 'numpy' else name} {shape}"
@@ -213,6 +220,7 @@ _REPLACEMENTS: dict[str, Callable[..., Any]] = {
     "otp._class_data._load_class": _class_by_value,
     "otp._class_data.apply_updates": _with_class_attributes,
     "otp._state.layouts._layout": _layout,
+    "sandbox.actors.steps.task.Task": _Task,
     "sandbox.pickling.by_value._rebuild": lambda _version, _folders, data: preview(data),
     "sandbox.pickling.payload._new_error": lambda cls, arguments, _attributes: cls(*arguments),
     "sandbox.pickling.payload._rebuild": lambda error, *_: error,

@@ -1,8 +1,9 @@
-"""The frames about an actor's methods, timers and stored calls."""
+"""The frames about an actor's methods, timers, stored calls and steps."""
 
 from typing import NamedTuple, TypeAlias
 
 from superlearner._util.immutable import immutable_kw_only
+from superlearner.core.durability.steps import TaskOrder, TaskOutcome
 from superlearner.core.health.deliveries import OutboxStatus
 from superlearner.core.instance.waiting_calls import Attempt
 from superlearner.sandbox.protocol.codec import Frame
@@ -46,6 +47,14 @@ class RenewHold(Frame):
 @immutable_kw_only
 class SaveAnswers(Frame):
     """Take a checkpoint without the stored calls that were answered."""
+
+
+@immutable_kw_only
+class TaskEnded(Frame):
+    """The response to `RunTask`."""
+
+    id: str
+    outcome: TaskOutcome
 
 
 # -- To the node
@@ -117,7 +126,21 @@ class OutboxChanged(Frame):
     status: OutboxStatus
 
 
-ToHost: TypeAlias = PauseTimers | PauseStoredCalls | EndHold | RenewHold | SaveAnswers
+@immutable_kw_only
+class RunTask(Frame):
+    """A stored checkpoint has a step, so its task may run."""
+
+    order: TaskOrder
+
+
+@immutable_kw_only
+class ReleaseTasks(Frame):
+    """A stored checkpoint no longer has the steps of these tasks."""
+
+    ids: list[str]
+
+
+ToHost: TypeAlias = PauseTimers | PauseStoredCalls | EndHold | RenewHold | SaveAnswers | TaskEnded
 ToNode: TypeAlias = (
     Raised
     | TimerRunning
@@ -128,4 +151,6 @@ ToNode: TypeAlias = (
     | LastAttemptWaiting
     | CodeRunning
     | OutboxChanged
+    | RunTask
+    | ReleaseTasks
 )

@@ -32,6 +32,7 @@ from superlearner.testing.virtual.node import (
     run_renewer,
     serving,
 )
+from superlearner.testing.virtual.workers import VirtualWorkers
 from superlearner.testing.virtual.world import World
 from superlearner.testing.virtual_time import SimulatedProcess
 
@@ -62,6 +63,7 @@ class VirtualPlane(ControlDriver):
         """Serve clients and nodes."""
         self.begin(ControlPolicy(lease=setting.get("lease"), partition=setting.get("partition")))
         self.requests = VirtualRequests(self)
+        self.held_tasks.workers = VirtualWorkers(self._world, self.launcher)
         args = {"network": self._network}
         self.nodes = ChannelNodeClient(args)
         self.faults = VirtualFaults(self, ChannelNodeClient({**args, **EXEMPT}), self._world)
@@ -218,6 +220,15 @@ class Nodes:
                 self._world.time.post(0.0, process.thaw)
 
         return resume
+
+    def process_of(self, name: str) -> SimulatedProcess:
+        """Return the latest process of a node."""
+        return self._processes[name]
+
+    def reachable(self) -> list[str]:
+        """Return the nodes that are running, and can exchange messages with the scheduler."""
+        alive = (name for name in self._labels if self._processes[name].alive and name in self.agents)
+        return [name for name in alive if self.agents[name].can_renew_lease]
 
     def when_ended(self, name: str, then: Callable[[], object]) -> None:
         """Call a function when the current process of a node exits."""

@@ -35,6 +35,9 @@ _FIXED_START = 1_767_225_600.0
 class Watcher(Protocol):
     """Observes the traffic of a world."""
 
+    def mark(self, description: str) -> object:
+        """Observe a moment of a step's task."""
+
     def comm_wrote(self, comm: VirtualComm, message: Any) -> None:
         """Observe a message that is about to enter the network."""
 

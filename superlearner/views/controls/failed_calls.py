@@ -30,6 +30,7 @@ class ListedCall(Protocol):
     at: float
     may_have_run: bool
     is_timer: bool
+    is_step: bool
     is_undone: bool
 
     @property
@@ -62,14 +63,16 @@ def table(calls: Sequence[ListedCall], unreadable: Mapping[str, str]) -> str:
 
 def _cells(index: int, call: ListedCall) -> list[str]:
     text = f"{call.receiver}.{call._text}"  # noqa: SLF001
-    sender = _sender(call.sender, is_timer=call.is_timer)
+    sender = _sender(call.sender, is_timer=call.is_timer, is_step=call.is_step)
     error = escape(_error(call.error, call, may_have_run=call.may_have_run))
     if call.traceback:
         error = f"<details><summary>{error}</summary><pre>{escape(call.traceback)}</pre></details>"
     return [*map(escape, (str(index), fmt.clock(call.at)[:8], sender, text, str(call.attempts))), error]
 
 
-def _sender(name: str, *, is_timer: bool) -> str:
+def _sender(name: str, *, is_timer: bool, is_step: bool) -> str:
+    if is_step:
+        return "its step"
     return "its timer" if is_timer else name
 
 
@@ -124,7 +127,7 @@ def _panel_row(holder: str, record: FailedRecord) -> FailedCallRow:
         "holder": holder,
         "at": record.at,
         "call": f"{record.receiver}.{stored_call_text(record.method, record.arguments)}",
-        "sender": _sender(record.sender, is_timer=past.is_timer),
+        "sender": _sender(record.sender, is_timer=past.is_timer, is_step=bool(past.step)),
         "entities": [link for name in (record.receiver, record.sender) if (link := link_to(name))],
         "attempts": past.failures,
         "error": _error(record.error, past, may_have_run=record.may_have_run),

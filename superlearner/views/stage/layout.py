@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, cast
 
 from superlearner.core.health.alerts import Alert, by_cause
+from superlearner.core.health.deliveries import count_pending
 from superlearner.core.health.findings import STALL_WINDOW
 from superlearner.core.health.kept_calls import SETTLE_FAILED
 from superlearner.core.history import Event
@@ -44,7 +45,7 @@ from superlearner.views.stage.recent import RecentEvents, place_of
 from superlearner.views.text.alerts import PAST_RULE, active
 from superlearner.views.text.faults import describe_fault, endpoints
 from superlearner.views.text.nodes import is_withheld
-from superlearner.views.text.numbers import count, seconds, size
+from superlearner.views.text.numbers import seconds, size
 from superlearner.views.text.sentences import reason
 
 #: A cache of process rows by sandbox, with the inputs from which they were built.
@@ -265,11 +266,12 @@ def _outbox(row: SandboxInfo, snapshot: ClusterSnapshot) -> Outbox | None:
     metrics = _metrics(row, snapshot)
     if metrics.get("outbox_age", 0) < LONG_WAIT:
         return None
-    pending = count(metrics["outbox"], "stored call")
+    steps = metrics.get("outbox_steps", 0)
+    pending = count_pending(metrics["outbox"], steps)
     text = f"{pending} pending; {metrics['outbox_call']}() has waited {seconds(metrics['outbox_age'])}"
     if error := metrics["outbox_error"]:
         text += f": {error}"
-    return {"brief": f"{metrics['outbox']:,} to deliver", "text": text}
+    return {"brief": f"{metrics['outbox']:,} {'pending' if steps else 'to deliver'}", "text": text}
 
 
 def _is_actor(tree: Tree) -> bool:

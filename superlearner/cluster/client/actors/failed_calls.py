@@ -43,7 +43,7 @@ Holders = str | list[str] | list[ShardId] | None
 
 
 class FailedCall(HasMode[Mode]):
-    """A stored call, or a timer of a durable actor, that has failed, and is kept until you `retry` or `discard` it.
+    """A stored call, a step or a durable actor's timer that has failed. It is kept until you `retry` or `discard` it.
 
     Attributes
     ----------
@@ -65,6 +65,9 @@ class FailedCall(HasMode[Mode]):
         Whether it was dropped without an answer. Check the receiver before you retry such a call.
     is_timer : bool
         Whether it is a timer, so that its holder is also its sender and receiver.
+    is_step : bool
+        Whether it is a step. Its method is then the step's ``then``, and its last argument stands for the result, with
+        the task's ``fn`` and ``args``. A retry runs the task again.
     has_set_timer : bool
         Whether it is a timer whose periodic job has gone on without it. A retry then sets no successor.
     is_undone : bool
@@ -89,12 +92,13 @@ class FailedCall(HasMode[Mode]):
         self.traceback = record.traceback
         past = Past(*record.past)
         self.attempts = past.failures
-        self.is_timer = past.is_timer
+        self.is_step = bool(past.step)
+        self.is_timer = past.is_timer and not self.is_step
         self.has_set_timer = past.has_set_timer
         self.is_undone = past.is_undone
 
     def __repr__(self) -> str:
-        origin = "from a timer" if self.is_timer else f"from {self.sender}"
+        origin = "from a step" if self.is_step else "from a timer" if self.is_timer else f"from {self.sender}"
         attempts = f", {self.attempts} attempts" if self.attempts > 1 else ""
         doubt = ", may have run" if self.may_have_run else "" if self.is_undone else ", not undone"
         return f"<FailedCall {self.receiver}.{self._text} {origin}{attempts}{doubt}: {self.error}>"

@@ -228,7 +228,7 @@ class EntityTurn(Turn):
         while self.owners:
             if self.owners.pop() is not made:
                 raise InvalidSpec(
-                    "call_later() was given another object's method; pass a method of the entity."
+                    "call_later() or submit() was given another object's method; pass a method of the entity."
                 )
         self.entity = made
         self._exists = self.writes

@@ -22,10 +22,17 @@ from superlearner.pickling.objects.durable_dict import (
     peek,
 )
 from superlearner.sandbox.actors.shard import Shard, current_turn
+from superlearner.sandbox.actors.steps.copies import copied_step
 from superlearner.sandbox.actors.stored_calls.outbox import Outbox
 from superlearner.sandbox.actors.stored_calls.stored_arguments import ProxyMethod, serialize
-from superlearner.sandbox.actors.timers import Entry, TimerHandle, Timers, checked_name, not_the_owner
-from superlearner.sandbox.calls.call_texts import timer_text
+from superlearner.sandbox.actors.timers import (
+    Entry,
+    TimerHandle,
+    Timers,
+    checked_name,
+    not_the_owner,
+    pending_text,
+)
 from superlearner.sandbox.payloads.payload import dumps, loads
 
 if TYPE_CHECKING:
@@ -37,7 +44,7 @@ class ShardTimers(Timers):
 
     turn: EntityTurn | None
 
-    def __init__(self, process: ServerProcess, outbox: Outbox, check_sender: Callable[[], None]) -> None:
+    def __init__(self, process: ServerProcess, outbox: Outbox, check_sender: Callable[[bool], None]) -> None:
         super().__init__(process, outbox, check_sender)
         shard = ShardId.parse(str(self.actor))
         assert shard is not None
@@ -110,6 +117,15 @@ class ShardTimers(Timers):
                 timer = self._set_through_proxy(turn, seconds, method, args, kwargs)
         return TimerHandle(self._own_entity(), timer or (self._now(), 0))  # no timer has the number 0
 
+    def submit(self, then: Any, args: tuple[Any, ...], kwargs: Any) -> TimerHandle:
+        """Submit a step of the running entity."""
+        turn = self.writing_turn("submit a step")
+        timer = None
+        if turn is not None:
+            name = self._own_method(turn, then, args, kwargs)
+            timer = self._set_copy(turn, 0.0, name, *copied_step(args, kwargs))
+        return TimerHandle(self._own_entity(), timer or (self._now(), 0))
+
     def _own_method(self, turn: EntityTurn, callback: Any, args: Any, kwargs: Any) -> str:
         owner = getattr(callback, "__self__", None)
         is_new = turn.entity is None
@@ -119,8 +135,10 @@ class ShardTimers(Timers):
         return name
 
     def _set_own(self, turn: EntityTurn, seconds: float, name: str, args: Any, kwargs: Any) -> TimerKey:
+        return self._set_copy(turn, seconds, name, *loads(dumps((args, kwargs), "the timer's arguments")))
+
+    def _set_copy(self, turn: EntityTurn, seconds: float, name: str, args: Any, kwargs: Any) -> TimerKey:
         assert turn.key is not None
-        args, kwargs = loads(dumps((args, kwargs), "the timer's arguments"))
         kwargs[TO] = self.shard.collection, turn.key, turn.generation()
         return self._add(seconds, name, args, kwargs).key
 
@@ -165,7 +183,7 @@ class ShardTimers(Timers):
         if not isinstance(table, DurableDict):
             return []
         timers = [timer for timer in sorted(self._timers_of.get(key, ())) if timer in table][:limit]
-        return [(timer_text(*peek(table, timer)), max(0.0, timer[0] - self._now())) for timer in timers]
+        return [(pending_text(*peek(table, timer)), max(0.0, timer[0] - self._now())) for timer in timers]
 
     def _note_entity(self, timer: TimerKey, entry: Entry) -> None:
         _, _, kwargs = entry

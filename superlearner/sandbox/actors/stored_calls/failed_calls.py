@@ -46,6 +46,8 @@ class FailingCall(NamedTuple):
         """Name it without its arguments."""
         entities = entities_of(self.arguments)
         method = entities.method(self.method)
+        if self.past.step:
+            return f"its step from {self.past.step}() to {method}()"
         if self.past.is_timer:
             return f"its timer for {method}()"
         return f"a stored call of {method}() from {entities.sender or repr(self.sender)}"
@@ -53,6 +55,8 @@ class FailingCall(NamedTuple):
     def for_log(self) -> str:
         """Name it with its arguments, at the beginning of a sentence."""
         text = call_text(self.method, self.arguments)
+        if self.past.step:
+            return f"The step from {self.past.step}() to {text}"
         sender = entities_of(self.arguments).sender or self.sender
         return f"The timer for {text}" if self.past.is_timer else f"The stored call {text} from {sender}"
 
@@ -171,8 +175,14 @@ class FailedTable:
         return sorted(self._timers_of.get(entity, ()))
 
     def evict(self) -> list[FailedRecord]:
-        """Remove and return the oldest calls beyond the limits; timers first, which the actor itself has set."""
+        """Remove and return the oldest calls beyond the limits; timers first, which the actor itself has set.
+
+        A new call that exceeds the limit on its own displaces no other.
+        """
         evicted = []
+        if self.table and stored_calls.is_full(1, len(self._get(self.newest).arguments)):
+            evicted.append(self._get(self.newest))
+            self.take(self.newest)
         while self.table and stored_calls.is_full(len(self), self._size):
             evicted.append(self._get(next(iter(self._timers or self.table))))
             self.take(evicted[-1].id)

@@ -9,7 +9,7 @@ from typing import Any
 from superlearner.core.durability import stored_calls
 from superlearner.core.durability.failed_calls import FailedRecord, Past
 from superlearner.core.durability.timer_chains import MIN_PERIOD
-from superlearner.core.health.deliveries import count_calls
+from superlearner.core.health.deliveries import count_calls, count_pending
 from superlearner.errors import SuperlearnerError
 from superlearner.otp.lowlevel import ServerProcess
 from superlearner.otp.messages import one_line
@@ -84,6 +84,11 @@ class Failures:
         self._raised_timers = Bursts(
             process.loop, _MAX_REPORTED, partial(self._alert_more_raised, _count_timers)
         )
+        self._raised_steps = Bursts(
+            process.loop,
+            _MAX_REPORTED,
+            partial(self._alert_more_raised, lambda count: count_pending(count, count)),
+        )
         self._deleted = Bursts(process.loop, 1, self._alert_deleted)
         #: The limit for which failed calls were last deleted.
         self._exceeded = ""
@@ -103,6 +108,8 @@ class Failures:
         details = "".join(traceback.format_exception(error))
         summary = one_line(error).partition("\n")[0]  # without the frames in its notes
         bursts = self._raised_timers if call.past.is_timer else self._raised_calls
+        if call.past.step:
+            bursts = self._raised_steps
         if bursts.admit():
             sys.stderr.write(f"{call.for_log()} raised:\n{details}")
             self._alert(f"{call.for_alert()} raised {summary}", advice, kept=1)
@@ -111,7 +118,7 @@ class Failures:
     def keep_undone(self, call: FailingCall, what: str) -> None:
         """Report and keep a call that has had no effect on the state; `what` continues "It"."""
         sys.stderr.write(f"{call.for_log()} {what}.\n")
-        advice = _IF_TIMER_NOT_RUN if call.past.is_timer else _IF_NOT_RUN
+        advice = _IF_TIMER_NOT_RUN if call.past.is_timer and not call.past.step else _IF_NOT_RUN
         self._alert(f"{call.for_alert()} {what}", advice, kept=1)
         self._keep(call._replace(past=call.past.after_failure()), f"It {what}")
 

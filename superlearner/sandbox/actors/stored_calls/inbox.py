@@ -46,7 +46,7 @@ class Inbox:
     def __init__(self, process: ServerProcess, outbox: Outbox) -> None:
         self._process = process
         self._outbox = outbox
-        self._replaced = ReplacedClasses()
+        self.replaced = ReplacedClasses()
         #: The lines about converted arrivals that are in the log.
         self._logged: set[str] = set()
         #: Whether it refuses stored calls, so that a reload precedes them.
@@ -188,10 +188,10 @@ class Inbox:
 
     def with_current_classes(self, call: Delivery) -> Delivery:
         """Convert a call that has classes which a reload here has replaced: its sender may be reloaded later."""
-        if not self._replaced or not (names := self._replaced.names_in(bytes(call.arguments))):
+        if not self.replaced or not (names := self.replaced.names_in(bytes(call.arguments))):
             return call
         try:
-            arguments = serialize(*self._replaced.convert(loads(call.arguments)))
+            arguments = serialize(*self.replaced.convert(loads(call.arguments)))
         except Exception:  # it does not load or fit, so it is handled as any call from other code
             return call
         line = f"Converting the stored calls from {call.source} that have an earlier version of {', '.join(names)}.\n"
@@ -209,7 +209,7 @@ class Inbox:
 
     def note_reload(self, conversion: Conversion) -> None:
         """Remember the classes that a reload replaces; see `with_current_classes`."""
-        self._replaced.note(conversion)
+        self.replaced.note(conversion)
 
 
 def _skip_slot(sender: str) -> str:

@@ -16,10 +16,10 @@ from typing import Any, NamedTuple
 
 from superlearner._util.stored_names import stored_as
 from superlearner.core.durability import stored_calls
-from superlearner.core.durability.failed_calls import Past
+from superlearner.core.durability.failed_calls import FailedRecord, Past
 from superlearner.core.durability.stored_calls import NO_CALL, SILENCE, Attempt, Dropped, TimerKey
 from superlearner.core.health.deliveries import OutboxStatus
-from superlearner.errors import Overloaded
+from superlearner.errors import NotSerializable, Overloaded
 from superlearner.otp.lowlevel import ServerProcess
 from superlearner.pickling.conversion.conversion import Conversion
 from superlearner.pickling.objects.durable_dict import DurableDict, peek
@@ -27,6 +27,7 @@ from superlearner.sandbox.actors.held_actors import Reference, held_actors
 from superlearner.sandbox.actors.stored_calls.courier import Courier
 from superlearner.sandbox.actors.stored_calls.failed_calls import FailedTable, FailingCall, Table
 from superlearner.sandbox.actors.stored_calls.failures import Failures
+from superlearner.sandbox.actors.stored_calls.pending_steps import PendingSteps
 from superlearner.sandbox.actors.stored_calls.stored_arguments import converted, has_code
 from superlearner.sandbox.calls.actor_messages import Delivery, Invoke, MethodResult
 from superlearner.sandbox.calls.call_texts import entities_of
@@ -73,6 +74,8 @@ class WithOutbox(NamedTuple):
     #: Its timers up to this number were revived by ``restore``.
     revived: int = 0
     failed: Table | None = None
+    #: See `OutboxStatus.is_self_contained`.
+    is_self_contained: bool = False
 
 
 class Outbox:
@@ -85,6 +88,9 @@ class Outbox:
         #: Empty until the first stored call, which also creates the table: other actors do not pay for one.
         self.id = ""
         self._calls: DurableDict[int, tuple[Any, ...]]
+        self._is_self_contained = True
+        #: They are saved as timers. The outbox only counts them, in its status and its limits.
+        self.steps = PendingSteps(process, self)
         self.revived = 0
         self.failures = Failures(process, self._now, self._prepare_to_keep, self.report)
         #: The number of the pending retry of each failed timer.
@@ -129,6 +135,8 @@ class Outbox:
         self.on_status: Callable[[OutboxStatus], None] | None = None
         #: Called after a change that the next periodic checkpoint should save.
         self.on_change: Callable[[], None] = lambda: None
+        #: Sets a failed step again; raises `NotSerializable` if it does not load.
+        self.retry_step: Callable[[FailedRecord], None]
 
     @property
     def in_use(self) -> bool:
@@ -152,6 +160,10 @@ class Outbox:
 
     def begin_use(self) -> None:
         """Have checkpoints include the stored calls from now on."""
+        self._is_self_contained = False
+        self._ensure_id()
+
+    def _ensure_id(self) -> None:
         if not self.id:
             self.id = uuid.uuid4().hex
             self._calls = DurableDict()
@@ -187,14 +199,19 @@ class Outbox:
         def allow(_: object) -> None:
             self.is_created = True
             self._store()
+            self.steps.store()
 
         assert self._process.task is not None
         self._process.task.add_done_callback(allow, context=self._context)
 
-    def _take_new(self) -> None:
-        """Add the queued calls to the table, and apply the queued cancellations."""
+    def take_new(self) -> None:
+        """Add the queued calls to the table, count the new steps, and apply the queued cancellations."""
         if self._new or self.delayed:
             self.begin_use()
+        if self.steps.newest:
+            self._ensure_id()
+            self.steps.take_new()
+            self._resize(0)
         for _ in range(len(self._new)):  # a thread may keep adding more
             entry, _reference = self._new.popleft()
             first = stored_calls.first_number(self._process.kernel.epoch, self._process.pid.serial)
@@ -233,9 +250,13 @@ class Outbox:
         if self._next_check is None:
             self._next_check = self._loop.call_later(SILENCE, self._check, context=self._context)
 
+    @property
+    def _count(self) -> int:
+        return len(self._calls) + len(self.steps.pending)
+
     def _resize(self, change: int) -> None:
         self._size += change
-        self.is_full = stored_calls.is_full(len(self._calls), self._size)
+        self.is_full = stored_calls.is_full(self._count, self._size + self.steps.size)
 
     def _store(self) -> None:
         """Request a checkpoint with the newest calls."""
@@ -246,7 +267,7 @@ class Outbox:
             if changes.excludes_checkpoint:  # one request for all of the method's calls
                 changes.postpone(self, partial(self._context.copy().run, self._store))
                 return
-            self._take_new()
+            self.take_new()
         if not self._paused and self.store_then is not None:
             self._requested = self._newest
             self.store_then(partial(self._on_stored, self._newest))
@@ -372,13 +393,18 @@ class Outbox:
 
     def _status(self) -> OutboxStatus:
         status = OutboxStatus(
-            len(self._calls),
+            self._count,
             len(self.delayed),
             str(self._newest),
             failed=len(self.failed),
             newest_failed=self.failed.newest,
-            retrying=self._retrying,
+            retrying=self._retrying + self.steps.retrying,
+            steps=len(self.steps.pending),
+            newest_step=self.steps.newest,
+            is_self_contained=self._is_self_contained,
         )
+        if (step := next(iter(self.steps.pending.values()), None)) is not None:  # a stored call comes first
+            status = status._replace(oldest=step.name, stored_at=step.key[0])
         if not self._calls:
             due_at = self._deadlines[0][0] if self._deadlines else None
             return status._replace(unsaved=self._removed > self._removed_saved, due_at=due_at)
@@ -410,19 +436,18 @@ class Outbox:
 
     def overloaded(self) -> MethodResult:
         """Return the reply to an ordinary call while the outbox `is_full`."""
-        limit = stored_calls.limit_at(len(self._calls))
+        limit = stored_calls.limit_at(self._count)
         error = Overloaded(
             self.name, f"it has {self._status().describe()}, which exceeds the limit of {limit}"
         )
-        error.advice = (
-            "The call was not executed. Retry after wait_for_deliveries(), or once that receiver is back."
-        )
+        if_stuck = ", or once that receiver is back" if self._calls else ""
+        error.advice = f"The call was not executed. Retry after wait_for_deliveries(){if_stuck}."
         return "refused", dumps_error(error)
 
     # -- Failed calls
 
     def _prepare_to_keep(self) -> None:
-        self.begin_use()
+        self._ensure_id()
         self._take_cancelled()  # first: a timer that has cancelled itself, and then raised, is kept
 
     def cancel_failed(self, timer: TimerKey) -> None:
@@ -458,40 +483,46 @@ class Outbox:
 
         A retry leaves one table and enters the other in one step, so every checkpoint has the call exactly once.
         """
+        self._take_cancelled()  # first: a step's retry would no longer be found by its cancellation
         records = [record for id in ids if (record := self.failed.take(id)) is not None]
-        if retry:
-            for record in records:
-                if not record.misfit:
-                    self.add(
-                        record.receiver,
-                        record.method,
-                        record.arguments,
-                        source=record.sender,
-                        past=record.past,
-                    )
-            if misfits := [record for record in records if record.misfit]:
-                self.failures.keep_misfits(misfits)
+        if retry and (misfits := [misfit for record in records if (misfit := self._retry(record))]):
+            self.failures.keep_misfits(misfits)
         if records:
-            self._take_new()
+            self.take_new()
             self.on_change()
         return [record.id for record in records]
+
+    def _retry(self, record: FailedRecord) -> FailedRecord | None:
+        """Retry a call; return it, with the reason, if it does not fit the actor's code."""
+        if record.misfit:
+            return record
+        if not Past(*record.past).step:
+            self.add(record.receiver, record.method, record.arguments, source=record.sender, past=record.past)
+            return None
+        try:
+            self.retry_step(record)
+        except NotSerializable as error:
+            return record._replace(misfit=error.what())
+        return None
 
     # -- Checkpoints and reloads
 
     @property
     def needs_saving(self) -> bool:
         """Whether it is in use, or will be once it has taken the queued calls."""
-        return bool(self.id or self._new or self.delayed)
+        return bool(self.id or self._new or self.delayed or self.steps.newest)
 
     def saved(self, state: Any, received: DurableDict[str, Any]) -> WithOutbox:
         """Return the checkpointed form of `state`."""
-        self.begin_use()
-        self._take_new()
-        return WithOutbox(state, self.id, self._calls, received, self.revived, self.failed.table)
+        self._ensure_id()
+        self.take_new()
+        return WithOutbox(
+            state, self.id, self._calls, received, self.revived, self.failed.table, self._is_self_contained
+        )
 
     def restore(self, saved: WithOutbox) -> None:
         """Undo `saved`. The calls wait for a new checkpoint, since this one may exist only on this node."""
-        _, self.id, self._calls, _, self.revived, failed = saved
+        _, self.id, self._calls, _, self.revived, failed, self._is_self_contained = saved
         self.failures.table = FailedTable(failed)
         for number in self._calls:
             self._enqueue(number, self._entry(number))
@@ -509,7 +540,7 @@ class Outbox:
 
     def convert(self, conversion: Conversion, return_own: Callable[[], None]) -> None:
         """Convert those arguments to the classes of a reload; `return_own` takes back its queued calls to itself."""
-        self._take_new()
+        self.take_new()
         if not self.is_durable:
             return
         pending = self._pending_arguments()

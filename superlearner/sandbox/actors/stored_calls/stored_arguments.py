@@ -86,8 +86,13 @@ class ProxyMethod(NamedTuple):
             ) from None
 
 
-def not_durable(actor: str) -> InvalidSpec:
+def not_durable(actor: str, *, is_step: bool = False) -> InvalidSpec:
     """Return the error for a sender or receiver that is not durable."""
+    if is_step:
+        return InvalidSpec(
+            f"submit() works only in a durable actor, and {actor!r} is not; no step was submitted. Declare it with "
+            'durable=True and if_exists="reload".'
+        )
     return InvalidSpec(
         f"call_later() can call another actor only if both are durable, and {actor!r} is not; no call was stored. "
         'Declare it with durable=True and if_exists="reload", and pass on its new proxy; or call the method directly.'
