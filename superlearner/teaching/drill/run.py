@@ -23,6 +23,8 @@ PATIENCE = 120.0
 #: Seconds that a killed node has to rejoin, and between two looks at it.
 _RETURN_TIMEOUT = 30.0
 _POLL = 0.2
+#: Seconds for which a button waits to see its effect on a customer.
+_CUSTOMER_TIMEOUT = 30.0
 
 
 class Run:
@@ -141,9 +143,10 @@ class Run:
         """Add to the facts of the latest press."""
         self.presses[-1].facts.update(facts)
 
-    def record(self, lane: str, reply: Any = None, problem: str = "") -> None:
+    def record(self, lane: str, reply: Any = None, problem: str = "", *, ago: float = 0) -> None:
         """Add a dot to a lane that sends nothing itself, such as one for the requests that a bank has received."""
-        self.customers.append(Customer(lane, self.now, self.choices, self.now, reply, problem))
+        at = self.now - ago
+        self.customers.append(Customer(lane, at, self.choices, at, reply, problem))
 
     def pressed(self, label: str, **facts: Any) -> list[Press]:
         """Return the presses of a button that have these facts, newest first."""
@@ -161,6 +164,18 @@ class Run:
     def waiting(self, lane: str | None = None) -> list[Customer]:
         """Return the customers who have no reply yet."""
         return [one for one in self.customers if one.left is None and lane in {None, one.lane}]
+
+    async def next_customer(self, lane: str) -> Customer:
+        """Return a lane's next customer, once they and all before them have left. A button can then report its effect."""
+        began = self.now
+        while self.now < began + _CUSTOMER_TIMEOUT:
+            await asyncio.sleep(_POLL)
+            for one in self.customers:
+                if one.lane == lane and one.left is None:
+                    break
+                if one.lane == lane and one.came > began:
+                    return one
+        raise SuperlearnerError(f"Customers have had no reply for {_CUSTOMER_TIMEOUT:g} s. Reopen the shop.")
 
     def happened(self, kind: str, start: float = 0, end: float = inf) -> list[Event]:
         """Return the events of one kind in this interval."""
