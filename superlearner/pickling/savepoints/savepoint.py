@@ -20,6 +20,7 @@ from superlearner.pickling.savepoints.variables import (
     Found,
     Values,
     Variables,
+    bind,
     contents_of,
     describe,
     put_back,
@@ -59,7 +60,7 @@ class Savepoint:
     namespace(balance=100, orders=DurableDict({'tea': 1}))
     """
 
-    __slots__ = ("_found", "_pickled", "_scalars", "_variables", "constants")
+    __slots__ = ("_definitions", "_found", "_pickled", "_scalars", "_variables", "constants")
 
     def __init__(self, value: Any, constants: Constants, variables: Variables | None = None) -> None:
         self.constants = constants
@@ -78,6 +79,7 @@ class Savepoint:
 
     def _take(self, value: Any) -> None:
         self._found = _NONE_FOUND if self._variables is None else self._variables.find()
+        self._definitions = self._found.read_definitions()
         self._scalars, self._pickled = once_unlocked(partial(self._dumps, value, self._found))
 
     def _dumps(self, value: Any, found: Found) -> tuple[Values, Pickled]:
@@ -114,21 +116,34 @@ class Savepoint:
         """Return whether another savepoint certainly has the same value and variables."""
         if not self._has_same(other._found, other._scalars, other._pickled):
             return False
+        if not _are_identical(self._definitions, other._definitions):
+            return False
         return [one.revision for one in self._pickled.dicts] == [one.revision for one in other._pickled.dicts]
 
     def matches(self, value: Any) -> bool:
         """Return whether `value` and the variables are certainly unchanged."""
         found = self._found if self._variables is None else self._variables.find()
         try:
-            return self._has_same(found, *self._dumps(value, found)) and self.is_intact
+            is_same = self._has_same(found, *self._dumps(value, found))
         except Exception:
             return False
+        return is_same and self.is_intact and self._has_same_definitions(found)
 
     def has_same_scalars(self) -> bool:
         """Return whether its variables are only numbers and strings, and unchanged; that takes no pickling."""
         if self.has_data or self._variables is None or self._variables.find() is not self._found:
             return False
-        return _are_same(self._found.read(), self._scalars)
+        return _are_same(self._found.read(), self._scalars) and self._has_same_definitions(self._found)
+
+    def _has_same_definitions(self, found: Found) -> bool:
+        return _are_identical(found.read_definitions(), self._definitions)
+
+    def _rebound(self) -> list[tuple[Variable, Any]]:
+        """Return the variables that name other code than they did, each with its earlier value."""
+        later = self._found if self._variables is None else self._variables.find()
+        earlier = zip(self._found.definitions, self._definitions, strict=True)
+        added = [(variable, UNBOUND) for variable in later.definitions if self._found.lacks(variable)]
+        return [(variable, value) for variable, value in earlier if value_of(variable) is not value] + added
 
     def _has_same(self, found: Found, scalars: Values, pickled: Pickled) -> bool:
         has_same_variables = found.places == self._found.places and _are_same(scalars, self._scalars)
@@ -152,9 +167,8 @@ class Savepoint:
             return now is before or pickles_alike(before, now, self.constants)
 
         variables = enumerate(self.variables())
-        return [
-            describe(one) for at, one in variables if not is_unchanged(values.get(at, UNBOUND), value_of(one))
-        ]
+        changed = [one for at, one in variables if not is_unchanged(values.get(at, UNBOUND), value_of(one))]
+        return list(dict.fromkeys(map(describe, [*changed, *(one for one, _ in self._rebound())])))
 
     # -- Loading
 
@@ -168,6 +182,9 @@ class Savepoint:
 
         found = self._with_additions()
         changed: list[tuple[Values, Contents]] = []
+        rebound = [(variable, earlier, value_of(variable)) for variable, earlier in self._rebound()]
+        for variable, earlier, _ in rebound:
+            bind(variable, earlier)
 
         def assign(data: Values, contents: Contents) -> None:
             changed.append((found.read(), [(obj, contents_of(obj)) for obj, _ in contents]))
@@ -178,6 +195,8 @@ class Savepoint:
         except BaseException:  # from ``__setstate__``; the call then keeps all its changes
             for values, contents in changed:
                 put_back(found.variables, values, contents)
+            for variable, _, latest in rebound:
+                bind(variable, latest)
             raise
 
     def copy(self, *, with_value: bool = True) -> Copy:
@@ -250,6 +269,10 @@ def _are_same(values: Values, others: Values) -> bool:
     return values.keys() == others.keys() and all(
         map(operator.is_, values.values(), others.values(), strict=False)
     )
+
+
+def _are_identical(values: list[Any], others: list[Any]) -> bool:
+    return len(values) == len(others) and all(map(operator.is_, values, others, strict=True))
 
 
 class _Reduced:

@@ -2,13 +2,15 @@
 
 import copy
 from collections import Counter, OrderedDict, defaultdict, deque
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
+from operator import call
 from types import CellType, FunctionType
 from typing import Any, NamedTuple
 
 from superlearner.pickling.classes import identity
-from superlearner.pickling.classes.class_state import Variable, find_variables
+from superlearner.pickling.classes.class_state import Variable, find_variables, is_code
 from superlearner.pickling.classes.copied_modules import is_by_name
 from superlearner.pickling.classes.fingerprints import SCALARS, functions_in
 
@@ -32,6 +34,17 @@ class Found(NamedTuple):
     places: list[Place]
     #: The names in each namespace, by the id of its class or dictionary.
     names: dict[int, set[str]]
+    #: The variables that name a function, a class or a module, and for each a fast way to read it.
+    definitions: Sequence[Variable] = ()
+    readers: Sequence[Callable[[], Any]] = ()
+
+    def read_definitions(self) -> list[Any]:
+        """Return what those name now."""
+        return list(map(call, self.readers))
+
+    def lacks(self, variable: Variable) -> bool:
+        """Return whether a variable was created after this search."""
+        return variable.name not in self.names.get(id(variable.owner), {variable.name})
 
     def read(self) -> Values:
         """Return the values of those that exist."""
@@ -40,11 +53,7 @@ class Found(NamedTuple):
 
     def with_additions(self, later: Found) -> Found:
         """Return these variables, followed by those that were created between the two searches."""
-        added = [
-            index
-            for index, variable in enumerate(later.variables)
-            if variable.name not in self.names.get(id(variable.owner), {variable.name})
-        ]
+        added = [index for index, variable in enumerate(later.variables) if self.lacks(variable)]
         return self._replace(
             variables=self.variables + [later.variables[index] for index in added],
             places=self.places + [later.places[index] for index in added],
@@ -87,6 +96,7 @@ class Variables:
         scopes: dict[int, Any] = {}
         names: dict[int, set[str]] = {}
         defaults: list[tuple[Variable, Place]] = []
+        definitions: dict[tuple[int, str], Variable] = {}
         copied: set[int] = set()
 
         def add_scope(owner: Any, scope: Any) -> None:
@@ -103,6 +113,8 @@ class Variables:
                 continue
             add_scope(cls, vars(cls))
             for path, variable in variables_of(cls).items():
+                if is_code(variable.value) and not variable.name.startswith("__"):
+                    definitions[_key(variable)] = variable._replace(value=None)
                 if type(variable.owner) is FunctionType:
                     defaults.append((variable, (cls, path)))
                 elif isinstance(variable.value, type):
@@ -123,6 +135,8 @@ class Variables:
             [variable for variable, _ in variables.values()],
             [place for _, place in variables.values()],
             names,
+            list(definitions.values()),
+            list(map(_reader_of, definitions.values())),
         )
         self._scopes = list(scopes.values())
         self._sizes = list(map(len, names.values()))
@@ -153,6 +167,14 @@ def value_of(variable: Variable) -> Any:
     with suppress(ValueError):  # it is empty
         return owner.cell_contents
     return UNBOUND
+
+
+def _reader_of(variable: Variable) -> Callable[[], Any]:
+    """Return `value_of` for one variable; mostly without Python code, as each call reads all methods of its class."""
+    owner = variable.owner
+    if type(owner) is CellType:
+        return partial(value_of, variable)
+    return partial((owner if type(owner) is dict else vars(owner)).get, variable.name, UNBOUND)
 
 
 def bind(variable: Variable, value: Any) -> None:

@@ -438,3 +438,45 @@ def test_an_undo_never_erases_the_work_of_a_task_that_holds_a_part_of_the_entity
     assert not fail(simulated, account).is_undone
     simulated.sleep(10)
     assert account.notes == ["written"]
+
+
+# -- Variables that name code
+
+PRICES = """
+def full(price): return price
+def half(price): return price // 2
+RULE, KIND = full, int
+
+class Till:
+    rule = staticmethod(full)
+
+    def __init__(self, key=None): pass
+
+    def later(self):
+        sl.call_later(0.1, self.change)
+
+    def change(self):
+        global RULE, KIND
+        {statement}
+        raise ValueError("declined")
+
+    def prices(self):
+        return repr([KIND(RULE(10)), self.rule(10), hasattr(self, "offer")])
+"""
+
+
+@pytest.mark.parametrize("kind", ["actor", "entity"])
+@pytest.mark.parametrize(
+    "statement",
+    ["RULE = half", "RULE = None", "KIND = float", "Till.rule = staticmethod(half)", "Till.offer = half"],
+)
+def test_an_undo_puts_back_a_variable_that_names_code(simulated, kind, statement):
+    exec(PRICES.format(statement=statement), scope := {"__name__": "__main__", "sl": sl})
+    if kind == "actor":
+        till = simulated.actor(scope["Till"], name="till")
+    else:
+        till = simulated.actors(scope["Till"], name="tills", shards=1)["ann"]
+    assert fail(simulated, till).is_undone
+    assert till.prices().result() == "[10, 10, False]"
+    simulated.restart_sandbox(simulated.sandboxes()[0].id)
+    assert till.prices().result() == "[10, 10, False]"
