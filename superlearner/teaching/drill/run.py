@@ -166,7 +166,7 @@ class Run:
         return [one for one in self.customers if one.left is None and lane in {None, one.lane}]
 
     async def next_customer(self, lane: str) -> Customer:
-        """Return a lane's next customer, once they and all before them have left. A button can then report its effect."""
+        """Return a lane's next customer, once they and all before them have left. It shows a button's effect."""
         began = self.now
         while self.now < began + _CUSTOMER_TIMEOUT:
             await asyncio.sleep(_POLL)
