@@ -179,6 +179,12 @@ export interface Step {
   optional: {
     [k: string]: ("passed" | "wrong" | "crashed" | "not tried")[];
   };
+  /**
+   * The same for the goals of its drill, if it has one.
+   */
+  goals?: {
+    [k: string]: ("passed" | "wrong" | "crashed" | "not tried")[];
+  };
 }
 
 export type Role = "tour" | "lesson" | "quiz" | "extra" | "missing";

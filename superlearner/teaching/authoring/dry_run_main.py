@@ -28,10 +28,13 @@ from superlearner.teaching.definition.check import (
 )
 from superlearner.teaching.definition.exercise_script import plain
 from superlearner.teaching.definition.lesson import InvalidLesson, Lesson
+from superlearner.teaching.drill.declaration import DRILL_FILE, drill_of
 from superlearner.teaching.grading.failure_explanation import explained
 from superlearner.teaching.grading.kernel_history import NOTEBOOK
 from superlearner.teaching.grading.learner_traceback import FRAME
 from superlearner.teaching.grading.verdicts import judge
+from superlearner.teaching.learner.progress import Progress
+from superlearner.teaching.questions import Questions
 from superlearner.teaching.ui.feedback import show_verdict
 from superlearner.testing import VirtualCluster
 
@@ -73,6 +76,7 @@ class DryRun:
             with VirtualCluster() as cluster:
                 for case in cases(self._lesson):
                     yield from self._case_problems(case, cluster)
+                yield from self._drill_problems(cluster)
         except InvalidLesson as error:
             yield str(error)
 
@@ -140,6 +144,17 @@ class DryRun:
         elif usual not in (None, result[0]):
             place = self._lesson.place("lesson.md", f'q.predict("{id}"', f"q.predict('{id}'")
             yield f"{place}: the solution predicts {usual!r} for {id}, but the experiment results in {result[0]!r}."
+
+    def _drill_problems(self, cluster: Any) -> Iterator[str]:
+        if drill_of(self._lesson) is None:
+            return
+        place = self._lesson.place(DRILL_FILE, "solution=")
+        self._step(place)
+        try:
+            with Questions(self._lesson, Progress(), cluster).drill() as panel:
+                panel.play()
+        except Exception as error:
+            yield f"{place}: the drill's solution fails: {indent(str(error), '    ').lstrip()}"
 
     def _puzzle_problems(self, puzzle: Puzzle) -> Iterator[str]:
         from superlearner.teaching.authoring.puzzle_check import puzzle_problems  # needs the widgets

@@ -62,7 +62,7 @@ def customers_plot(drill: Drill, run: Run, marks: Sequence[Mark], *, whole: bool
         )
     shown = [mark for mark in marks if mark.x >= start]
     ends = round(start, 1), round(max(_SHORTEST, now), 1)
-    return Plot(_TITLES[drill.chart], series, "arrival (s)", marks=shown, x_range=ends)
+    return Plot(_TITLES[str(drill.chart)], series, "arrival (s)", marks=shown, x_range=ends)
 
 
 def tally(run: Run) -> str:

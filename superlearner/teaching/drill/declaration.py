@@ -79,7 +79,8 @@ class Drill:
     #: What the shop consists of, for a learner who has not opened it yet.
     about: str = ""
     #: The height of a customer's dot: its lane, its wait, or its reply if that is a number.
-    chart: Literal["lane", "wait", "reply"] = "wait"
+    #: A function returns plots of its own, which take the place of the dots and the stage.
+    chart: Literal["lane", "wait", "reply"] | Callable[[Run], Sequence[Any]] = "wait"
     #: Returns a second, flat `Plot`.
     beside: Callable[[Run], Any] | None = None
     #: A row of steps above the stage, or a function that returns a line of measurements.
@@ -90,7 +91,7 @@ class Drill:
     layers: Sequence[str] = ()
 
     def __post_init__(self) -> None:
-        if self.chart not in {"lane", "wait", "reply"}:
+        if not callable(self.chart) and self.chart not in {"lane", "wait", "reply"}:
             raise InvalidSpec(f"chart={self.chart!r} is not valid: choose lane, wait or reply.")
         for names in (
             [lane.label for lane in self.lanes],

@@ -3,7 +3,7 @@
 import asyncio
 import threading
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from itertools import count
 from math import inf
@@ -33,13 +33,14 @@ _MEASURE = 0.5
 _OPEN_TIMEOUT = 60.0
 #: Seconds between the first customers of two lanes, so that they do not always arrive together.
 _STAGGER = 0.07
+_OPENING = "Opening the shop…"
 
 
 @immutable
 class Measured:
     """What the panel shows of the evidence. It is built on the cluster's loop, and read by any thread."""
 
-    plot: Plot
+    plots: Sequence[Plot]
     beside: Plot | None
     tally: str
     #: The index of the next step, or a line of measurements.
@@ -77,7 +78,7 @@ class Opening:
         for stops in (RUNNING, DRILLS):
             stops.append(self.stop)
             self._cleanup.callback(stops.remove, self.stop)
-        run.say("Opening the shop…")
+        run.say(_OPENING)
 
     def open(self, choose_code: Callable[[], Any]) -> None:
         """Open the shop, and return when customers arrive or it has failed."""
@@ -148,7 +149,8 @@ class Opening:
         self._cleanup.callback(cluster.live_snapshot.watch(lambda: None))  # for `Run.row`
         run.code = choose_code()
         self._drill.open(run)
-        run.say(other_nodes or "Customers are arriving. Choose a goal, and press a button.")
+        if other_nodes or run.news == _OPENING:
+            run.say(other_nodes or "Customers are arriving. Choose a goal, and press a button.")
 
     async def _begin(self) -> None:
         self._task = asyncio.create_task(self._live())
@@ -166,6 +168,10 @@ class Opening:
             self.state = "closing"
             self.available = frozenset()
             self._changed()
+            await self.run._end_tasks()  # noqa: SLF001
+            if self.measured is not None:
+                with suppress(Exception):  # it may be why the shop closes
+                    self._measure()
             with suppress(SuperlearnerError):  # the cluster collects the sandboxes that this cannot reach
                 await self.run._clean_up()  # noqa: SLF001
         finally:
@@ -208,7 +214,6 @@ class Opening:
             if is_due or before != (self.available, run.news):
                 self._changed()
             await asyncio.sleep(_TICK)
-        self._measure()
 
     @property
     def _is_acting(self) -> bool:
@@ -296,7 +301,7 @@ class Opening:
             waits[lane.at] += [seconds for seconds in waited if seconds > NOTICEABLE]
         strip = drill.strip.next if isinstance(drill.strip, Steps) else drill.strip
         self.measured = Measured(
-            customers_plot(drill, run, self.marks),
+            drill.chart(run) if callable(drill.chart) else [customers_plot(drill, run, self.marks)],
             drill.beside(run) if drill.beside else None,
             tally(run),
             strip(run) if strip else "",

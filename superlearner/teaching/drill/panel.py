@@ -21,6 +21,7 @@ from superlearner.teaching.drill.subject import Subject
 from superlearner.teaching.ui.goal_text import as_html
 from superlearner.views.charts.chart import Chart
 from superlearner.views.charts.plot import Plot
+from superlearner.views.live.base import close_widget
 from superlearner.views.live.board import refuse_async
 from superlearner.views.panels.panel import Panel, row, set_class
 from superlearner.views.text.error_text import explain
@@ -30,7 +31,7 @@ from superlearner.views.threads import in_background, live
 _OPEN = "Open the shop"
 _CLOSE = "Close the shop"
 #: The height of the charts in pixels, and the part of it that a second one takes.
-_HEIGHT = 272
+_HEIGHT = 284
 _BESIDE = 130
 #: Seconds for which `play` waits for a button or a goal, and between two looks.
 _PLAY_TIMEOUT = 40.0
@@ -70,7 +71,8 @@ class DrillPanel(Panel):
         about = "".join(f"<p>{as_html(text)}</p>" for text in (drill.about, self._subject.offer()) if text)
         self._about = ipywidgets.HTML(about).add_class("sl-about")
         self._stage = ipywidgets.VBox([self._about]).add_class("sl-cluster")
-        self.chart = Chart([Plot("Each customer will be a dot")], height=_HEIGHT)
+        self._has_stage = not callable(drill.chart)
+        self.chart = Chart([Plot("Each customer will be a dot")] if self._has_stage else [], height=_HEIGHT)
         self.chart.on_msg(lambda *_: self._opening and self._opening.seen())
         self._beside = Chart(height=_BESIDE) if drill.beside else None
         left = ipywidgets.VBox([self._stage, self._beside]) if self._beside else self._stage
@@ -81,7 +83,7 @@ class DrillPanel(Panel):
             row(self._doors, *self.controls.values()),
             *([self._strip] if drill.strip else []),
             self._status,
-            ipywidgets.GridBox([left, self.chart]),
+            ipywidgets.GridBox([left, self.chart]) if self._has_stage else self.chart,
         ]
         super().__init__(drill.title, rows)
         self.widget.add_class("sl-drill")
@@ -111,7 +113,7 @@ class DrillPanel(Panel):
             strip = measured.strip
             if isinstance(self.drill.strip, Steps):
                 strip = "".join(f"Next step: {name}" for name in self.drill.strip.names[int(strip) :][:1])
-            lines += [str(strip), *(plot.text() for plot in (measured.plot, measured.beside) if plot)]
+            lines += [str(strip), *(plot.text() for plot in (*measured.plots, measured.beside) if plot)]
             lines.append(measured.tally)
         return "\n".join(filter(None, lines))
 
@@ -217,7 +219,12 @@ class DrillPanel(Panel):
             if isinstance(one, Choice)
         }
         # New ids, since one that is used again continues its epochs.
-        run = Run(self._cluster, f"{self._prefix}-{secrets.token_hex(2)}", choices)
+        run = Run(
+            self._cluster,
+            f"{self._prefix}-{secrets.token_hex(2)}",
+            choices,
+            traced="values" in self.drill.layers,
+        )
         self._whose = ""
         self._opening = Opening(self.drill, run, self._changed)
         self._live.draw()
@@ -287,7 +294,7 @@ class DrillPanel(Panel):
 
     def _draw_stage(self, opening: Opening | None) -> None:
         """Show the cluster only while the shop is open: a closed drill must cost nothing."""
-        is_open = opening is not None and opening.state == "open"
+        is_open = self._has_stage and opening is not None and opening.state == "open"
         if self._picture is not None and not (
             is_open and opening and self._picture.prefix == opening.run.prefix
         ):
@@ -308,7 +315,7 @@ class DrillPanel(Panel):
             return
         self._drawn = measured
         with self.chart.hold_sync():
-            self.chart.show([measured.plot])
+            self.chart.show(measured.plots)
             self.chart.note = measured.tally
         if self._beside is not None and measured.beside is not None:
             self._beside.show([measured.beside])
@@ -322,4 +329,5 @@ class DrillPanel(Panel):
             self._live.close()
             if self._picture is not None:
                 self._picture.close()
-            self._about.close()
+            close_widget(self._about)
+            close_widget(self._stage)

@@ -34,7 +34,7 @@ class Run:
     it must not block, and needs no locks.
     """
 
-    def __init__(self, cluster: Any, prefix: str, choices: Mapping[str, str]) -> None:
+    def __init__(self, cluster: Any, prefix: str, choices: Mapping[str, str], *, traced: bool) -> None:
         #: The cluster with blocking methods, for `Drill.open`, and with awaitable ones.
         self.blocking = cluster
         self.cluster = cluster.awaited()
@@ -52,6 +52,7 @@ class Run:
         self.events: list[Event] = []
         #: The line below the buttons.
         self.news = ""
+        self._labels = {TRACED: "yes"} if traced else {}
         self._opened_at = cluster.time()
         self._cleanup = ExitStack()
         self._owned: list[str] = []
@@ -79,7 +80,7 @@ class Run:
         options = own_labels(options, self.prefix)
         self._owned.append(id)
         owned = await self._owner().register(id)  # so that the cluster collects it if this kernel dies
-        options["labels"] = {**(options.get("labels") or {}), **owned, TRACED: "yes"}
+        options["labels"] = {**(options.get("labels") or {}), **owned, **self._labels}
         await self.cluster.create_sandbox(id, app, **options)
 
     def box(self, name: str = "shop") -> Any:
@@ -207,12 +208,14 @@ class Run:
             # Its own time is that of another machine's clock.
             self.events.append(replace(event, at=self.now, sandbox=name))
 
+    async def _end_tasks(self) -> None:
+        for task in self._tasks:
+            task.cancel()
+        await asyncio.gather(*self._tasks, *self._injecting, return_exceptions=True)
+
     async def _clean_up(self) -> None:
-        """Send the customers home, and remove the faults and the sandboxes."""
+        """Remove the faults and the sandboxes."""
         try:
-            for task in self._tasks:
-                task.cancel()
-            await asyncio.gather(*self._tasks, *self._injecting, return_exceptions=True)
             await self.heal()
             with suppress(SuperlearnerError):
                 await self.wait_for_nodes()  # without a majority, nothing can be destroyed

@@ -12,11 +12,11 @@ from IPython.display import display
 from superlearner.teaching.definition.check import Verdict
 from superlearner.teaching.protocols.clip_viewer import ClipViewer
 from superlearner.teaching.protocols.goal_bar import GoalBar
-from superlearner.teaching.protocols.goal_text import all_goals
 from superlearner.teaching.protocols.goals import GoalList
 from superlearner.teaching.protocols.hand_run import HandRun
 from superlearner.teaching.protocols.live_run import LiveRun
 from superlearner.teaching.ui.feedback import Shown, folded_html
+from superlearner.teaching.ui.goal_text import all_goals
 from superlearner.testing.network.deployment.watched import MemberFault
 from superlearner.views import threads
 from superlearner.views.charts.chart import Chart

@@ -7,11 +7,13 @@ from typing import Any
 
 from superlearner.teaching.definition.check import Exercise, Prediction, Puzzle, Question
 from superlearner.teaching.definition.course import DASHBOARD, PART_TITLES, REAL_ONLY, TOUR, course_folder
+from superlearner.teaching.definition.goal import Goal
 from superlearner.teaching.definition.lesson import InvalidLesson, Lesson
 from superlearner.teaching.definition.lesson_metadata import topics_and_minutes
 from superlearner.teaching.definition.lesson_text import prose
 from superlearner.teaching.definition.notebook import notebook
 from superlearner.teaching.definition.quiz_questions import ROUNDS, quiz_questions
+from superlearner.teaching.drill.declaration import drill_of, progress_key
 from superlearner.teaching.learner.progress import done_outcomes, is_required
 from superlearner.teaching.loader.asking import asked, skippable
 from superlearner.teaching.loader.source import Statement, statements
@@ -86,6 +88,7 @@ def _lesson(lesson: Lesson, *, simulated: bool) -> Notebook:
             return entry | {"note": "needs a real cluster"}
         _, minutes = topics_and_minutes(lesson)
         questions = lesson.questions()
+        drill = drill_of(lesson)
         cells = notebook(lesson)["cells"]
     except InvalidLesson:  # `superlearner lessons check` says why
         return entry | {"note": "cannot be read"}
@@ -96,7 +99,7 @@ def _lesson(lesson: Lesson, *, simulated: bool) -> Notebook:
     ids: list[str] = [cell["id"] for cell in cells]
     return entry | {
         "note": duration(minutes) if minutes else "",
-        "steps": list(_steps(cells, program, questions)),
+        "steps": list(_steps(cells, program, questions, drill.goals if drill else ())),
         "skippable": [ids[place - 1] for place in skippable(program, questions)],
     }
 
@@ -109,21 +112,31 @@ def _role(lesson: Lesson) -> Role:
 
 
 def _steps(
-    cells: list[dict[str, Any]], program: list[Statement], questions: Mapping[str, Question]
+    cells: list[dict[str, Any]],
+    program: list[Statement],
+    questions: Mapping[str, Question],
+    goals: Sequence[Goal],
 ) -> Iterator[Step]:
     """Yield a step for each section, with the questions that its cells are the first to ask."""
     unplaced = dict(questions)
     sections: list[tuple[str, list[Question]]] = [("", [])]
+    with_drill = None
     for place, cell in enumerate(cells, 1):
         if cell["cell_type"] == "markdown":
             lines = (line for _, line in prose("".join(cell["source"])))
             sections += [(line[3:].strip(), []) for line in lines if line.startswith("## ")]
+        elif goals and "q.drill(" in "".join(cell["source"]):
+            with_drill = len(sections) - 1
         ids = (id for statement in program if statement.cell == place for id in asked(statement))
         sections[-1][1].extend(unplaced.pop(id) for id in ids if id in unplaced)
     # No cell names the questions of `q.recall()`, with which a lesson opens.
     sections[0][1].extend(unplaced.values())
-    for heading, members in sections:
-        if members or heading not in ("", "Further reading"):
+    for index, (heading, members) in enumerate(sections):
+        if index == with_drill:
+            step = _step(heading, members)
+            step["goals"] = {progress_key(goal): ["passed"] for goal in goals}
+            yield step
+        elif members or heading not in ("", "Further reading"):
             yield _step(heading, members)
 
 

@@ -24,6 +24,8 @@ class Step(TypedDict):
     #: By question id, the outcomes that count as done.
     required: dict[str, list[Outcome]]
     optional: dict[str, list[Outcome]]
+    #: The same for the goals of its drill, if it has one.
+    goals: NotRequired[dict[str, list[Outcome]]]
 
 
 class QuizCells(TypedDict):

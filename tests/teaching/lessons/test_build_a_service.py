@@ -165,24 +165,26 @@ def test_the_books_balance_after_the_repair_and_every_fault(q):
         night = opening_night(cluster, q.sandbox, *worked_service())
 
         def press(label, until):
-            wait_until(lambda: not night.buttons[label].disabled, 90)
-            night.buttons[label].click()
-            wait_until(lambda: until in night._news.value + night._books.value, 90)
+            night.make(label)
+            assert until in night.run.news
 
-        try:
-            press("Open the shop", until="is missing. The till has")
+        def wait_for(condition):
+            wait_until(lambda: night.make(0.2) or condition(), 90)
+
+        with night:
+            night.open()
+            wait_for(lambda: "is missing. The till has" in night.text())
             press("Deploy your repair", until="The till was repaired.")
             press("Freeze the till", until="was frozen")
-            wait_until(lambda: any(sample.pending > 1 for sample in night._samples), 90)
+            wait_for(lambda: any(pending > 1 for _, pending in list(night.run.facts["samples"].values())))
             press("Kill the wallets", until="were killed")
             press("Migrate the hall", until="The hall migrated")
             press("Kill the till's node", until="was killed")
-            press("Close the shop", until="The shop has closed")
-        finally:
             q.clean_up(cluster)
-        assert "The books balance" in night._books.value
-        assert night._audits[max(night._audits)].takings > 0
+            assert "The books balance" in night.text()
+            wait_until(lambda: night.chart.plots and len(night.chart.plots[0].bands) == 5, 90)
+        audits = night.run.facts["audits"]
+        assert audits[max(audits)].takings > 0
         assert not cluster.sandboxes()
         bands = night.chart.plots[0].bands
         assert len({band.label for band in bands}) == len({band.color for band in bands}) == 5
-        night.chart.close()

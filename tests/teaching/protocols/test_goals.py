@@ -8,13 +8,14 @@ import superlearner as sl
 from superlearner.otp import GenServer
 from superlearner.teaching import Finale, Goal
 from superlearner.teaching.definition.lesson import find_lesson
-from superlearner.teaching.protocols.goal_text import all_goals, current_goal
+from superlearner.teaching.protocols.goal_text import current_goal
 from superlearner.teaching.protocols.live_panel import LivePanel
 from superlearner.teaching.protocols.live_verdict import NOTHING_BROKE, judge
 from superlearner.teaching.questions import live_runs
 from superlearner.teaching.questions.live_runs import LessonProtocol
 from superlearner.teaching.site.reading.page import Page
 from superlearner.teaching.site.reading.recording import Recorded
+from superlearner.teaching.ui.goal_text import all_goals
 from superlearner.testing import Network, VirtualCluster
 from tests.support.teaching.goal_routes import PAUSE, ROUTES, until
 from tests.support.teaching.live_kit import finish, press, rows, started, subject_of

@@ -25,14 +25,18 @@ function standing(notebook, entries, workedAt) {
   /** @type {(step: Step) => StepStanding["state"]} */
   const state = (step) => {
     if (step === next) return "next";
-    const counted = [step.required, step.optional].find((questions) => Object.keys(questions).length);
+    const counted = [step.required, step.goals ?? {}, step.optional].find((some) => Object.keys(some).length);
     if (!counted) return "reading";
     return isDone(counted) ? "done" : "open";
   };
   const required = Object.assign({}, ...notebook.steps.map((step) => step.required));
   return {
     ...notebook,
-    steps: notebook.steps.map((step) => ({ ...step, state: state(step) })),
+    steps: notebook.steps.map((step) => ({
+      ...step,
+      state: state(step),
+      reached: countDone(step.goals ?? {}, entries),
+    })),
     done: countDone(required, entries),
     all: Object.keys(required).length,
     workedAt: Math.max(workedAt, ...Object.values(entries).map((entry) => entry.passed_at ?? 0)),

@@ -3,6 +3,8 @@ import type { Notebook, Part, Step } from "../../generated/course.js";
 
 export interface StepStanding extends Step {
   state: "done" | "next" | "open" | "reading";
+  /** How many goals of its drill were reached. */
+  reached: number;
 }
 
 /** A notebook with the learner's progress in it. */

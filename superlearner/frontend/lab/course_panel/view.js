@@ -241,7 +241,8 @@ export class CourseView {
       onclick: () => this.actions.open(notebook, step),
     };
     const mark = html("span", { class: `sl-course-mark ${state}`, role: "img", "aria-label": STATES[state] });
-    const aside = span("aside", state === "done" ? "" : activity);
+    const goals = step.goals && `${step.reached} of ${Object.keys(step.goals).length} goals`;
+    const aside = span("aside", state === "done" ? "" : (goals ?? activity));
     return html("li", {}, html("button", attributes, mark, span("title", title), aside));
   }
 }

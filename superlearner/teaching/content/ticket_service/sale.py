@@ -2,12 +2,12 @@
 
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from itertools import count, cycle
 from typing import Any
 
 from superlearner._util.immutable import immutable
-from superlearner.errors import CallTimeout, NoSandbox
+from superlearner.errors import CallTimeout
 
 CUSTOMERS = ("Ann", "Bob", "Cy", "Dee", "Eve")
 #: What each customer brings; it lasts longer than the shop stays open.
@@ -65,19 +65,12 @@ class Sale:
     def open(self) -> None:
         """Start the actors, and fill the wallets."""
         cluster = self._cluster
-        self.destroy()
         self._hall = self._service.open_hall(cluster, self._id("hall"))
         self._carts = self._service.open_carts(cluster, self._id("carts"))
         self._wallets = self._service.open_wallets(cluster, self._id("wallets"))
         self._till = cluster.actor(self._service.till, self._hall, self._wallets, name=self._id("till"))
         for customer in CUSTOMERS:
             self._wallets[customer].top_up(BUDGET).result(_PATIENCE)
-
-    def destroy(self) -> None:
-        """Remove the actors."""
-        for id in self._sandboxes():
-            with suppress(NoSandbox):
-                self._cluster.destroy_sandbox(id)
 
     def serve(self, closing: threading.Event) -> None:
         """Let customers buy until `closing` is set. One in four pays only after another has taken their seat."""

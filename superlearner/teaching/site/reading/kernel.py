@@ -11,6 +11,7 @@ from IPython import get_ipython
 from IPython.display import display
 
 from superlearner.teaching import questions
+from superlearner.teaching.drill.panel import DrillPanel
 from superlearner.teaching.protocols.live_panel import LivePanel
 from superlearner.teaching.questions import exercises, predictions, results
 from superlearner.teaching.site.reading.outputs import CHART, INTERACTIVE
@@ -41,6 +42,8 @@ def load_ipython_extension(_shell: Any) -> None:
         (browser, "_NOTICE", ""),  # the page has its own
         (questions, "REAL_ONLY", {}),
         (exercises, "use", use_worked_solution),
+        (exercises, "own_solution", lambda *_: None),
+        (DrillPanel, "show", _show_played_drill),
         (exercises, "check", partial(exercises.check, show=_failing_run)),
         (predictions, "conclude", _no_verdict),
         (Panel, "show", _show_panel),
@@ -94,6 +97,18 @@ def _show_panel(panel: Panel) -> Panel:
     else:
         display(_interactive(panel), raw=True)
     panel._shown = True  # noqa: SLF001
+    return panel
+
+
+def _show_played_drill(panel: DrillPanel) -> DrillPanel:
+    """Show the chart of a drill whose solution has been played; a drill without goals is only interactive."""
+    with panel:
+        if panel.drill.goals:
+            chart = Chart([panel.play().whole_plot()], height=300)
+            display(_chart_bundle(chart), raw=True)
+            chart.close()
+        else:
+            display(_interactive(panel), raw=True)
     return panel
 
 

@@ -14,6 +14,7 @@ from superlearner.teaching.definition.course import REAL_ONLY, TOUR
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.definition.page_markup import for_notebook, for_page
 from superlearner.teaching.definition.walkthroughs import walkthroughs_of
+from superlearner.teaching.drill.declaration import drill_of
 from superlearner.teaching.questions.walkthroughs import show_walkthrough
 from superlearner.teaching.site.links import notebook_url, page_url, puzzle_name, puzzle_url
 from superlearner.teaching.site.reading.outputs import is_interactive, is_sweep, output_html
@@ -23,7 +24,7 @@ from superlearner.teaching.site.reading.starters import using_starters
 from superlearner.teaching.site.syllabus import facts_html, numbered_title
 from superlearner.teaching.site.tour_recording import tour_image
 from superlearner.teaching.ui.choices import arranged
-from superlearner.teaching.ui.goal_text import all_goals
+from superlearner.teaching.ui.goal_text import all_goals, as_html
 
 _TITLE = re.compile(r"^#[ \t]+.*$", re.MULTILINE)
 _SECTION = re.compile(r"^#{1,6}[ \t]+.*$", re.MULTILINE)
@@ -163,6 +164,8 @@ class Page:
         elif request.verb == "walkthrough" and request.about in self._walkthroughs:
             html = show_walkthrough(self._lesson, request.about or "").html
             yield _raw(f'<div class="walkthrough">{html}</div>')
+        elif request.verb == "drill":
+            yield from self._drill(request)
         elif request.verb == "finale":
             yield _note(f"The finale's script kills real processes, so it needs {_REAL}.")
             yield self._in_notebook(
@@ -190,6 +193,17 @@ class Page:
             yield self._in_notebook(
                 "A check tests your solution, and gives hints.", "Solve it in the notebook"
             )
+
+    def _drill(self, request: Request) -> Iterator[str]:
+        drill = drill_of(self._lesson)
+        if drill is None:  # `lessons check` reports it
+            return
+        goals = all_goals(drill.goals, "Your goals").html
+        yield _raw(f'<div class="card"><p class="kind">Drill</p><p>{as_html(drill.about)}</p>{goals}</div>')
+        outputs = self._recorded.outputs.get(request.code, []) if request.code and self._solutions else []
+        if html := "".join(map(output_html, outputs)):
+            yield _raw(f'<div class="output"><p class="kind">{_SIMULATED}: all goals</p>{html}</div>')
+        yield self._in_notebook("In the drill, you press the buttons yourself.", "Play it in the notebook")
 
     def _in_notebook(self, text: str, link: str) -> str:
         if self._lesson.name in REAL_ONLY:

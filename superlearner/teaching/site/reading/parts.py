@@ -95,6 +95,8 @@ def _request(statement: ast.stmt) -> Request | None:
     match statement:
         case ast.Expr(ast.Name("q")):
             return Request("progress", None)
+        case ast.Expr(ast.Call(ast.Attribute(ast.Name("q"), "drill"))):
+            return Request("drill", None)
         case ast.Expr(ast.Call(ast.Attribute(ast.Name("q"), verb), arguments)) if verb in _VERBS:
             match arguments:
                 case []:

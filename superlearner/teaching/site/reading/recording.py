@@ -68,7 +68,13 @@ def needs_real(code: Code, lesson_questions: dict[str, Any]) -> bool:
 def _runnable(lesson: Lesson) -> list[Code]:
     questions = lesson.questions()
     check = starter_check(lesson)
-    parts = (check if isinstance(part, Request) and part.code == check else part for part in parts_of(lesson))
+
+    def is_recorded(request: Request) -> bool:
+        return request.code == check or (request.verb == "drill" and lesson.has_solutions)
+
+    parts = (
+        part.code if isinstance(part, Request) and is_recorded(part) else part for part in parts_of(lesson)
+    )
     return [part for part in parts if isinstance(part, Code) and not needs_real(part, questions)]
 
 
