@@ -6,7 +6,8 @@ cell, gives the same id. Other classes, such as those of a factory, are numbered
 A definition consists of the module, qualified name, code, bases, closure values, defaults and enum members, and a
 GenServer's ``version``. For a factory's class, it also includes the attributes.
 
-Line breaks do not change a definition.
+Line breaks do not change a definition. After a cell is rerun, a class that a call creates, such as a ``namedtuple``,
+is still one class only if the notebook had a cluster before the rerun.
 
 If only a model's default factories, validators or settings have changed, or a pydantic model's defaults, it stays the
 same class. Each side keeps its own version, and the caller gets one warning; ``reload`` updates the actor's.

@@ -12,6 +12,9 @@ It detects:
 - a ``__getattr__`` that recurses while the object has no attributes yet, as ``getattr(self.inner, name)`` does;
 - a ``__getstate__`` that returns, say, a list instead of a dict, in a class without ``__setstate__``;
 - a cycle through sets of objects that are hashed by an attribute.
+
+It misses a ``__setitem__`` or a ``__reduce__`` callable that raises, and wrappers with their own ``__new__`` or
+``__del__``.
 """
 
 import asyncio

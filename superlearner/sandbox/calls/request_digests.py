@@ -5,6 +5,8 @@ A digest has two halves, and a retry must match one of them:
 - a hash of the unpickled request, which is the same from every client, however the request shares its objects;
 - a hash of the received bytes, which is the same on every worker, whatever order its hash seed gives to sets.
 
+A function in a request is compared by its code and defaults, not by the variables that it uses.
+
 Releases up to 0.5.0 stored one hash of twice the length, of which the first half is compared.
 """
 

@@ -4,6 +4,9 @@ A turn begins with a savepoint, and holds back its timers, cancellations and sto
 while it is open, and the replies of the finished calls do not wait for it. It ends by pickling what it has changed. It
 is undone if that fails, if it has changed data that no checkpoint saves, or if it raises and has no caller: it is then
 offered for a retry, which must count once.
+
+Those replies do wait while a class attribute or a global holds a `DurableDict`, a value that cannot be pickled, or an
+object that another entity holds too.
 """
 
 from collections import Counter, deque
