@@ -4,18 +4,18 @@ weeks:
   - title: "Week 1: Processes, links, monitors and restart types"
     lessons: [quiz_before_part_1, 1, 2, 3, break_it (1-5)]
     note: "In class: the first quiz, lessons 1 and 2. Homework: lesson 3, the first five puzzles. Reading: 1.1, 1.2."
-  - title: "Week 2: Restart strategies and limits; inside a supervisor"
-    lessons: [4, 5, quiz_before_part_2, 13]
-    note: "In class: lessons 4 and 5, the quiz before part two. Homework: lesson 13. Reading: 1.3."
-  - title: "Week 3: Checkpoints, request ids and naming; retry storms"
-    lessons: [6, 7, 14]
-    note: "In class: lessons 6 and 7. Homework: lesson 14. Reading: 1.4, 5.1."
-  - title: "Week 4: Placement, migration, leases and fencing; a service of actors"
-    lessons: [8, 9, 10, build_a_service]
-    note: "In class: lessons 8 and 9. Homework: lesson 10, build_a_service. Reading: 2.4, 3.1, 3.2."
-  - title: "Week 5: Partitions, fault injection, actors on Dask and operations"
-    lessons: [11, 12, quiz_after_part_1, 17, 18]
-    note: "In class: lessons 11 and 12, the quiz after part one. Homework: lessons 17 and 18. Reading: 2.3."
+  - title: "Week 2: Restart strategies and limits; checkpoints; a service of actors"
+    lessons: [4, 5, quiz_before_part_2, 6, build_a_service]
+    note: "In class: lessons 4 and 5, the quiz before part two. Homework: lesson 6, build_a_service. Reading: 1.3, 5.1."
+  - title: "Week 3: Naming, placement and migration; retry storms"
+    lessons: [7, 8, 9, 14]
+    note: "In class: lessons 7 and 8. Homework: lessons 9 and 14. Reading: 1.4."
+  - title: "Week 4: Leases, fencing and partitions; inside a supervisor"
+    lessons: [10, 11, 13]
+    note: "In class: lessons 10 and 11. Homework: lesson 13. Reading: 2.4, 3.1, 3.2."
+  - title: "Week 5: Fault injection, actors on Dask and operations"
+    lessons: [12, quiz_after_part_1, 17, 18]
+    note: "In class: lesson 12, the quiz after part one. Homework: lessons 17 and 18. Reading: 2.3."
   - title: "Week 6: Leader election"
     lessons: [15, design_numbers]
     note: "In class: lesson 15. Homework: its remaining stages, design_numbers. Reading: 7.1."

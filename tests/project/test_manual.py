@@ -106,9 +106,9 @@ def test_the_cell_for_nbgrader_extends_the_lessons_check():
 def test_the_guide_to_protocol_lessons_quotes_the_template():
     template = (ROOT / "superlearner/teaching/authoring/protocol_template/check.py.txt").read_text("utf-8")
     page = DOCS / "writing-lessons.md"
-    # The challenge is not from the template; test_challenges.py runs it.
-    challenge = page.read_text("utf-8").partition("## Add a challenge")[2].partition("\n## ")[0]
-    excerpts = [block for block in blocks(page, "python") if block not in challenge]
+    # The drill and the challenge are not from the template; their own tests run them.
+    earlier = page.read_text("utf-8").partition("## Write a protocol lesson")[0]
+    excerpts = [block for block in blocks(page, "python") if block not in earlier]
     assert excerpts
     for excerpt in excerpts:
         assert ast.unparse(ast.parse(excerpt)) in ast.unparse(ast.parse(template))
