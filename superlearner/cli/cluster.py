@@ -20,6 +20,7 @@ from superlearner.errors import SuperlearnerError
 
 if TYPE_CHECKING:
     from superlearner.cluster.storage.connection_file import ConnectionInfo
+    from superlearner.core.health.alerts import Alert
     from superlearner.core.snapshot.cluster import ClusterSnapshot
 
 #: How many sandboxes a message names.
@@ -179,14 +180,14 @@ def _snapshot_through_dask() -> ClusterSnapshot | None:
     return None
 
 
-def _unsaved() -> list[str]:
-    """Return the summaries of the alerts about states that cannot be saved."""
+def unsaved_states() -> list[Alert]:
+    """Return the local cluster's alerts about states that cannot be saved."""
     from superlearner.cluster.local.snapshot_socket import IS_SUPPORTED, read_snapshot
     from superlearner.views.text.alerts import active
 
     snapshot = read_snapshot() if IS_SUPPORTED else _snapshot_through_dask()
     known = [] if snapshot is None else active(snapshot.alerts)
-    return [alert.summary for alert in known if alert.rule == "unsaved_state"]
+    return [alert for alert in known if alert.rule == "unsaved_state"]
 
 
 class _Missing(NamedTuple):
@@ -321,7 +322,7 @@ def stop(*, keep: bool, yes: bool, as_json: bool) -> None:
         _delete_kept(kept, asks=asks, as_json=as_json)
         return
     connection = running_cluster()
-    unsaved = _unsaved() if keep and not yes else None
+    unsaved = [alert.summary for alert in unsaved_states()] if keep and not yes else None
     if unsaved:
         refused = SuperlearnerError(" ".join(["Nothing was stopped, because state would be lost.", *unsaved]))
         refused.advice = "Fix that first, or stop with --yes and accept the loss."

@@ -7,6 +7,7 @@ import secrets
 import subprocess
 import sys
 import sysconfig
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
@@ -25,6 +26,7 @@ from superlearner.cli.restore_report import RestoreReport
 from superlearner.cli.running_lab import RunningLab, announce, claimed, open_in_browser, withdraw
 from superlearner.cli.server import LISTENS
 from superlearner.cli.signals import stops_cleanly
+from superlearner.cli.stop_guard import StopGuard
 from superlearner.errors import SuperlearnerError
 
 #: Seconds that JupyterLab has to shut down its kernels before it is killed.
@@ -67,6 +69,7 @@ def lab(
 
     If a cluster is already running, it is used and left running. Otherwise one is started. Ctrl-C stops everything
     that the lab or its notebooks have started; sandboxes are kept on disk and restored on the next start.
+    If one of your own sandboxes has a state that cannot be saved, it takes a second Ctrl-C.
     """
     if importlib.util.find_spec("jupyterlab") is None:
         raise LabFailed(f"JupyterLab is not installed: run `{install_command('lab')}`.")
@@ -77,15 +80,19 @@ def lab(
         with stops_cleanly():
             simulated = choose_simulated(nodes, requested=simulated or simulated_mode())
         root = notebooks(folder)
+        guard = StopGuard()
         try:
             # They start concurrently. A lesson that connects before the cluster is ready waits for it.
             with (
-                stops_cleanly(),
+                stops_cleanly(guard.objects),
                 nullcontext() if simulated else stopping_later_cluster(),
                 jupyterlab(root, port=port, browser=not no_browser, simulated=simulated) as server,
-                nullcontext() if simulated else local_cluster(nodes, owned=True),
+                nullcontext() if simulated else local_cluster(nodes, owned=True) as guard.started,
             ):
                 serve(server, root)
+                if guard.objects():  # JupyterLab was shut down from its menu
+                    while True:
+                        time.sleep(1)  # until Ctrl-C, which does not interrupt other waits on Windows
         except KeyboardInterrupt:
             echo("JupyterLab has stopped.", err=True)
 
@@ -153,9 +160,12 @@ def notebooks(folder: Path | None) -> Path:
 
 
 @contextmanager
-def local_cluster(nodes: list[str] | None, *, quiet: bool = False, owned: bool = False) -> Iterator[None]:
+def local_cluster(
+    nodes: list[str] | None, *, quiet: bool = False, owned: bool = False
+) -> Iterator[int | None]:
     """Ensure that the shared local cluster runs; if it is started here, stop it afterwards, keeping its sandboxes.
 
+    Yields the cluster's process if it is started here.
     An `owned` cluster also stops if this process is killed, as Windows does when its terminal is closed.
     """
     from superlearner.cluster.local.launch import AlreadyRuns, start_daemon
@@ -172,7 +182,7 @@ def local_cluster(nodes: list[str] | None, *, quiet: bool = False, owned: bool =
         if not quiet:
             echo(f"Using the running cluster: nodes {', '.join(running.nodes)}.")
         warn_other_size(nodes)
-        yield
+        yield None
         return
     try:
         if not quiet:
@@ -182,7 +192,7 @@ def local_cluster(nodes: list[str] | None, *, quiet: bool = False, owned: bool =
             )
             report.collect(cluster.take_snapshot)
             report.show()
-        yield
+        yield started.pid
     finally:
         stop_and_keep(started)
 

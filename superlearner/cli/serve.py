@@ -16,6 +16,7 @@ from superlearner.cli.lab import local_cluster
 from superlearner.cli.output import echo, print_json
 from superlearner.cli.remote import ask, remote, remote_options
 from superlearner.cli.signals import asked_to_stop, stops_cleanly
+from superlearner.cli.stop_guard import StopGuard
 from superlearner.errors import SuperlearnerError
 
 #: What each access level enables in the dashboard.
@@ -93,8 +94,9 @@ def serve(
             raise click.UsageError("--nodes applies only to the local cluster.")
         ask(scheduler, lambda cluster: cluster.status())  # fail now if it is unreachable
     cluster = local_cluster(nodes, quiet=as_json) if scheduler is None else nullcontext()
-    with suppress(KeyboardInterrupt), stops_cleanly(), cluster:
-        asyncio.run(_serve(host, port, token_file, names, as_json=as_json))
+    guard = StopGuard()
+    with suppress(KeyboardInterrupt), stops_cleanly(), cluster as guard.started:
+        asyncio.run(_serve(host, port, token_file, names, guard, as_json=as_json))
     echo("The server has stopped.", err=True)
 
 
@@ -113,7 +115,7 @@ def _token_commands(path: Path, *, is_default: bool) -> str:
 
 
 async def _serve(
-    host: str, port: int, token_file: Path | None, names: tuple[str, ...], *, as_json: bool
+    host: str, port: int, token_file: Path | None, names: tuple[str, ...], guard: StopGuard, *, as_json: bool
 ) -> None:
     from superlearner.arsenal.http.tokens import token_path
     from superlearner.arsenal.reference.openapi import API_ROOT
@@ -143,6 +145,6 @@ async def _serve(
                 f"Tokens: {info['token_file']}\n"
                 "Press Ctrl-C to stop."
             )
-        await asked_to_stop()
+        await asked_to_stop(guard.objects)
     finally:
         await served.close()

@@ -2,7 +2,7 @@
 
 import asyncio
 import signal
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import FrameType
 
@@ -10,16 +10,17 @@ _STOPPING = tuple(getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHU
 
 
 @contextmanager
-def stops_cleanly() -> Iterator[None]:
+def stops_cleanly(objects: Callable[[], bool] = lambda: False) -> Iterator[None]:
     """Raise `KeyboardInterrupt` in the block at the first stop signal, and ignore later ones.
 
     A second Ctrl-C would otherwise abort the cleanup and leave processes behind. All its steps have timeouts.
+    Ctrl-C is ignored if ``objects()`` is true. The other signals are not, since nobody may be there to repeat them.
     """
     asked = False
 
     def stop(number: int, frame: FrameType | None) -> None:
         nonlocal asked
-        if not asked:
+        if not asked and not (number == signal.SIGINT and objects()):
             asked = True
             raise KeyboardInterrupt
 
@@ -31,21 +32,23 @@ def stops_cleanly() -> Iterator[None]:
             signal.signal(number, handler)
 
 
-async def asked_to_stop() -> None:
-    """Return at the first stop signal, and ignore later ones; for use within `stops_cleanly`.
+async def asked_to_stop(objects: Callable[[], bool] = lambda: False) -> None:
+    """Return at the stop signal that would interrupt `stops_cleanly`, and ignore later ones; for use within that.
 
-    It waits for an event, because a request handler that happens to be running could swallow an exception.
+    It waits for a queue, because a request handler that happens to be running could swallow an exception.
     """
     loop = asyncio.get_running_loop()
-    asked = asyncio.Event()
+    signals: asyncio.Queue[int] = asyncio.Queue()
+    is_waiting = True
 
     def stop(number: int, frame: FrameType | None) -> None:
-        if not asked.is_set():
-            loop.call_soon_threadsafe(asked.set)
+        if is_waiting:
+            loop.call_soon_threadsafe(signals.put_nowait, number)
 
     for number in _STOPPING:
         signal.signal(number, stop)
     try:
-        await asked.wait()
+        while await signals.get() == signal.SIGINT and await asyncio.to_thread(objects):
+            pass
     finally:
-        asked.set()
+        is_waiting = False

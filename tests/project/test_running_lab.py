@@ -7,15 +7,18 @@ import subprocess
 import sys
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
+from itertools import takewhile
 from pathlib import Path
 
 import psutil
 import pytest
 
+import superlearner as sl
 from superlearner._util.paths import state_dir
 from superlearner.cli import running_lab
 from superlearner.cli.running_lab import FolderInUse, RunningLab, announce, claimed
 from superlearner.cluster.storage.connection_file import find_connection, is_zombie
+from tests.support.cluster.power_cut import wait_until
 from tests.support.pace import scaled
 from tests.support.teaching.lab_command import lab_command
 
@@ -132,3 +135,57 @@ def test_a_cluster_from_a_terminal_outlives_the_lab_and_is_mentioned(folder):
         assert find_connection() is not None
     finally:
         subprocess.run([*COMMAND, "stop", "--delete"], check=True, capture_output=True)
+
+
+def create_unsaved(cluster, id):
+    class Orders(sl.GenServer):
+        def init(self):
+            return []
+
+        def handle_call(self, item, sender, orders):
+            return sl.Reply(len(orders), [*orders, (letter for letter in item)])
+
+    cluster.create_sandbox(id, Orders).call("Orders", "tea", timeout=scaled(60))
+    wait_until(lambda: any((one.rule, one.sandbox) == ("unsaved_state", id) for one in cluster.alerts()))
+
+
+def refusal(process) -> str:
+    """Press Ctrl-C, and return what the command prints until it offers a second one."""
+    process.send_signal(signal.SIGINT)
+    return "".join(takewhile(lambda line: "press Ctrl-C now" not in line, process.stdout))
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(300)
+def test_the_first_ctrl_c_keeps_a_state_that_cannot_be_saved_and_the_second_stops(folder):
+    with lab_command(folder, "--no-browser", "--nodes=1") as (process, _):
+        with sl.connect() as cluster:
+            create_unsaved(cluster, "lesson-06-7c01d4")
+            create_unsaved(cluster, "shop")
+            said = refusal(process)
+            assert ("shop" in said, "lesson-06" in said) == (True, False)
+            assert cluster.sandbox("shop").call("Orders", "rice", timeout=scaled(60)) == 1
+
+            create_unsaved(cluster, "till")
+            assert "till" in refusal(process), "the user has not accepted this loss yet"
+        process.send_signal(signal.SIGINT)
+        assert process.wait(scaled(60)) == 0
+    assert find_connection() is None
+
+
+@pytest.mark.full
+@pytest.mark.timeout(300)
+def test_ctrl_c_stops_serve_once_only_a_lessons_state_cannot_be_saved():
+    command = [*COMMAND, "serve", "--port=0", "--nodes=1"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        try:
+            next(line for line in process.stdout if "Ctrl-C" in line)
+            with sl.connect() as cluster:
+                create_unsaved(cluster, "shop")
+                assert "shop" in refusal(process)
+                cluster.destroy_sandbox("shop")
+                create_unsaved(cluster, "lesson-06-7c01d4")
+            process.send_signal(signal.SIGINT)
+            assert process.wait(scaled(60)) == 0
+        finally:
+            process.terminate()

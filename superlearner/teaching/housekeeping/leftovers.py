@@ -16,6 +16,15 @@ from superlearner.teaching.learner.this_notebook import (
 _LESSON_SANDBOX = re.compile(r"(?:lesson|check)-([^-]+)-([0-9a-f]{6})(?:-.*)?")
 
 
+def is_of_a_lesson(sandbox: str) -> bool:
+    """Return whether a lesson's notebook or check has created the sandbox with this id.
+
+    >>> is_of_a_lesson("lesson-05-3f2a91-hall"), is_of_a_lesson("lesson-plan")
+    (True, False)
+    """
+    return _LESSON_SANDBOX.fullmatch(sandbox) is not None
+
+
 def sibling_names() -> set[str]:
     """Return the `own_name` of each of the learner's notebooks, and the one that it had before it was renamed."""
     if notebook_path() is None:
