@@ -34,13 +34,6 @@ _solutions_option = click.option(
 )
 
 
-def _no_choice(what: str) -> click.UsageError:
-    return click.UsageError(
-        f"Choose whether students get the solutions of {what}; nothing was written. Pass --without-solutions for an "
-        "assignment, or --with-solutions for self-study."
-    )
-
-
 def _folder_of(argument: str | None) -> Path:
     """Return the folder that a command's argument names: a lesson's, or one of lessons; by default the nearest."""
     from superlearner.teaching.definition.lesson import find_lesson, lessons_folder
@@ -213,11 +206,16 @@ def pack_lesson(lesson: str, output: Path | None, *, solutions: bool | None, as_
 
     found = _lesson(lesson)
     if solutions is None:
-        raise _no_choice(found.name)
+        raise click.UsageError(
+            f"Choose whether students get the solutions of {found.name}; nothing was written. Pass "
+            "--without-solutions for an assignment, or --with-solutions for self-study."
+        )
     if wrong := problems(found) or figure_problems([found]):
         raise LessonsBroken(f"{found.name} was not packed: {' '.join(wrong)}")
     path = local_path(output or f"{found.name}.zip", "--output")
-    for warning in pack(found, path, solutions=solutions):
+    packed = pack(found, path, solutions=solutions)
+    echo("\n  ".join(["Students get these files:", *packed.files]), err=True)
+    for warning in packed.warnings:
         echo(warning, err=True)
     report([str(path)], as_json=as_json, key="written")
 
@@ -316,16 +314,13 @@ def build_site(
 ) -> None:
     """Write a static web site with the course and your own lessons: pages to read, and notebooks that run there.
 
-    With lessons of your own, either --with-solutions or --without-solutions is required.
+    By default, the course keeps its solutions, which are public. Lessons that you have written or edited lose theirs.
     """
     from superlearner.teaching.authoring.syllabus_check import check_syllabus
     from superlearner.teaching.definition.lesson import all_lessons
     from superlearner.teaching.site import build as site
 
     local_path(folder, "FOLDER")
-    own = [lesson.name for lesson in all_lessons() if lesson.has_solutions and not lesson.is_published]
-    if solutions is None and own:
-        raise _no_choice(", ".join(own))
     progress = partial(echo, err=True)
     checked = check_syllabus(syllabus, all_lessons()) if syllabus else None
     for warning in checked.warnings if checked else ():
@@ -337,7 +332,7 @@ def build_site(
             runtime,
             manual,
             record=record,
-            solutions=solutions is not False,
+            solutions=solutions,
             syllabus=checked,
             progress=progress,
         )
@@ -384,9 +379,10 @@ def show_class(
 ) -> None:
     """Summarise a class's progress from exported files, or folders and zip archives of them.
 
-    An export carries a random learner id. Files with the same id are merged, keeping the best outcome and the
-    earliest first attempt; different home folders stay apart. Each Binder session gets a new id unless the learner
-    uses "Import progress", and files from version 0.1 have none: use --by-folder for those.
+    An export carries a random learner id. Files with the same id and name are merged, keeping the best outcome and
+    the earliest first attempt. Different names stay apart, since students may have shared a computer. Each Binder
+    session gets a new id unless the learner uses "Import progress", and files from version 0.1 have none. To merge
+    such files, put each learner's into one folder, and use --by-folder.
 
     Names come from the file name or, if that is just "progress", from the folder. In the gradebook, a name that a
     spreadsheet would misread is prefixed with an apostrophe. No file but an earlier report is overwritten.

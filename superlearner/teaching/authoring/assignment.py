@@ -11,6 +11,7 @@ from pathlib import Path
 from superlearner.teaching.authoring.lint import place_in_checks
 from superlearner.teaching.authoring.mistake_examples import mistakes_with_examples, without_examples
 from superlearner.teaching.authoring.source_edits import is_future_import
+from superlearner.teaching.authoring.used_files import unused_files
 from superlearner.teaching.authoring.withheld_predictions import WITHHELD, predictions_of, without_answers
 from superlearner.teaching.authoring.withheld_walkthroughs import without_walkthroughs
 from superlearner.teaching.authoring.written_solutions import written_solutions
@@ -31,23 +32,27 @@ def without_solutions(lesson: Lesson, parent: Path) -> Lesson:
     """Copy a lesson into the folder `parent`, without marked solutions, proofs, examples and predictions' answers.
 
     An earlier version's assignment loses the answers that it still has.
-    The walkthroughs that play a worked solution are recorded. Those that only a marked solution shows are removed.
+    The walkthroughs that play a worked solution are recorded. Those that only a marked solution shows are removed,
+    and so are the files that only the removed parts name or import.
 
     Raises
     ------
     InvalidLesson
-        If a marker is not understood, a prediction is answered outside markers, a walkthrough fails, or a
-        walkthrough, an example or a prediction's ``why`` cannot be removed.
+        If a marker is not understood, a prediction is answered outside markers, a walkthrough fails, a
+        walkthrough, an example or a prediction's ``why`` cannot be removed, or the lesson does not use a file.
     """
     for cell in lesson.cells():
         lesson.cut(cell, solution=False)  # here, an error has the author's line number
     copy = _copy(lesson, parent)
+    _refuse_unused_files(lesson)
     (copy.folder / "lesson.md").write_text(_text(copy), "utf-8")
     _refuse_answers(lesson, copy)
     withheld = _walkthroughs_in(lesson) - _walkthroughs_in(copy)
     recorded = {"walkthroughs": _recordings(lesson, withheld)}
     (copy.folder / RECORDINGS).write_text(json.dumps(recorded), "utf-8")
     _reduce_modules(lesson, copy, withheld)
+    for name in unused_files(copy.folder):
+        (copy.folder / name).unlink()
     return copy
 
 
@@ -70,6 +75,15 @@ def _copy(lesson: Lesson, parent: Path) -> Lesson:
         shutil.copyfile(path, copy.folder / name)
     (copy.folder / "lesson.md").write_text(text, "utf-8")
     return copy
+
+
+def _refuse_unused_files(lesson: Lesson) -> None:
+    if unused := [name for name in unused_files(lesson.folder) if not _is_our_archive(lesson.folder / name)]:
+        raise InvalidLesson(
+            f"{lesson.name} neither names nor imports {', '.join(unused)}, which students would get; nothing was "
+            "written. Move each such file out of the lesson's folder. If students need it, name it in a comment in "
+            "check.py; a folder's name with a slash, as in data/, stands for all its files."
+        )
 
 
 def _is_our_archive(path: Path) -> bool:

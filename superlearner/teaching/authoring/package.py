@@ -10,6 +10,7 @@ import zipfile
 import zlib
 from collections.abc import Iterable, Mapping
 from pathlib import Path, PurePosixPath
+from typing import NamedTuple
 
 from superlearner._util.new_files import create, replace
 from superlearner.errors import SuperlearnerError
@@ -38,10 +39,17 @@ class InvalidPackage(SuperlearnerError, ValueError):
     code = "invalid_package"
 
 
-def pack(lesson: Lesson, path: Path, *, solutions: bool = True) -> list[str]:
-    """Write `lesson` with its files into the zip file `path`. Only an earlier package is replaced.
+class Packed(NamedTuple):
+    """What `pack` has written."""
 
-    Without `solutions`, return a warning for each answer that the package still gives away.
+    #: The files in the package, by their paths in the lesson's folder.
+    files: list[str]
+    #: Without solutions: one for each answer that the package may still give away.
+    warnings: list[str]
+
+
+def pack(lesson: Lesson, path: Path, *, solutions: bool = True) -> Packed:
+    """Write `lesson` with its files into the zip file `path`. Only an earlier package is replaced.
 
     Raises
     ------
@@ -63,7 +71,7 @@ def pack(lesson: Lesson, path: Path, *, solutions: bool = True) -> list[str]:
         _save(path, content.getvalue())
     except (InvalidPackage, OSError) as error:
         raise InvalidPackage(f"{lesson.name} was not packed: {_reason(error)}.") from None
-    return warnings
+    return Packed([name.partition("/")[2] for name in files], warnings)
 
 
 def add(source: Path) -> Lesson:
@@ -88,7 +96,7 @@ def _assignment(lesson: Lesson, files: Mapping[str, bytes]) -> tuple[dict[str, b
     with tempfile.TemporaryDirectory(prefix="superlearner-pack-") as work:
         original = _write(files, Path(work) / "original")
         copy = without_solutions(original, Path(work) / "lessons")
-        warnings = [*give_aways([copy], [*all_lessons(), lesson]), *remaining_answers(original, copy)]
+        warnings = [*give_aways([copy], [*all_lessons(), lesson]), *remaining_answers(original)]
         return _read_folder(copy), warnings
 
 

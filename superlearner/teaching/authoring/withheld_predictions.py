@@ -3,7 +3,6 @@
 import ast
 import re
 from collections.abc import Collection, Iterator, Mapping
-from pathlib import Path
 
 from superlearner._util.source_replacements import with_replacements
 from superlearner.teaching.authoring.lint import place_in_checks
@@ -16,7 +15,6 @@ from superlearner.teaching.authoring.source_edits import (
 from superlearner.teaching.authoring.written_solutions import written_solutions
 from superlearner.teaching.definition.check import Prediction
 from superlearner.teaching.definition.lesson import Lesson
-from superlearner.teaching.definition.lesson_files import files_in
 from superlearner.teaching.definition.lesson_text import prose
 
 #: The options that give an answer away, each with its empty value. ``repaired`` does so by ruling out choices.
@@ -59,14 +57,10 @@ def _arguments(tree: ast.AST) -> Iterator[ast.expr]:
             yield from (keyword.value for keyword in node.keywords)
 
 
-def remaining_answers(lesson: Lesson, copy: Lesson) -> Iterator[str]:
-    """Yield a warning for the author's text that may answer a prediction, and is still in the assignment `copy`."""
+def remaining_answers(lesson: Lesson) -> Iterator[str]:
+    """Yield a warning for the author's text that may answer a prediction, and stays in an assignment."""
     predictions = predictions_of(lesson)
-    texts = {name: _text_of(path) for name, path in files_in(copy.folder).items()}
     for one in predictions:
-        for name, text in texts.items():
-            if one.why.strip() and " ".join(one.why.split()) in text:
-                yield f"Warning: {lesson.name}/{name} gives away the prediction {one.id!r}: it repeats its why."
         if one.hints:
             yield (
                 f"Warning: {place_in_checks(lesson, one.id)}: students can read the hints of the prediction "
@@ -77,16 +71,6 @@ def remaining_answers(lesson: Lesson, copy: Lesson) -> Iterator[str]:
             f"Warning: {lesson.name}/lesson.md: students can read the text after the experiment {', '.join(places)}. "
             "If it states the result, put it between <!-- BEGIN SOLUTION --> and <!-- END SOLUTION -->."
         )
-
-
-def _text_of(path: Path) -> str:
-    """Return a file's text on one line; for a module, also its strings, which may be written in pieces."""
-    text = path.read_text("utf-8-sig", errors="replace")
-    if path.suffix == ".py":
-        text += " ".join(
-            str(node.value) for node in ast.walk(ast.parse(text)) if isinstance(node, ast.Constant)
-        )
-    return " ".join(text.split())
 
 
 def _after_experiments(lesson: Lesson, ids: Collection[str]) -> Iterator[str]:

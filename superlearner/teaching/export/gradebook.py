@@ -16,8 +16,9 @@ from superlearner.teaching.export.rows import Course, Row, course_order, merge, 
 COLUMNS = ("name", "learner", "last export", "done", "exercises passed", "solutions shown", "files")
 #: File names that do not identify a learner, such as ``progress (2)``.
 _GENERIC = re.compile(r"(progress|me)[\s_()\d-]*(copy)?", re.IGNORECASE)
-#: What browsers, Moodle and Canvas append to a name.
-_SUFFIX = re.compile(r"\s*\(\d+\)$|_\d+_assignsubmission_.*|(_LATE)?_\d+_\d+_.*")
+#: What Moodle appends to a student's name, and also what browsers and Canvas do.
+_MOODLE = re.compile(r"_\d+_assignsubmission_.*")
+_SUFFIX = re.compile(rf"\s*\(\d+\)$|{_MOODLE.pattern}|(_LATE)?_\d+_\d+_.*")
 #: Text that starts with a letter, and that spreadsheets still convert.
 _CONVERTED = re.compile(
     r"true|false|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[ /-]?\d+", re.IGNORECASE
@@ -42,6 +43,8 @@ def _name_of(file: str) -> str:
     path = PurePath(file)
     if (home := home_of_progress(Path(file).absolute())) is not None:
         return _SUFFIX.sub("", home.name.removesuffix(".zip"))
+    if submission := next(filter(_MOODLE.search, path.parts), None):
+        return _SUFFIX.sub("", submission)
     name = path.parent.name.removesuffix(".zip") if _GENERIC.fullmatch(path.stem) else path.stem
     if WORK_ARCHIVE.fullmatch(name) or name == NOTEBOOKS:
         name = path.parent.parent.name.removesuffix(".zip") or name
@@ -49,17 +52,20 @@ def _name_of(file: str) -> str:
 
 
 def group(files: Mapping[str, Sequence[Row]], *, by_folder: bool = False) -> list[Learner]:
-    """Merge the files that share a learner id or, with `by_folder`, a folder. A file without an id is one learner.
+    """Merge the files that share a learner id and a name or, with `by_folder`, a folder.
 
-    Homes with different names are different students, even if one has imported the other's progress.
+    An id alone is not enough: students share it if they share a computer. A file without an id is one learner.
     """
-    shared = _shared_ids((file, row.learner) for file, rows in files.items() for row in rows)
-    grouped: dict[tuple[str, str], dict[str, list[Row]]] = {}
+    names = {file: _name_of(file).casefold() for file in files}
+    uses = Counter(name for name, _ in {(names[file], row.learner) for file in files for row in files[file]})
+    grouped: dict[tuple[str, ...], dict[str, list[Row]]] = {}
     for file, rows in files.items():
+        folder = str(PurePath(file).parent)
+        # A name that comes with several ids may be the assignment's, as in ann/lab.csv and cy/lab.csv.
+        owner = (names[file], folder if uses[names[file]] > 1 else "")
         for row in rows:
-            key = str(PurePath(file).parent) if by_folder else row.learner or file
-            name = _name_of(file) if row.learner in shared and not by_folder else ""
-            grouped.setdefault((key, name), {}).setdefault(file, []).append(row)
+            key = (folder,) if by_folder else (row.learner or file, *owner)
+            grouped.setdefault(key, {}).setdefault(file, []).append(row)
     learners = []
     for parts in grouped.values():
         rows = [row for part in parts.values() for row in part]
@@ -68,29 +74,18 @@ def group(files: Mapping[str, Sequence[Row]], *, by_folder: bool = False) -> lis
     return learners
 
 
-def _shared_ids(uses: Iterable[tuple[str, str]]) -> dict[str, list[str]]:
-    """Given pairs of a file and a learner id, return the names of the homes for each id that several have."""
-    homes: dict[str, set[str]] = {}
-    for file, id in set(uses):
-        if id and home_of_progress(Path(file).absolute()) is not None:
-            homes.setdefault(id, set()).add(_name_of(file))
-    return {id: sorted(names) for id, names in homes.items() if len(names) > 1}
-
-
 def attribution_warnings(learners: Sequence[Learner], *, names: bool) -> list[str]:
     """Return a warning for each way in which the files may have been attributed to the wrong learners."""
     uses = Counter(name for learner in learners for name in learner.names)
-    shared = _shared_ids((file, id) for learner in learners for file in learner.files for id in learner.ids)
+    owners: dict[str, list[str]] = {}
+    for learner in learners:
+        for id in learner.ids:
+            owners.setdefault(id, []).append(learner.names[0])
     cases = {
-        "Homes with different names have the same learner id, but count separately": sorted(
-            map(" = ".join, shared.values())
+        "Files from one computer or account count separately (--by-folder merges each folder)": sorted(
+            " = ".join(sorted(found)) for found in owners.values() if len(found) > 1
         ),
-        "Files with different names have the same learner id, and were merged": [
-            " = ".join(learner.names)
-            for learner in learners
-            if len(learner.names) > 1 and len(learner.ids) == 1
-        ],
-        "Files with the same name but no common learner id count separately (--by-folder merges each folder)": [
+        "Files with the same name but other learner ids or folders count separately (--by-folder merges each folder)": [
             name for name, count in uses.items() if count > 1
         ],
     }

@@ -77,6 +77,8 @@ class Loader:
         self.errors: dict[Statement, str] = {}
         #: The errors of imports, which may have worked on the author's computer.
         self.failed_imports: list[str] = []
+        #: Those of them whose names the solution may need.
+        self.needed_imports: list[str] = []
 
     def run(self) -> None:
         """Run the program. Of a notebook with a check, only the solution's own cells print.
@@ -164,6 +166,8 @@ class Loader:
                 self.errors[one] = f"{one.place}: {_describe(error)}"
                 if isinstance(error, ImportError) or (one.is_import and not one.is_broken):
                     self.failed_imports.append(_describe(error))
+                    if is_needed or (one.is_import and "*" in one.source.partition("#")[0]):
+                        self.needed_imports.append(_describe(error))
 
     def _skip(self, one: Statement) -> None:
         """Forget the earlier values of a statement's names, so that the statements that use them are skipped too."""

@@ -22,7 +22,7 @@ from superlearner.teaching.authoring.syllabus_check import CheckedSyllabus
 from superlearner.teaching.authoring.withheld_predictions import remaining_answers
 from superlearner.teaching.definition.course import REAL_ONLY, course_folder, needs_real_cluster
 from superlearner.teaching.definition.lesson import Lesson
-from superlearner.teaching.definition.lesson_files import clashes, notebook_files
+from superlearner.teaching.definition.lesson_files import clashes, files_in, notebook_files
 from superlearner.teaching.definition.lesson_metadata import topics_and_minutes
 from superlearner.teaching.definition.notebook import notebook as to_notebook
 from superlearner.teaching.definition.notebook import site_version
@@ -63,7 +63,7 @@ def build_site(
     manual: Path | None = None,
     *,
     record: bool = True,
-    solutions: bool = True,
+    solutions: bool | None = True,
     syllabus: CheckedSyllabus | None = None,
     progress: Callable[[str], None] = lambda _stage: None,
 ) -> str:
@@ -71,8 +71,9 @@ def build_site(
 
     `runtime` is Pyodide's npm package as an archive or a folder, by default downloaded with npm. `manual` is a folder
     with the manual as HTML, to publish with the lessons. Without `record`, no lesson is run: the readable pages have
-    no outputs of cells, and outdated figures go unnoticed. Without `solutions`, the browser gets the lessons without
-    them; the pages never show one. A `syllabus` arranges the lessons by week. `progress` gets a line for each stage.
+    no outputs of cells, and outdated figures go unnoticed. With `solutions` False, the browser gets the lessons
+    without them; with None, it gets only the published ones. The pages never show one. A `syllabus` arranges the
+    lessons by week. `progress` gets a line for each stage.
 
     Raises
     ------
@@ -110,17 +111,23 @@ def build_site(
         topics_and_minutes(lesson)
     with TemporaryDirectory(prefix="superlearner-site-") as work:
         shared = lessons
-        if not solutions:
-            progress("Leaving out the solutions")
-            shared = [without_solutions(lesson, Path(work) / "lessons") for lesson in lessons]
+        if withheld := _withheld(lessons, solutions=solutions):
+            progress(f"Leaving out the solutions of {', '.join(withheld)}")
+            copies = {name: without_solutions(one, Path(work) / "lessons") for name, one in withheld.items()}
+            shared = [copies.get(lesson.name, lesson) for lesson in lessons]
             needed = {name: path for lesson in shared for name, path in notebook_files(lesson).items()}
-            warnings += give_aways(shared, lessons)
-            for lesson, copy in zip(lessons, shared, strict=True):
-                warnings += remaining_answers(lesson, copy)
+            warnings += give_aways(copies.values(), lessons if solutions is False else withheld.values())
+            for lesson in withheld.values():
+                warnings += remaining_answers(lesson)
+                if not lesson.is_published:
+                    progress(f"Students get {lesson.name}: {', '.join(files_in(copies[lesson.name].folder))}")
             # The readable pages are recorded with the worked solutions, but must have the assignment's text.
-            lessons = [without_written_solutions(lesson, Path(work) / "readable") for lesson in lessons]
+            lessons = [
+                without_written_solutions(one, Path(work) / "readable") if one.name in withheld else one
+                for one in lessons
+            ]
             notebooks = {f"{lesson.name}.ipynb": published_notebook(lesson) for lesson in lessons}
-            if any(lesson.part == 1 for lesson in lessons):
+            if any(lesson.part == 1 for lesson in withheld.values()):
                 warnings.append("Warning: the library's superlearner.examples gives away lessons 1 to 12.")
         lite = Path(work) / "lite"
         extensions = _find_extensions()
@@ -145,7 +152,7 @@ def build_site(
         recordings = record_all(lessons, progress) if record else {}
         warnings += [warning for name in sorted(recordings) for warning in recordings[name].warnings]
         progress("Writing the readable pages")
-        write_edition(Path(work) / "read", lessons, recordings, needed, solutions=solutions)
+        write_edition(Path(work) / "read", lessons, recordings, needed, withheld=withheld)
         weeks = syllabus.syllabus if syllabus else None
         welcome = welcome_page(lessons, manual=manual is not None, syllabus=weeks)
         course = by_week(outline(lessons, simulated=True), weeks)
@@ -163,6 +170,13 @@ def build_site(
     if manual is not None:
         shutil.copytree(manual, folder / "manual", ignore=shutil.ignore_patterns(".doctrees"))
     return "\n".join(filter(None, warnings))
+
+
+def _withheld(lessons: list[Lesson], *, solutions: bool | None) -> dict[str, Lesson]:
+    """Return the lessons that the site has without their solutions, by name."""
+    if solutions is None:
+        return {lesson.name: lesson for lesson in lessons if lesson.has_solutions and not lesson.is_published}
+    return {} if solutions else {lesson.name: lesson for lesson in lessons}
 
 
 def write_static(folder: Path) -> None:

@@ -63,7 +63,7 @@ class Grade:
     doubt: str = ""
     #: Whether the check's process has died, without the grader stopping it.
     died: bool = False
-    #: False if superlearner or the lesson's check has failed, so that the outcome says nothing about the solution.
+    #: False if the outcome says nothing about the solution: a package is missing, or our own code has failed.
     judged: bool = True
     #: The student's code that was judged.
     code: str = ""

@@ -45,6 +45,8 @@ from superlearner.views.text.numbers import shorten
 #: The share of an exercise's time that one top-level statement may take.
 _STATEMENT_SHARE = 0.1
 _IMPORT_ERROR = re.compile(r"\b(?:ModuleNotFound|Import)Error\b.*")
+#: A whole package is missing. A missing module within an installed one, such as ``superlearner.opt``, is a mistake.
+_MISSING_PACKAGE = re.compile(r"ModuleNotFoundError: No module named '(\w+)'")
 
 
 def _embedded(replay: Replayable) -> str:
@@ -237,10 +239,15 @@ def _judge(
 
 
 def _with_failed_import(one: Grade, loader: Loader) -> Grade:
-    """Cast doubt on a failure if an import has failed, at the top level or during the check."""
-    errors = loader.failed_imports + _IMPORT_ERROR.findall(one.feedback)
+    """Cast doubt on a failure if an import has failed. It is not judged if the solution needs a missing package."""
+    in_check = _IMPORT_ERROR.findall(one.feedback)
+    errors = loader.failed_imports + in_check
     if one.outcome == "passed" or not errors:
         return one
+    if missing := dict.fromkeys(_MISSING_PACKAGE.findall(" ".join(loader.needed_imports + in_check))):
+        names = shorten(", ".join(missing), 120)
+        doubt = f"Not judged: the solution imports {names}, which is neither installed nor handed in."
+        return replace(one, judged=False, doubt=doubt)
     reasons = dict.fromkeys(shorten("".join(filter(str.isprintable, error)), 120) for error in errors)
     return replace(one, doubt=f"An import failed ({shorten('; '.join(reasons), 360)}).")
 

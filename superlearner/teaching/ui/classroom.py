@@ -79,7 +79,7 @@ class Classroom:
     ----------
     files
         Exports (CSV) or progress files (JSON), and folders or zip archives that contain them. They are only read.
-        Files with the same learner id are merged.
+        Files with the same learner id and name are merged.
     names
         Whether to list the files of the learners who have not done a step.
     by_folder

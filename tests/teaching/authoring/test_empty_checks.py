@@ -157,14 +157,15 @@ def test_a_crashing_solution_is_reported_with_its_exception_and_line():
 @pytest.mark.parametrize("protocol", [False, True])
 def test_a_template_packs_without_a_warning(protocol):
     lesson = Lesson(create_lesson("Seats", protocol=protocol))
-    assert pack(lesson, Path("seats.zip"), solutions=False) == []
+    assert pack(lesson, Path("seats.zip"), solutions=False).warnings == []
 
 
 def test_a_file_with_both_main_lines_of_a_solution_gives_it_away():
     lesson = Lesson(create_lesson("Seats"))
     (lesson.folder / "draft.txt").write_text(lesson.solution("hall"), "utf-8")
+    (lesson.folder / "lesson.md").write_text(f"{lesson.text()}\nSee draft.txt.\n", "utf-8")
     with pytest.raises(InvalidLesson, match=r"draft\.txt gives away the exercise 'hall'"):
         pack(lesson, Path("seats.zip"), solutions=False)
     assert not Path("seats.zip").exists()
     (lesson.folder / "draft.txt").rename("draft.txt")
-    assert pack(lesson, Path("seats.zip"), solutions=False) == []
+    assert pack(lesson, Path("seats.zip"), solutions=False).warnings == []

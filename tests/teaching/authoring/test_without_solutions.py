@@ -24,7 +24,9 @@ from superlearner.teaching.authoring import build
 from superlearner.teaching.authoring.assignment import without_solutions, without_written_solutions
 from superlearner.teaching.authoring.mistake_examples import mistakes_with_examples, without_examples
 from superlearner.teaching.authoring.new_lesson import create_lesson
+from superlearner.teaching.authoring.package import pack
 from superlearner.teaching.authoring.spoilers import answers, give_aways, reveals, solution_lines
+from superlearner.teaching.authoring.used_files import unused_files
 from superlearner.teaching.authoring.withheld_walkthroughs import without_walkthroughs
 from superlearner.teaching.definition.course import REAL_ONLY, added_folder
 from superlearner.teaching.definition.exercise_script import run_source, standalone, worked_solution
@@ -111,10 +113,9 @@ def test_a_package_has_no_trace_of_the_solution(own):
     assert with_secrets([Path("50_replicas.zip")]) == []
 
 
-@pytest.mark.parametrize("command", [("pack", "50"), ("site", "public", "--no-record")], ids=["pack", "site"])
-def test_sharing_a_teachers_lesson_needs_a_choice_about_its_solutions(own, command):
+def test_packing_needs_a_choice_about_the_solutions(own):
     before = set(Path().iterdir())
-    done = CliRunner().invoke(lessons, command)
+    done = CliRunner().invoke(lessons, ["pack", "50"])
     assert done.exit_code == 2
     assert re.search(
         rf"of {own.name}; nothing was written.*--without-solutions.*--with-solutions", done.stderr
@@ -122,24 +123,103 @@ def test_sharing_a_teachers_lesson_needs_a_choice_about_its_solutions(own, comma
     assert set(Path().iterdir()) == before
 
 
-@pytest.mark.parametrize(
-    ("option", "solutions"), [("--with-solutions", True), ("--without-solutions", False)]
-)
-def test_a_site_follows_the_choice(own, monkeypatch, option, solutions):
-    monkeypatch.setattr("superlearner.teaching.site.build.build_site", build := mock.Mock(return_value=""))
-    run("site", "public", option)
-    assert build.call_args.kwargs["solutions"] is solutions
+class Downloading(Exception):
+    """The site's lessons are ready, and its build would go on for minutes."""
 
 
-def test_a_site_needs_a_choice_only_if_the_course_was_changed(own, monkeypatch):
-    monkeypatch.setattr("superlearner.teaching.site.build.build_site", mock.Mock(return_value=""))
-    original = next(iter(COURSE.values())).folder
-    copy = shutil.copytree(original, own.folder.with_name(original.name))
-    shutil.rmtree(own.folder)
-    run("site", "public")
-    with (copy / "lesson.md").open("a", encoding="utf-8") as text:
-        text.write("An exercise of my own.")
-    assert CliRunner().invoke(lessons, ["site", "public"]).exit_code == 2
+def on_site(monkeypatch, *arguments) -> dict[str, bool]:
+    """Return whether `lessons site` gives the browser each lesson with its solutions."""
+    pytest.importorskip("jupyterlite_pyodide_kernel")
+
+    def add_packages(_place, _kernel, folders, _syllabus):
+        raise Downloading({folder.name: "BEGIN SOLUTION" in Lesson(folder).text() for folder in folders})
+
+    monkeypatch.setattr("superlearner.teaching.site.build.unpack_runtime", mock.Mock())
+    monkeypatch.setattr("superlearner.teaching.site.build.add_packages", add_packages)
+    with pytest.raises(Downloading) as caught:
+        CliRunner().invoke(lessons, ["site", *arguments, "--no-record"], catch_exceptions=False)
+    return caught.value.args[0]
+
+
+@pytest.mark.slow
+def test_the_pages_workflow_withholds_the_solutions_of_own_and_edited_lessons(seats, monkeypatch):
+    workflow = Path(__file__).parents[3] / ".github/workflows/pages.yml"
+    [arguments] = re.findall(r"superlearner lessons site (.*)", workflow.read_text("utf-8"))
+    Path("build/manual").mkdir(parents=True)
+    Path("build/manual/index.html").touch()
+    published, edited = COURSE["02_someone_is_watching"], COURSE["08_where_should_it_live"]
+    edited = Lesson(shutil.copytree(edited.folder, seats.folder.with_name(edited.name)))
+    append(edited, "A remark of my own.")
+    course = [published, edited, seats]
+    monkeypatch.setattr("superlearner.teaching.definition.lesson.all_lessons", lambda: course)
+
+    assert on_site(monkeypatch, *arguments.split()) == {one.name: one is published for one in course}
+    assert all(on_site(monkeypatch, "public", "--with-solutions").values())
+    assert not any(on_site(monkeypatch, "public", "--without-solutions").values())
+
+
+@pytest.mark.slow
+def test_files_that_a_lesson_does_not_use_are_refused_until_they_are_moved_or_named(seats):
+    strays = ["data/a.csv", "last_year.zip", "marks.csv", "solution.py"]
+    (seats.folder / "data").mkdir()
+    for name in strays:
+        (seats.folder / name).write_text("Ann, 1")
+    append(seats, "Hand in solution.py.")
+    done = CliRunner().invoke(lessons, ["pack", seats.name, "--without-solutions"])
+    assert f"neither names nor imports {', '.join(strays)}, which students would get" in str(done.exception)
+    assert not list(Path().glob("*.zip"))
+
+    for name in strays[1:]:
+        (seats.folder / name).rename(name)
+    edit(seats.folder / "check.py", "QUESTIONS = (", "# Students need data/.\nQUESTIONS = (")
+    listed = run("pack", seats.name, "--without-solutions").split()[4:-1]
+    with zipfile.ZipFile(f"{seats.name}.zip") as archive:
+        assert [f"{seats.name}/{name}" for name in listed] == archive.namelist()
+    assert {"check.py", "data/a.csv", "lesson.md", RECORDINGS} <= set(listed)
+
+
+def test_a_file_is_used_if_a_loaded_module_leads_to_it(tmp_path):
+    files = {
+        "lesson.md": "![A queue](figures/queue.svg)\n# import starter",
+        "check.py": "from rules import (\n    late,\n)",
+        "drill.py": "import goals",
+        "rules/late.py": "from .times import NOON\nLIMITS = 'limits.json'",
+        "rules/draft.py": "import old",
+    }
+    others = "figures/queue.svg figures/key.svg starter.py goals.py rules/__init__.py rules/times.py limits.json old.py"
+    for name, text in (files | dict.fromkeys(others.split(), "")).items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(text)
+    assert unused_files(tmp_path) == ["figures/key.svg", "old.py", "rules/draft.py"]
+
+
+@pytest.mark.parametrize("lesson", COURSE.values(), ids=COURSE)
+def test_the_course_has_no_unused_file(lesson):
+    assert unused_files(lesson.folder) == []
+
+
+def test_files_that_only_a_solution_uses_are_withheld(seats, tmp_path):
+    for name in ("worked.py", "results.csv"):
+        (seats.folder / name).write_text("1")
+    append(
+        seats, "### BEGIN SOLUTION\nSee results.csv.\n```{code-cell}\nimport worked\n```\n### END SOLUTION"
+    )
+    assert not contents(without_solutions(seats, tmp_path / "copies")).keys() & {"worked.py", "results.csv"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("what", ["exercise", "prediction", "written answer"])
+def test_a_constant_that_repeats_an_answer_is_refused_until_it_is_removed(seats, what):
+    append(seats, f"<!-- BEGIN SOLUTION -->\n*{ANSWER}*\n<!-- END SOLUTION -->")
+    solution = ast.unparse(ast.parse(seats.solution("hall")))  # with other quotation marks
+    answer = {"exercise": solution, "prediction": WHY, "written answer": ANSWER}[what]
+    constant = f"NOTE = ({answer[:15]!r}\n    {answer[15:]!r})\n"
+    edit(seats.folder / "check.py", "QUESTIONS = (", f"{constant}QUESTIONS = (")
+    with pytest.raises(InvalidLesson, match=rf"check\.py gives away the {what}"):
+        pack(Lesson(seats.folder), Path("seats.zip"), solutions=False)
+    assert not Path("seats.zip").exists()
+    edit(seats.folder / "check.py", constant, "")
+    assert pack(Lesson(seats.folder), Path("seats.zip"), solutions=False).warnings == []
 
 
 @pytest.mark.parametrize(
@@ -320,18 +400,20 @@ def test_a_why_that_cannot_be_removed_is_refused(seats, tmp_path):
 def test_the_author_is_told_of_text_that_may_answer_a_prediction(seats):
     assert "killed" not in run("pack", seats.name, "--without-solutions")
 
-    text = WHY.replace(", ", ",\n")
     marked = "<!-- BEGIN SOLUTION -->\nSeat 1.\n<!-- END SOLUTION -->\n\n"
     edit(seats.folder / "lesson.md", "## Your turn", f"{marked}## Your turn")
     assert "killed" not in run("pack", seats.name, "--without-solutions")
 
     line = seats.text().splitlines().index("## Your turn") + 1
-    edit(seats.folder / "lesson.md", "## Your turn", f"{text}\n\n## Your turn")
+    edit(seats.folder / "lesson.md", "## Your turn", "It starts again.\n\n## Your turn")
     edit(seats.folder / "check.py", f'"{WHY}"', f'"{WHY}", hints=("Think of init.",)')
     said = run("pack", seats.name, "--without-solutions")
     assert f"the text after the experiment 'killed' (line {line})" in said
-    assert "lesson.md gives away the prediction 'killed'" in said
     assert "the hints of the prediction 'killed'" in said
+
+    edit(seats.folder / "lesson.md", "It starts again.", WHY.replace(", ", ",\n"))
+    done = CliRunner().invoke(lessons, ["pack", seats.name, "--without-solutions"])
+    assert "lesson.md gives away the prediction 'killed'" in str(done.exception)
 
 
 @pytest.mark.parametrize(
@@ -431,6 +513,7 @@ def test_an_added_assignment_checks_and_hints(own):
 @pytest.mark.slow
 def test_a_file_that_gives_an_answer_away_is_named(own):
     (own.folder / "draft.txt").write_text(own.solution("replica"))
+    append(own, "See draft.txt.")
     done = CliRunner().invoke(lessons, ["pack", "50", "--without-solutions"])
     assert done.exit_code != 0
     said = f"{done.output} {done.exception}"
@@ -564,6 +647,7 @@ def test_a_constant_of_an_example_stays_only_if_a_cell_imports_it(own, reader, t
     )
     append(own, f"```{{code-cell}} ipython3\n{reader}\n\nHIDDEN = len(SHOWN)\n```")
     (own.folder / "demo.py").write_text("import asyncio\n\nawait asyncio.sleep(1)\n")
+    edit(own.folder / "check.py", "QUESTIONS = (", "# Students need demo.py.\nQUESTIONS = (")
     left = (without_solutions(own, tmp_path / "copies").folder / "slips.py").read_text()
     assert "SHOWN = 'shown'" in left
     assert "hidden" not in left

@@ -15,6 +15,7 @@ from superlearner.cli.app import main
 from superlearner.teaching import Progress
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.export import inputs
+from superlearner.teaching.export.gradebook import attribution_warnings, group
 from superlearner.teaching.export.parsing import FILE_LIMIT, parse
 from superlearner.teaching.export.rows import load_course
 from superlearner.teaching.ui.classroom import Classroom, InvalidProgress
@@ -156,9 +157,37 @@ def test_resubmission_counts_once_and_pasted_exports_count_separately(tmp_path, 
     assert [(step.done, step.tried) for step in Classroom([pasted]).steps()] == [(1, 2)]
 
 
+def rows_of(learner: str, *, passed: bool = False):
+    row = ROW if passed else ROW.replace("True,passed", "False,wrong")
+    return parse("export", f"learner,{HEAD}{learner},{row}".encode(), COURSE)
+
+
+@pytest.mark.parametrize(
+    "name", ["{}.csv", "{}/progress.csv", "{}_101_assignsubmission_file/{}.csv", "{}/lab.csv"]
+)
+def test_two_students_at_one_computer_are_not_merged(name):
+    learners = group(
+        {
+            name.format("ann", "week"): rows_of("id-shared", passed=True),
+            name.format("cy", "week"): rows_of("id-shared"),
+            name.format("dan", "other"): rows_of("id-own"),
+        }
+    )
+    assert [learner.rows[LESSON, "hall"].done for learner in learners] == [True, False, False]
+    assert "from one computer or account count separately" in attribution_warnings(learners, names=False)[0]
+
+
+def test_a_learners_files_are_merged_by_their_name_or_on_request_by_their_folder():
+    assert len(group(dict.fromkeys(["first/ann.csv", "second/Ann (1).csv"], rows_of("id-own")))) == 1
+    files = dict.fromkeys(["ann/first.csv", "ann/second.csv"], rows_of("id-own"))
+    assert attribution_warnings(group(files), names=True)[0].endswith("first = second.")
+    merged = group(files, by_folder=True)
+    assert (len(merged), attribution_warnings(merged, names=True)) == (1, [])
+
+
 def test_doubtful_attribution_is_reported(tmp_path, progress_file):
-    copied = [export(tmp_path / "ann.csv", hall="passed"), export(tmp_path / "ben.csv")]
-    assert "same learner id, and were merged: ann = ben." in Classroom(copied, names=True).warnings[0]
+    shared = [export(tmp_path / "ann.csv", hall="passed"), export(tmp_path / "ben.csv")]
+    assert Classroom(shared, names=True).warnings[0].endswith(": ann = ben.")
     visits = []
     for number, question in enumerate(("hall", "late")):
         progress_file.unlink()

@@ -536,7 +536,7 @@ def test_a_doubtful_zero_has_a_note_and_is_listed_at_the_end():
         {
             "all/ann.ipynb": cells('q = sl.lesson("19_what_happened_first", cluster)'),
             "all/bob.ipynb": cells("q.check('counter', Counter)", solution(), outputs=saved),
-            "all/cy.py": solution("from steps import STEP").replace("+ 1", "+ STEP"),
+            "all/cy.py": solution("import steps").replace("+ 1", "+ 2"),
         }
     )
     done = grade("01", "all", "--gradebook", "marks.csv")
@@ -545,6 +545,21 @@ def test_a_doubtful_zero_has_a_note_and_is_listed_at_the_end():
         assert row[2] == "0"
         assert said in row[4]
         assert said in line
+
+
+@pytest.mark.slow
+def test_a_missing_package_gives_no_mark_until_it_is_installed(monkeypatch):
+    needs_package = solution("from steps import STEP").replace("+ 1", "+ STEP")
+    write({"all/bob.py": needs_package, "roster.csv": "id,Lab\nbob,\n", "installed/steps.py": "STEP = 1"})
+    options = ("01", "all", "--roster", "roster.csv", "--column", "Lab", "--gradebook", "upload.csv")
+    done = grade(*options)
+    assert done.exit_code == 1
+    assert "Not judged: the solution imports steps" in done.stderr
+    assert not Path("upload.csv").exists() or Path("upload.csv").read_text().split() == ["id,Lab", "bob,"]
+
+    monkeypatch.setenv("PYTHONPATH", str(Path("installed").absolute()), prepend=os.pathsep)
+    assert grade(*options).exit_code == 0
+    assert Path("upload.csv").read_text().split() == ["id,Lab", "bob,1"]
 
 
 @pytest.mark.slow

@@ -157,13 +157,29 @@ def test_a_failure_points_out_a_definition_below_the_check(above, below, is_note
         ("def other(): return 1", "not tried", "The file does not define first."),
         ("import not_handed_in\ndef first(): return 1", "passed", ""),
         ("import not_handed_in\ndef first(): return 0", "wrong", "An import failed"),
-        ("def first(): import not_handed_in", "crashed", "An import failed"),
+        ("from superlearner.opt import Reply\ndef first(): return Reply", "wrong", "An import failed"),
     ],
 )
 def test_a_failure_is_doubted_if_a_name_or_module_is_missing(code, outcome, doubt, grade):
     one = grade("first", code)
     assert one.judged
     assert (one.outcome, one.doubt.partition(" (")[0]) == (outcome, doubt)
+
+
+@pytest.mark.slow_after(1)
+@pytest.mark.parametrize(
+    "code",
+    [
+        "import absent\ndef first(): return absent.ONE",
+        "from absent.numbers import ONE\nMINE = ONE\ndef first(): return MINE",
+        "from absent import *\ndef first(): return ONE",
+        "def first(): import absent",
+    ],
+)
+def test_a_solution_that_needs_a_missing_package_is_not_judged(code, grade):
+    one = grade("first", code)
+    assert not one.judged
+    assert one.doubt.startswith("Not judged: the solution imports absent, ")
 
 
 def test_a_submission_is_the_main_module_and_finds_the_modules_next_to_it(grade, tmp_path):

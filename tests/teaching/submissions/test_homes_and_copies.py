@@ -320,7 +320,7 @@ def test_homes_that_share_a_learner_id_keep_their_own_rows():
         main, ["lessons", "class", "monday", "friday", "--gradebook", "marks.csv", "--names"]
     )
     assert [row[0] for row in read_gradebook()[1:]] == ["ann", "joann"]
-    assert "have the same learner id, but count separately: ann = joann." in result.output
+    assert "count separately (--by-folder merges each folder): ann = joann." in result.output
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="a folder's name cannot have a backslash")

@@ -3,7 +3,7 @@
 import shutil
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -29,11 +29,11 @@ def write_edition(
     recordings: Mapping[str, Recorded],
     files: Mapping[str, Path],
     *,
-    solutions: bool = True,
+    withheld: Container[str] = (),
 ) -> None:
     """Write a page for each lesson and each puzzle into `folder`. `files` are those that the lessons refer to.
 
-    Without `solutions`, the pages do not answer predictions.
+    The pages of the `withheld` lessons do not answer predictions.
 
     Raises
     ------
@@ -49,6 +49,7 @@ def write_edition(
         source.mkdir(exist_ok=True)
         pages = {"index": _index(lessons)}
         for lesson in lessons:
+            solutions = lesson.name not in withheld
             page = Page(lesson, recordings.get(lesson.name, Recorded()), lessons, solutions=solutions)
             pages[lesson.name] = _sharing_viewers(page.markdown(), folder)
             pages.update(page.puzzle_pages())
