@@ -12,3 +12,7 @@ LOADING = "loading"
 HELD_LOCK = "a lock is held"
 UNFIT = "its classes have changed"
 UNFIT_AFTER_RELOAD = f"{UNFIT} in a reload"
+#: A pickle has code of another Python; and a checkpoint of one was refused, or has only been tried.
+OTHER_BYTECODE = "its code was pickled by Python"
+OTHER_PYTHON = "another Python has stored it"
+TRIED = "its conversion was only tried"

@@ -9,7 +9,7 @@ from superlearner.errors.base import (
     in_words,
     with_fields,
 )
-from superlearner.errors.phrases import UNFIT_AFTER_RELOAD
+from superlearner.errors.phrases import OTHER_BYTECODE, OTHER_PYTHON, UNFIT_AFTER_RELOAD
 from superlearner.errors.processes import (
     NoProcess,
 )
@@ -18,6 +18,11 @@ from superlearner.errors.processes import (
 NOT_RESTORED = "could not be restored"
 #: The prefix of the exit reason of a durable sandbox that cannot find its acknowledged state.
 STATE_LOST = "its state is lost"
+#: The advice for a sandbox that another version of Python has stored.
+DECLARE_AGAIN = (
+    'It keeps everything until its program declares it again with if_exists="reload", or passes its code to '
+    "reload()."
+)
 
 
 class NoSandbox(NoProcess):
@@ -95,7 +100,10 @@ class SandboxFailed(SuperlearnerError):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        if needs_reload(self.reason):
+        if is_from_other_python(self.reason):
+            self.template = "The sandbox {id!r} waits for its program: {reason!w}."
+            self.advice = self.plain_advice = DECLARE_AGAIN
+        elif needs_reload(self.reason):
             self.advice = (
                 "The checkpoint is kept. Call reload() with code that can read it, or roll_back(). To discard the "
                 "state, call reset()."
@@ -140,7 +148,12 @@ def is_state_lost(reason: Any) -> bool:
 
 def needs_reload(reason: Any) -> bool:
     """Return whether an exit reason says that the code stored with a sandbox does not fit its checkpoint."""
-    return isinstance(reason, str) and UNFIT_AFTER_RELOAD in reason
+    return is_from_other_python(reason) or (isinstance(reason, str) and UNFIT_AFTER_RELOAD in reason)
+
+
+def is_from_other_python(reason: Any) -> bool:
+    """Return whether an exit reason says that another version of Python has stored a sandbox's code."""
+    return isinstance(reason, str) and (OTHER_BYTECODE in reason or OTHER_PYTHON in reason)
 
 
 def sandbox_failure(id: str, reason: Any) -> SandboxFailed:

@@ -11,7 +11,6 @@ from superlearner.otp._processes.callback_check import (
     explain_refusal,
 )
 from superlearner.otp._processes.class_host import ClassHost
-from superlearner.otp._processes.code_change import refusal as unfit_checkpoint
 from superlearner.otp._processes.deadlines import Deadline, Deadlines
 from superlearner.otp._processes.excerpts import excerpt, public_reason, public_repr
 from superlearner.otp._processes.gateway import Gateway, OnDown, SandboxAddress
@@ -39,5 +38,6 @@ from superlearner.otp._runtime import snapshot as snapshots
 from superlearner.otp._runtime.async_runtime import timed_out
 from superlearner.otp._runtime.blocking import blocking_at
 from superlearner.otp._runtime.reload import warn_after_reload
+from superlearner.otp._runtime.restored_classes import ApplicationClasses
 from superlearner.otp._runtime.snapshot import describe_failure, dumps, parts
 from superlearner.otp._runtime.traces import MAX_DURATION, MAX_EVENTS

@@ -176,14 +176,10 @@ def host_file(folder: str, pid: int, number: int) -> str:
 
 def write_snapshot(path: str, snapshot: dict[str, Any]) -> HostFile:
     """Write a snapshot to a `host_file`."""
-    from superlearner.otp.lowlevel import parts
     from superlearner.pickling.objects.layouts import pickler_with_names
-    from superlearner.sandbox.payloads.by_value import same_python
-    from superlearner.sandbox.payloads.payload import has_local_code
 
-    has_code = any(has_local_code(parts(state)[0]) for state in snapshot["states"].values())
     with StateWriter(path) as writer:
-        pickler_with_names(writer).dump(same_python(snapshot) if has_code else snapshot)
+        pickler_with_names(writer).dump(snapshot)
         return writer.leave()
 
 
@@ -196,6 +192,6 @@ def read_snapshot(path: str, checksum: int) -> Any:
         if zlib.crc32(mapped) != checksum:
             raise CheckpointFailed(None, "its checksum is wrong")
         with memoryview(mapped) as content:
-            from superlearner.sandbox.payloads.payload import loads
+            from superlearner.sandbox.payloads.payload import loads_snapshot
 
-            return loads(content, "the checkpoint")
+            return loads_snapshot(content)

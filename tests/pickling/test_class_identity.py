@@ -3,11 +3,13 @@
 import io
 import pickle
 import uuid
+from types import SimpleNamespace
 from unittest import mock
 
 import cloudpickle
 import pytest
 
+from superlearner.otp._processes.kernel import RestoredClasses
 from superlearner.otp._runtime import snapshot as _snapshot
 from superlearner.pickling.classes import identity as _class_identity
 from superlearner.pickling.classes.code_pickler import CodePickler
@@ -283,7 +285,7 @@ def test_a_restored_sandbox_keeps_its_changes(sides):
     restored = Side()
     program.send("Shop", restored)  # the application
     with restored.active():
-        shop = _snapshot._load(None, checkpoint, {})
+        shop = _snapshot._load(SimpleNamespace(restored_classes=RestoredClasses()), checkpoint, {})
     Side(SHOP).send("Shop()", restored)
     assert (shop.look(), shop.unpriced(), type(shop)) == ((1, 1, 3), True, restored("type(got)"))
 

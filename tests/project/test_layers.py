@@ -28,7 +28,7 @@ LAYERS = (
 
 #: The layers within some packages. Each may import those before it.
 INNER_LAYERS = {
-    "superlearner.pickling": ("classes", "objects", "savepoints", "conversion"),
+    "superlearner.pickling": ("classes", "objects", "savepoints", "conversion", "other_python"),
     "superlearner.sandbox": (
         "payloads", "limits", "state_files", "protocol", "calls", "actors", "host", "spawn", "instance",
     ),

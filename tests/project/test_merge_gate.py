@@ -126,7 +126,6 @@ VARIATIONS = {
     "test_killed_scheduler_restores_sandboxes_and_history": [
         "test_the_pages_of_a_killed_scheduler_are_served_at_the_same_address"
     ],
-    "test_states_survive_a_missing_module_and_an_upgraded_package": ["test_recipe_for_a_new_python"],
     "test_the_next_run_reports_a_kill_that_preceded_the_save": [
         "test_a_second_ctrl_c_does_not_wait_for_the_save_and_the_loss_is_reported"
     ],

@@ -1,11 +1,13 @@
 """The state stored by a release is recovered completely, after every process of its cluster was killed.
 
-`write_state.py` is the program that stored it. What the present version stores has to pass, too.
+`write_state.py` is the program that stored it. What the present version stores has to pass, too. If another Python has
+stored it, `declare_state.py` runs first.
 """
 
 import json
 import re
 import shutil
+import subprocess
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -18,9 +20,10 @@ import superlearner as sl
 from superlearner._util.os_compat.id_names import id_of
 from superlearner.cli import main
 from tests.support.cluster.power_cut import wait_until
+from tests.support.released.declaration import declare_folder, declare_state, declaring_state, other_python
 from tests.support.released.record import PYTHON, record_state
-from tests.support.released.releases import RELEASES, read
-from tests.support.released.stored import URL, dask_cluster, running, s3_bucket
+from tests.support.released.releases import RELEASED, RELEASES, read
+from tests.support.released.stored import URL, dask_cluster, kill_everything, running, s3_bucket
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
@@ -34,12 +37,9 @@ class Opened(NamedTuple):
     cluster: sl.Cluster
     #: A state directory, or a folder with the objects of a bucket.
     stored: Path
-    python: str
 
     def sandbox(self, id: str) -> sl.Sandbox:
-        """Return a sandbox that can be called: stored code runs only on the version of Python that stored it."""
-        if id != IMPORTED and self.python != PYTHON:
-            pytest.skip(f"the code of {id!r} was stored by Python {self.python}, and this is Python {PYTHON}")
+        """Return a sandbox, if the release was recorded with it."""
         if id not in {id_of(path.name) for path in self.stored.glob("**/sandboxes/*")}:
             pytest.skip(f"{self.stored.parent.name} was recorded without {id!r}")
         return self.cluster.sandbox(id)
@@ -54,19 +54,17 @@ class Opened(NamedTuple):
 
 
 STORED = [path for release in RELEASES for path in (release / "state", release / "bucket") if path.exists()]
-NEWEST_BY_PYTHON = {read(release / "recorded.json")["python"]: release for release in RELEASES}
-#: What the standard CI run opens: every state directory, and the newest bucket whose code can run here.
-STANDARD = [
-    *(release / "state" for release in RELEASES),
-    NEWEST_BY_PYTHON.get(PYTHON, RELEASES[-1]) / "bucket",
-]
+#: What this version stores under another Python. The cluster is killed while that is being converted.
+MOVED = Path("other python/moved")
+#: What the standard CI run opens: every state directory, and the newest bucket.
+STANDARD = [*(release / "state" for release in RELEASES), RELEASES[-1] / "bucket"]
 
 
 @pytest.fixture(
     scope="module",
     params=[
         pytest.param(path, marks=() if path in STANDARD else pytest.mark.full)
-        for path in [*STORED, Path("this version/state")]
+        for path in [*STORED, Path("this version/state"), MOVED]
     ],
     ids=lambda path: f"{path.parent.name}-{path.name}",
 )
@@ -74,26 +72,47 @@ def opened(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
     stored, folder = request.param, tmp_path_factory.mktemp("opened")
     if stored in STORED:
         python = read(stored.with_name("recorded.json"))["python"]
+    elif stored == MOVED:
+        stored, python = half_converted(folder / stored), None
     else:
         stored, python = folder / stored, PYTHON
         stored.parent.mkdir()
         record_state(stored.parent)
-    if stored.name == "state":
+    if stored.name != "bucket":
         with running(shutil.copytree(stored, folder / "state")) as cluster:
-            yield Opened(cluster, stored, python)
+            if python != PYTHON:
+                declare_state()
+            yield Opened(cluster, stored)
         return
     with s3_bucket() as (bucket, options), dask_cluster() as address:
         for path in filter(Path.is_file, stored.rglob("*")):
             bucket.upload(str(path.relative_to(stored)), path.read_bytes())
         with sl.connect(address, state_dir=URL, storage_options=options) as cluster:
             wait_until(lambda: {info.status for info in cluster.sandboxes()} <= {"running", "failed"})
-            yield Opened(cluster, stored, python)
+            if python != PYTHON:
+                declare_state(target=address, state_dir=URL, storage_options=options)
+            yield Opened(cluster, stored)
+
+
+def half_converted(state: Path) -> Path:
+    program = (
+        "import sys, pathlib, tests.support.released.record as r; r.record_state(pathlib.Path(sys.argv[1]))"
+    )
+    state.parent.mkdir()
+    subprocess.run([other_python(), "-c", program, state.parent], cwd=RELEASED.parents[1], check=True)
+    with running(state.with_name("state").rename(state)) as cluster, declaring_state() as declaration:
+        wait_until(lambda: cluster.sandbox("season").info().status == "running", timeout=200)
+        declaration.kill()
+        kill_everything()
+    return state
 
 
 @pytest.mark.parametrize("id", [IMPORTED, "shop", "safe", "front", "back", "pool"])
 def test_sandbox_restores_its_newest_checkpoint(id: str, opened: Opened):
     assert opened.sandbox(id).tree().status == "running"
-    (restarted,) = opened.cluster.events(sandbox=id, kind="sandbox_restarted")
+    # A group starts again when its next member is declared.
+    restarted, *later = opened.cluster.events(sandbox=id, kind="sandbox_restarted")
+    assert not later or id == "front"
     assert restarted.detail["restored"]
     if opened.stored.name == "state":  # in a bucket, the names of objects do not show this
         assert tuple(restarted.detail["restored"]) == opened.checkpoints()[id]
@@ -302,7 +321,9 @@ def test_history_is_complete_and_continues(opened: Opened):
         pytest.skip("a bucket holds no journal")
     events = history()
     assert [event["seq"] for event in events] == list(range(1, len(events) + 1))
-    assert [event["kind"] for event in events].count("cluster_started") == 2
+    assert [event["kind"] for event in events].count("cluster_started") == 2 + (
+        opened.stored.name == MOVED.name
+    )
     (moved,) = (event["detail"] for event in history("--sandbox", "front", "--kind", "sandbox_moved"))
     assert moved["source"] != moved["target"]
 
@@ -311,10 +332,12 @@ def test_history_is_complete_and_continues(opened: Opened):
     "release", [release for release in RELEASES if (release / "folder").exists()], ids=lambda path: path.name
 )
 def test_the_folder_of_a_closed_cluster_reopens(release: Path, tmp_path: Path):
-    with sl.Cluster(nodes=2, state_dir=shutil.copytree(release / "folder", tmp_path / "folder")) as cluster:
+    folder = shutil.copytree(release / "folder", tmp_path / "folder")
+    if read(release / "recorded.json")["python"] != PYTHON:
+        declare_folder(folder)
+    with sl.Cluster(nodes=2, state_dir=folder) as cluster:
         assert cluster.sandbox(IMPORTED).call("Counter", "report", timeout=30)["value"] == 3
-        if read(release / "recorded.json")["python"] == PYTHON:
-            assert cluster.actor("notes").add("more").result(timeout=30) == ["tea ☕", "more"]
+        assert cluster.actor("notes").add("more").result(timeout=30) == ["tea ☕", "more"]
 
 
 def history(*options: str) -> list[dict[str, Any]]:

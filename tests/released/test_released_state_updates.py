@@ -8,6 +8,7 @@ import pytest
 import superlearner as sl
 from tests.released.write_folder import Notes
 from tests.released.write_state import Account, Upgraded
+from tests.support.released.declaration import declare_state
 from tests.support.released.record import PYTHON
 from tests.support.released.releases import RELEASES, read
 from tests.support.released.stored import kill_everything, running
@@ -19,9 +20,10 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 @pytest.mark.full_after(1)
 def test_changes_to_old_state_survive_another_crash(release: Path, tmp_path: Path):
     state = shutil.copytree(release / "state", tmp_path / "state")
-    # Code that was stored runs on the Python that stored it.
-    ledgers = ("shop", "safe", "back") if read(release / "recorded.json")["python"] == PYTHON else ()
+    ledgers = "shop", "safe", "back"
     with running(state) as cluster:
+        if read(release / "recorded.json")["python"] != PYTHON:
+            declare_state("front", *ledgers)
         assert cluster.sandbox("bare").call("Counter", "increment", timeout=30) == 4
         totals = [cluster.sandbox(id).call("ledger", ("book", "more", 10), timeout=30) for id in ledgers]
         cluster.create_sandbox("new", "superlearner.cli.demo_app:Counter").call("Counter", "increment")
@@ -40,8 +42,6 @@ def test_changes_to_old_state_survive_another_crash(release: Path, tmp_path: Pat
 def plain_by_default() -> Path:
     """The last release whose actors were not durable by default."""
     (release,) = (folder for folder in RELEASES if folder.name == "0.10.0")
-    if (stored_by := read(release / "recorded.json")["python"]) != PYTHON:
-        pytest.skip(f"its code was stored by Python {stored_by}, and this is Python {PYTHON}")
     return release
 
 
@@ -50,6 +50,7 @@ def test_a_plain_actor_of_a_release_becomes_durable_only_by_a_reload(
 ):
     state = shutil.copytree(plain_by_default / "state", tmp_path / "state")
     with running(state) as cluster:
+        declare_state("durable", "large", "upgraded")
         with pytest.raises(sl.SandboxExists, match='if_exists="reload"'):
             cluster.actor(Account, 150_000, name="large")
         cluster.actor(Account, 150_000, name="large", get_if_exists=True)

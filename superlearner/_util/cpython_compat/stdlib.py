@@ -6,6 +6,7 @@ import _signal  # type: ignore[import-not-found]
 import _thread
 import abc
 import dataclasses
+import pickle
 import sys
 import threading
 from collections.abc import Callable
@@ -47,6 +48,8 @@ DATACLASS_FIELDS = "__dataclass_fields__"
 DATACLASS_PREFIX = "__dataclass_"
 #: The attribute of an abstract base class that holds its registry and caches.
 ABC_STATE = "_abc_impl"
+#: The unpickler that is written in Python. Its ``dispatch`` table has a method for each instruction.
+PythonUnpickler: Any = pickle._Unpickler
 #: The interpreter from which this virtual environment was made.
 BASE_EXECUTABLE: str = getattr(sys, "_base_executable", sys.executable)
 #: The file name of the frames between an import and a finder.

@@ -92,7 +92,7 @@ from superlearner.errors import (
     in_words,
     sandbox_failure,
 )
-from superlearner.errors.sandboxes import needs_reload
+from superlearner.errors.sandboxes import is_from_other_python, needs_reload
 from superlearner.otp.application import Packed
 from superlearner.sandbox.limits import limits
 from superlearner.sandbox.payloads import payload
@@ -519,7 +519,11 @@ class Requests:
         except SandboxFailed as error:
             if not needs_reload(error.reason):
                 raise
-            await self._start_with(sandbox, application, rollback=not body)
+            try:
+                await self._start_with(sandbox, application, rollback=not body)
+            finally:
+                if is_from_other_python(error.reason):  # no rollback can run that code
+                    self._plane.versions.forget(sandbox)
             return [OK, payload.dumps(([], b""))]
         before = self._plane.state.sandboxes[sandbox]
         replaced = before.spec.application

@@ -28,6 +28,7 @@ from superlearner.core.health.close_losses import LOSS_KINDS, losses_at_close
 from superlearner.core.health.state_loss import risk_of
 from superlearner.core.info import SandboxInfo
 from superlearner.errors import InvalidSpec, SuperlearnerError, in_words
+from superlearner.errors.sandboxes import DECLARE_AGAIN, is_from_other_python
 from superlearner.pickling.classes.program_edits import edited_names
 from superlearner.sandbox.actors.server import UNNAMED_ACTOR
 
@@ -213,6 +214,8 @@ def _explain(info: SandboxInfo) -> str:
             return (
                 f"{in_words(info.reason)}. Its state is kept, and calls wait until you add a suitable node."
             )
+        case "failed" if is_from_other_python(info.reason):
+            return f"{in_words(info.reason)}. {DECLARE_AGAIN}"
         case "failed":
             return (
                 f"{in_words(info.reason)}. Fix the cause, then call cluster.sandbox({info.id!r}).restart()."

@@ -52,6 +52,7 @@ from superlearner.core.node_reports import InstanceExitedReport, InstanceRestart
 from superlearner.core.supervision.restart import RESTORED, Backoff, Intensity, should_restart
 from superlearner.errors import CheckpointFailed, StaleEpoch, StartFailed, SuperlearnerError, in_words
 from superlearner.errors.phrases import UNFIT
+from superlearner.errors.sandboxes import is_from_other_python
 
 Status = Literal["starting", "running", "restarting", "migrating", "stopping", "stopped", "failed"]
 #: Seconds that the control plane has to handle the report of a restart before requests are passed to the new host.
@@ -139,7 +140,8 @@ class InstanceState:
             except StartFailed as error:
                 if version is None or isinstance(error, Interrupted) or self.stopping:
                     raise  # an older version would lose what this one has, though nothing is wrong with it
-                if (candidates.strict or UNFIT in in_words(error.reason)) and not asked:
+                why = in_words(error.reason)
+                if (candidates.strict or UNFIT in why or is_from_other_python(why)) and not asked:
                     raise type(error)(does_not_load(version.version, error.reason), self.spec.id) from error
                 yield from candidates.refuse(version, error.reason)
                 if asked:

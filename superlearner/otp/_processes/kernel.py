@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 import copy
 import itertools
+import pickle
 import zlib
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
@@ -52,6 +53,13 @@ _LEFTOVER_TIMEOUT = 1.0
 
 class RestoredClasses:
     """Compares the classes in a restored state with the application's; this base finds no difference."""
+
+    def loads(self, state: bytes, arrays: list[Any]) -> Any:
+        """Unpickle a state."""
+        return pickle.loads(state, buffers=arrays)
+
+    def refuse(self, doubts: Iterable[Any]) -> None:
+        """Raise `Exit` if there is a doubt about an edit."""
 
     def convert(self, state: Any, *, has_hook: bool = False) -> Any:
         """Return a state with the application's classes; raise `TypeError` if it does not fit them.

@@ -3,7 +3,7 @@
 One from before a reload has the classes of that time. One from before a package's upgrade has their shapes.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from superlearner.otp._processes.code_change import refusal
@@ -13,7 +13,7 @@ from superlearner.pickling.classes.fingerprints import is_library_code, lookup
 from superlearner.pickling.classes.identity import Name
 from superlearner.pickling.classes.successors import Successors
 from superlearner.pickling.conversion.conversion import Conversion
-from superlearner.pickling.conversion.doubtful_edits import DoubtfulEdits, Edits
+from superlearner.pickling.conversion.doubtful_edits import Doubt, DoubtfulEdits, Edits
 from superlearner.pickling.conversion.lost_equality import split_keys
 from superlearner.pickling.conversion.survey import Survey
 from superlearner.pickling.objects.shapes import Shape, note_saved
@@ -25,7 +25,11 @@ class ApplicationClasses(RestoredClasses):
     def __init__(self, shapes: Mapping[Name, tuple[Any, ...]]) -> None:
         self._registry = identity.registry()
         self._names = set(self._registry.current)
-        self._shapes = {name: Shape(*shape) for name, shape in shapes.items()}
+        self._shapes: dict[Name, Shape] = {}
+        self.add_shapes(shapes)
+
+    def add_shapes(self, shapes: Mapping[Name, tuple[Any, ...]]) -> None:
+        self._shapes |= {name: Shape(*shape) for name, shape in shapes.items()}
 
     def convert(self, state: Any, *, has_hook: bool = False) -> Any:
         if not self._may_differ():
@@ -56,8 +60,10 @@ class ApplicationClasses(RestoredClasses):
         if not has_hook:
             doubts += edits.removed_fields()
             doubts += split_keys(survey, edits.other_constructors())
-        if doubts:
-            refused = DoubtfulEdits(*doubts)
+        self.refuse(doubts)
+
+    def refuse(self, doubts: Iterable[Doubt]) -> None:
+        if (refused := DoubtfulEdits(*doubts)).names:
             raise refusal(f"{refused.risks}. {refused.remedies}")
 
     def removed_methods(self, cls: type) -> set[str]:

@@ -3,9 +3,10 @@ the options set by change_supervisor.
 
 A snapshot is a dict with a pickle of each state, by its path in the supervision tree. It is the payload of a
 ``CheckpointVersion``, which nodes and stores never unpickle. Its format number is 1 in every release, because keys
-that were added later are optional. Among them, ``versions`` has each GenServer's ``StateVersion`` as a pickled tuple,
-``shapes`` describes the imported classes in the states, ``answers`` has the stored replies, ``used_ids`` the request
-ids that outlast those, and ``stamps`` shows whether a retried request may have been forgotten.
+that were added later are optional. Among them, ``python`` is the version that took it, ``versions`` has each
+GenServer's ``StateVersion`` as a pickled tuple, ``shapes`` describes the imported classes in the states, ``answers``
+has the stored replies, ``used_ids`` the request ids that outlast those, and ``stamps`` shows whether a retried request
+may have been forgotten.
 """
 
 import builtins
@@ -19,6 +20,7 @@ from functools import partial
 from typing import Any, TypeAlias
 
 from superlearner.errors import CheckpointFailed, StartFailed
+from superlearner.errors.phrases import OTHER_BYTECODE
 from superlearner.otp._processes.class_host import ClassHost
 from superlearner.otp._processes.code_change import converts, refusal
 from superlearner.otp._processes.kernel import Kernel
@@ -26,7 +28,7 @@ from superlearner.otp._processes.process import Process
 from superlearner.otp._processes.server import ServerProcess
 from superlearner.otp._processes.supervision import SupervisorProcess
 from superlearner.otp._runtime.restored_classes import ApplicationClasses
-from superlearner.otp.messages import one_line
+from superlearner.otp.messages import Exit, one_line
 from superlearner.pickling.classes import identity
 from superlearner.pickling.classes.code_pickler import CodePickler, ModulesByName
 from superlearner.pickling.classes.pickle_cache import dump_reusing
@@ -38,6 +40,7 @@ from superlearner.pickling.objects.layouts import restoring
 from superlearner.pickling.objects.loadable import CheckedReducers, Unloadable
 from superlearner.pickling.objects.locks import once_unlocked
 from superlearner.pickling.objects.model_upgrade import Mismatch
+from superlearner.pickling.other_python.origin import THIS_PYTHON, python_of
 
 _VERSION = 1
 #: Minimum size of a large array, in bytes.
@@ -144,7 +147,7 @@ def take(
     found = _collect(kernel.processes.values(), in_place=in_place, saving=saving, stand_in=stand_in)
     if saving is not None:
         found["segments"] = saving.needed
-    snapshot = {"version": _VERSION, "next_serial": kernel.next_serial, **found}
+    snapshot = {"version": _VERSION, "python": THIS_PYTHON, "next_serial": kernel.next_serial, **found}
     if any(kernel.ended.values()):
         snapshot["ended"] = kernel.ended
     if shapes := identity.registry().shapes:
@@ -260,7 +263,10 @@ def describe_failure(error: Exception) -> str:
 
 
 def prepare(kernel: Kernel, snapshot: dict[str, Any] | None) -> None:
-    """Have each process restore its state from `snapshot` at its first start; a host adds the ``contents``."""
+    """Have each process restore its state from `snapshot` at its first start; a host adds the ``contents``.
+
+    For a snapshot of another Python, it also adds the ``classes`` that load it.
+    """
     if snapshot is None:
         return
     if snapshot.get("version") != _VERSION:
@@ -268,7 +274,7 @@ def prepare(kernel: Kernel, snapshot: dict[str, Any] | None) -> None:
             f"the snapshot has version {snapshot.get('version')!r}, but only {_VERSION} can be read"
         )
     contents = snapshot.pop("contents", {})  # not kept for longer than the states that need them
-    kernel.restored_classes = ApplicationClasses(snapshot.get("shapes", {}))
+    kernel.restored_classes = snapshot.pop("classes", None) or _own_classes(snapshot)
     kernel.saved_states = {
         path: partial(_load, kernel, state, contents) for path, state in snapshot["states"].items()
     }
@@ -281,6 +287,14 @@ def prepare(kernel: Kernel, snapshot: dict[str, Any] | None) -> None:
     identity.registry().former_names |= snapshot.get("former_names", {})
     identity.registry().new_names |= snapshot.get("new_names", {})
     kernel.next_serial = max(kernel.next_serial, snapshot["next_serial"])
+
+
+def _own_classes(snapshot: dict[str, Any]) -> ApplicationClasses:
+    python = snapshot.get("python", THIS_PYTHON)
+    pickles = (parts(one)[0] for kind in ("states", "children") for one in snapshot[kind].values())
+    if python != THIS_PYTHON and any(map(python_of, pickles)):
+        raise StartFailed(f"{OTHER_BYTECODE} {python}, but this process runs Python {THIS_PYTHON}")
+    return ApplicationClasses(snapshot.get("shapes", {}))
 
 
 @contextmanager
@@ -350,7 +364,9 @@ def _load(kernel: Kernel, state: PickledState, contents: dict[Any, bytes]) -> An
     pickled, *arrays = parts(state)
     try:
         with unpickling("restore"), loading(contents), restoring():
-            loaded = pickle.loads(pickled, buffers=arrays)
+            loaded = kernel.restored_classes.loads(pickled, arrays)
+    except Exit:
+        raise
     except Mismatch as error:
         raise refusal(str(error)) from error
     except Exception as error:

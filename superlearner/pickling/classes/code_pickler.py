@@ -23,6 +23,7 @@ from superlearner.pickling.classes.class_state import Update
 from superlearner.pickling.classes.cloudpickle_compat import internals
 from superlearner.pickling.classes.fingerprints import CACHED, is_single_dispatch
 from superlearner.pickling.classes.global_generators import GENERATORS, reduce_global_generator
+from superlearner.pickling.classes.syntax_hashes import with_syntax_hashes
 
 __name__ = stored_as("otp._code_pickler")
 
@@ -66,6 +67,7 @@ def _reduce_partial_method(method: functools.partialmethod[Any]) -> Any:
 
 def _reduce_code(code: CodeType) -> Any:
     """Keep the file name, for tracebacks; cloudpickle leaves it out."""
+    code = with_syntax_hashes(code)
     for version in (2, marshal.version):  # later versions depend on reference counts, but have slices
         with suppress(ValueError):
             return marshal.loads, (marshal.dumps(code, version),)

@@ -78,14 +78,14 @@ class NewCode(Successors):
             if not any(scope is function.__globals__ for scope in scopes):
                 scopes.append(function.__globals__)
 
-    def _named(self, name: Name) -> Any:
+    def named(self, name: Name) -> Any:
         """Return what a name refers to in the code that has arrived, or None."""
         module, qualname = name
         if self._reload.definitions and name in self._reload.definitions:
             return self._reload.definitions[name]
         outer, _, last = qualname.rpartition(".")
         if outer:
-            found = getattr(self._named((module, outer)), last, None)
+            found = getattr(self.named((module, outer)), last, None)
         else:
             found = ChainMap(*self._scopes[module], self._modules.get(module, {})).get(last)
         return self._arrived.get(name) if found is None else found
@@ -121,14 +121,14 @@ class NewCode(Successors):
             return self._before_renaming(name) or _imported_class(cls)
         if identify(cls).id.number:
             return self._from_same_factory(cls)
-        found = self._named(name)
+        found = self.named(name)
         return found if isinstance(found, type) else self._before_renaming(name)
 
     def _before_renaming(self, name: Name) -> type | None:
         """In a rollback, return the class that has a former name of the class `name`."""
         if self._reload.definitions is not None:
             return None
-        found = map(self._named, identity.registry().former_names.get(name, ()))
+        found = map(self.named, identity.registry().former_names.get(name, ()))
         return next((cls for cls in found if isinstance(cls, type)), None)
 
     def _from_same_factory(self, cls: type) -> type | None:
@@ -147,7 +147,7 @@ class NewCode(Successors):
         if has_arrived(function):
             if self._is_new(_layers(function)[-1]):
                 return function
-            found = self._named(name)
+            found = self.named(name)
             if found is None and _in_library_module(function):  # pickle copies the function of a class method
                 return function
         elif _is_standard(function) or has_own_globals(_layers(function)[-1]):

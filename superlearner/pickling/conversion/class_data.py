@@ -5,7 +5,7 @@ A value stays if its definition is unedited. Otherwise the edit and the data con
 
 import time
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from superlearner.pickling.classes import identity
@@ -19,7 +19,7 @@ from superlearner.pickling.objects.durable_dict import DurableDict
 _CONTAINERS = (list, tuple, dict, set, frozenset, deque, bytearray, DurableDict)
 
 
-class _Change(NamedTuple):
+class Change(NamedTuple):
     """A variable that the sandbox has changed."""
 
     #: The new class that should get it.
@@ -40,18 +40,22 @@ class _Change(NamedTuple):
 
 
 class ClassData:
-    """The changed variables of the old classes in `successors`. Create it before the reload is applied."""
+    """The changed variables of the old classes in `successors`, and others that are `known`.
 
-    def __init__(self, reload: Reload, successors: Mapping[type, type]) -> None:
+    Create it before the reload is applied.
+    """
+
+    def __init__(self, reload: Reload, successors: Mapping[type, type], known: Iterable[Change] = ()) -> None:
         #: Of several versions of a class's variables, the first one counts.
         self._sent: dict[type, Values] = {cls: values for cls, _, values in reversed(reload.updates)}
         self._changes = [
-            _Change(new, path, variable.value, variable.version)
+            Change(new, path, variable.value, variable.version)
             for old, new in successors.items()
             if new in self._sent and old in identity.records
             for path, variable in find_variables(old).items()
             if _is_changed(old, path, variable)
         ]
+        self._changes += known
         self._kept: list[Variable] = []
 
     def carry_over(self) -> Iterator[Doubt]:
@@ -66,7 +70,7 @@ class ClassData:
             cls = self._defining_class(change)
             if cls is not None and _is_unedited(change.version, *self._sent[cls][change.path]):
                 self._keep(cls, change)
-            elif _is_data(change.value) and not self._loses_nothing(cls, change):
+            elif is_data(change.value) and not self._loses_nothing(cls, change):
                 edit = "no longer defines" if cls is None else "has another initial value for"
                 yield Doubt(
                     change.successor.__name__,
@@ -74,17 +78,17 @@ class ClassData:
                     f"Keep the definition of {change.title} as it was; data is safer on self.",
                 )
 
-    def _defining_class(self, change: _Change) -> type | None:
+    def _defining_class(self, change: Change) -> type | None:
         """Return the new class that has a variable; an attribute may have moved to a base, a global to any class."""
         candidates = [*change.successor.__mro__, *([] if change.is_attribute else reversed(self._sent))]
         return next((cls for cls in candidates if change.path in self._sent.get(cls, ())), None)
 
-    def _loses_nothing(self, cls: type | None, change: _Change) -> bool:
+    def _loses_nothing(self, cls: type | None, change: Change) -> bool:
         value = content_hash(change.value)
         is_initial = same_origin(value, change.version.origin)
         return is_initial or (cls is not None and value == content_hash(self._sent[cls][change.path][1]))
 
-    def _keep(self, cls: type, change: _Change) -> None:
+    def _keep(self, cls: type, change: Change) -> None:
         if (variable := find_variables(cls).get(change.path)) is not None:
             version = variable.version if variable.key in variable.versions else change.version
             self._kept.append(_assign(variable, change.value, version))
@@ -127,7 +131,7 @@ def _is_unedited(own: Version, packed: tuple[Any, ...], value: Any) -> bool:
     return same_origin(sent.origin, own.origin) and sent.source != CHANGED
 
 
-def _is_data(value: Any) -> bool:
+def is_data(value: Any) -> bool:
     """Return whether a value is the application's, unlike a random generator, which starts differently in each run."""
     kind = type(value)
     return kind in SCALARS or issubclass(kind, _CONTAINERS) or not is_library_code(kind)

@@ -134,7 +134,7 @@ class Copier(pickle.Pickler):
             return None if is_stale_closure else self._share(new)
         if issubclass(kind, enum.Enum):
             cls = self._successor(kind)
-            return self._share(obj if cls is kind else _member(obj, cls))
+            return self._share(obj if cls is kind else enum_member(obj, cls))
         if key in self._survey.replaced:
             return self._share(self._survey.replaced[key])
         if key in self._affected:
@@ -184,7 +184,7 @@ class _Loader(pickle.Unpickler):
         return self._shared[pid] if type(pid) is int else pid
 
 
-def _member(old: enum.Enum, cls: Any) -> Any:
+def enum_member(old: enum.Enum, cls: Any) -> Any:
     """Return the member of `cls` that replaces a member of an earlier version; raise `Mismatch` if there is none."""
     if old._name_ in type(old).__members__:
         member = getattr(cls, old._name_, None)
@@ -196,7 +196,7 @@ def _member(old: enum.Enum, cls: Any) -> Any:
         return member
     if isinstance(old, enum.Flag):
         flags, unnamed = split_flags(old)
-        return functools.reduce(operator.or_, [_member(flag, cls) for flag in flags], cls(unnamed))
+        return functools.reduce(operator.or_, [enum_member(flag, cls) for flag in flags], cls(unnamed))
     return cls(old._value_)  # made by `_missing_`
 
 

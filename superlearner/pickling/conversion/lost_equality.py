@@ -1,7 +1,7 @@
 """Finds the classes of stored keys that a new key with the same arguments would no longer find."""
 
 import enum
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from superlearner.pickling.conversion.doubtful_edits import Doubt
 from superlearner.pickling.conversion.survey import Survey, reachable
@@ -11,12 +11,12 @@ from superlearner.pickling.objects.shapes import has_value
 _KEYED = (dict, set, frozenset, DurableDict)
 
 
-def unfindable_keys(survey: Survey) -> Iterator[Doubt]:
+def unfindable_keys(survey: Survey, had_value: Callable[[type], bool] = has_value) -> Iterator[Doubt]:
     """Yield a doubt for each class of keys whose new version compares or hashes by identity."""
     lost = {
         old
         for old, new in survey.classes.items()
-        if has_value(old) and not has_value(new) and not issubclass(new, enum.Enum)
+        if had_value(old) and not has_value(new) and not issubclass(new, enum.Enum)
     }
     for name in _names_in_keys(survey, lost):
         yield Doubt(

@@ -368,13 +368,15 @@ class DurableDict[K, V](MutableMapping[K, V]):
         records = self._log.records | inline  # the record of an inline item is outdated
         outdated = {index for index, obj in code.items() if isinstance(obj, Layout) and not obj.is_current}
         used: list[int] = []
+        loads = _record_loader.get()
+        are_outdated = not format_number or loads is not pickle.loads
         with _setting(_loaded_code, (code, used)):
             for number in sorted(records):
                 record = records[number]
-                item = pickle.loads(record) if type(record) is bytes else record
+                item = loads(record) if type(record) is bytes else record
                 self._items[number] = item
                 self._numbers[item[0]] = number
-                if type(record) is bytes and (not format_number or not outdated.isdisjoint(used)):
+                if type(record) is bytes and (are_outdated or not outdated.isdisjoint(used)):
                     self._touched[number] = None
                 if used:
                     self._code.use(number, tuple(used))
@@ -626,6 +628,11 @@ def loading(contents: Mapping[SegmentId, bytes]) -> Any:
     return _setting(_contents, contents)
 
 
+def loading_records(loads: Callable[[bytes], Any]) -> Any:
+    """Return a context in which `loads` unpickles the stored records, which the next checkpoint then rewrites."""
+    return _setting(_record_loader, loads)
+
+
 def _reduce(mapping: DurableDict[Any, Any]) -> tuple[Any, ...]:
     """Reduce a dictionary in a state: to its changes if a `Saving` is in progress, otherwise to all its items."""
     saving = _saving.get(None)
@@ -634,6 +641,7 @@ def _reduce(mapping: DurableDict[Any, Any]) -> tuple[Any, ...]:
 
 _saving: ContextVar[Saving] = ContextVar("saving")
 _contents: ContextVar[Mapping[SegmentId, bytes]] = ContextVar("contents")
+_record_loader: ContextVar[Callable[[bytes], Any]] = ContextVar("record loader", default=pickle.loads)
 _loaded_code: ContextVar[tuple[Mapping[int, Any], list[int]]] = ContextVar("code")
 _RECORD_REDUCERS: Mapping[type, Any] = ChainMap(
     {DurableDict: DurableDict._reduce_embedded},  # noqa: SLF001

@@ -63,9 +63,14 @@ def has_value(cls: type) -> bool:
     return cls.__eq__ is not object.__eq__ and cls.__hash__ is not object.__hash__  # type: ignore[comparison-overlap]
 
 
+def constructor_names(cls: type) -> tuple[str, ...]:
+    """Return the methods in which a class may normalise a new object. A model's ``__init__`` is generated."""
+    return _POST_INITS if field_names(cls) else ("__new__", "__init__")
+
+
 def constructors(cls: type) -> list[CodeType]:
-    """Return the code with which a class may normalise a new object. A model's ``__init__`` is generated."""
-    names = _POST_INITS if field_names(cls) else ("__new__", "__init__")
+    """Return the code of those methods."""
+    names = constructor_names(cls)
     functions = (function for name in names for function in functions_in(special_method(cls, name)))
     return [getattr(inspect.unwrap(function), "__code__", function.__code__) for function in functions]
 

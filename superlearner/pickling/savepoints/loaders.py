@@ -50,6 +50,18 @@ def load(
         _loading.reset(token)
 
 
+def load_with(
+    unpickler: Any, kept: list[Any], on_variables: Callable[[Values, Contents], object], *, has_data: bool
+) -> Any:
+    """Return the value of a stored savepoint, which another kind of unpickler reads."""
+    token = _loading.set((kept, None))
+    try:
+        on_variables(*(unpickler.load() if has_data else ({}, [])))
+        return unpickler.load()
+    finally:
+        _loading.reset(token)
+
+
 def load_variables(pickled: Any, kept: list[Any]) -> tuple[Values, Contents]:
     """Return only the data of the variables, from a savepoint that has some."""
     token = _loading.set((kept, None))

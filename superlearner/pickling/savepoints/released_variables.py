@@ -45,8 +45,11 @@ class EarlierValue(NamedTuple):
     copy: _Copy | None
 
     def put_back(self) -> None:
-        if (variable := find_variables(self.cls, is_by_name).get(self.path)) is None:
-            return
+        if (variable := find_variables(self.cls, is_by_name).get(self.path)) is not None:
+            bind(variable, self.restored())
+
+    def restored(self) -> Any:
+        """Return its earlier value; that is the same object, refilled, if the method has changed it in place."""
         (value,) = self.value or (UNBOUND,)
         before = value if self.copy is None else self.copy.load()
         # A refill would part an unchanged value from what shares its items.
@@ -57,7 +60,7 @@ class EarlierValue(NamedTuple):
                 refill(value, vars(before))
             else:
                 value = before
-        bind(variable, value)
+        return value
 
 
 def _put_back(value: Any, earlier: list[EarlierValue]) -> Any:

@@ -8,7 +8,7 @@ from typing import Any
 
 from superlearner._util.signatures import signature_of
 from superlearner.core.durability.shards import split_entities
-from superlearner.otp.lowlevel import Kernel, unfit_checkpoint
+from superlearner.otp.lowlevel import Kernel
 from superlearner.pickling.conversion.conversion import Conversion
 from superlearner.pickling.conversion.doubtful_edits import Doubt
 from superlearner.pickling.objects.durable_dict import peek_items
@@ -36,10 +36,10 @@ def check_restore(kernel: Kernel, loaded: Any, cls: type, timers: Timers) -> Non
     """Raise if an upgraded package would misread what was `loaded`, or has removed the method of a restored timer."""
     kernel.restored_classes.check(loaded, cls)
     if removed := kernel.restored_classes.removed_methods(cls):
-        for (method, *_), count in _pending(timers).items():
-            if method in removed:
-                doubt = _about_timers(cls, method, count)
-                raise unfit_checkpoint(f"{doubt.risk}. {doubt.remedy}")
+        pending = _pending(timers).items()
+        kernel.restored_classes.refuse(
+            _about_timers(cls, method, count) for (method, *_), count in pending if method in removed
+        )
 
 
 def _about_timers(cls: type, method: str, count: int) -> Doubt:

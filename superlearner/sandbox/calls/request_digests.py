@@ -20,6 +20,7 @@ from typing import Any
 
 from superlearner.pickling.classes.class_state import content_hash
 from superlearner.pickling.classes.fingerprints import legacy_hash
+from superlearner.pickling.other_python.origin import python_of
 from superlearner.sandbox.calls.actor_messages import Invoke
 from superlearner.sandbox.payloads.parcel import HoldsParcel, Parcel, Payload
 from superlearner.sandbox.payloads.payload import loads
@@ -49,8 +50,20 @@ def request_digest(target: Any, request: Any, received: Payload) -> bytes:
     return first_half + of_bytes.digest()
 
 
+def inherited(digest: bytes) -> bytes:
+    """Mark a digest that another Python has computed.
+
+    It covers the bytecode of the classes in a request, so a request with code is then recognised by its id alone.
+    """
+    return digest[:_SIZE] + b"?"
+
+
 def is_same_request(stored: bytes, target: Any, request: Any, received: Payload) -> bool:
     """Return whether a request is the one whose digest is `stored`."""
+    if len(stored) > _SIZE:
+        if not isinstance(received, bytes) or python_of(received):
+            return True
+        stored = stored[:_SIZE]
     digest = request_digest(target, request, received)
     if stored[:_HALF] == digest[:_HALF] or stored[_HALF:] == digest[_HALF:]:
         return True

@@ -26,6 +26,7 @@ from superlearner.core.snapshot.saved_values import INCOMPLETE
 from superlearner.core.spec import Resources
 from superlearner.core.supervision.restart import is_normal
 from superlearner.errors import NotSerializable, StartFailed, SuperlearnerError, in_words
+from superlearner.errors.sandboxes import is_from_other_python
 from superlearner.otp import Runtime, as_application
 from superlearner.otp.application import in_durable_sandbox
 from superlearner.otp.lowlevel import Kernel, Process, blocking_at, public_reason
@@ -52,6 +53,7 @@ from superlearner.sandbox.host.call_dispatcher import CallDispatcher
 from superlearner.sandbox.host.checkpointer import Checkpointer
 from superlearner.sandbox.host.commands import CommandRunner
 from superlearner.sandbox.host.halting import Halting
+from superlearner.sandbox.host.other_python import takeover
 from superlearner.sandbox.host.reports.event_sender import EventSender, plain
 from superlearner.sandbox.host.reports.inspector import Inspector
 from superlearner.sandbox.host.reports.message_reporter import MessageReporter, arriving, trace_for
@@ -67,7 +69,7 @@ from superlearner.sandbox.limits.limits import (
 )
 from superlearner.sandbox.limits.prctl import PR_SET_NAME, prctl
 from superlearner.sandbox.payloads.parcel import Payload
-from superlearner.sandbox.payloads.payload import cut, loads, loads_comparing
+from superlearner.sandbox.payloads.payload import cut, loads, loads_comparing, loads_snapshot
 from superlearner.sandbox.protocol import (
     actors,
     checkpoints,
@@ -583,7 +585,7 @@ class Host:
     def _load(self, application: bytes) -> None:
         """Load the application; in a migration, this happens before callers are paused."""
         try:
-            self._application.set_result(as_application(loads(application, "the application")))
+            self._application.set_result((as_application(loads(application, "the application")), application))
         except BaseException as error:
             self._application.set_exception(error)
         self.write(starting.Loaded())
@@ -599,13 +601,17 @@ class Host:
         )
         once_calls = OnceCalls(memory, encoder.encode)
         try:
+            application, pickled = self._application.result()
             restore = _restored(config.restore)
-            if self._segments:
-                restore["contents"] = {id: _segment(id, one) for id, one in self._segments.items()}
-                self._segments = {}
+            contents = {id: _segment(id, one) for id, one in self._segments.items()}
+            self._segments = {}
+            by_name = None if restore is None else takeover(restore, contents, pickled)
+            if by_name is not None:
+                restore = by_name.renewed(restore)
             if restore is not None:
+                restore["contents"] = contents
                 once_calls.restore(restore)
-            application = self._application.result()
+            del contents  # not kept for longer than the states that need them
             self._rt = Runtime(
                 in_durable_sandbox(application) if config.durable else application,
                 asynchronous=True,
@@ -624,11 +630,15 @@ class Host:
             if restore is not None:
                 dropped = check_restore(kernel, restore, strict=config.strict)
                 self._expected = restore.get("background", [])
+            if by_name is not None:
+                by_name.finish(kernel, restore)
             resumed = {} if restore is None or config.rewinds else restore
             self._unanswered = UnansweredCalls(kernel, self._gateway, resumed)
             self._attach(config, once_calls, encoder)
         except BaseException as error:
             reason = error.reason if isinstance(error, StartFailed) else error
+            if isinstance(reason, NotSerializable) and is_from_other_python(reason.reason):
+                reason = reason.reason
             if isinstance(reason, BaseException) and not isinstance(reason, SuperlearnerError):
                 reason = one_line(reason)
             self._event_sender.flush()
@@ -760,7 +770,7 @@ def _restored(checkpoint: bytes | starting.CheckpointFile | None) -> Any:
     """Return the snapshot in a checkpoint: bytes, or a file with its checksum."""
     if isinstance(checkpoint, starting.CheckpointFile):
         return read_snapshot(checkpoint.path, checkpoint.checksum)
-    return None if checkpoint is None else loads(checkpoint, "the checkpoint")
+    return None if checkpoint is None else loads_snapshot(checkpoint)
 
 
 def _segment(id: SegmentId, content: bytes | str) -> bytes:

@@ -8,12 +8,13 @@ import io
 import pickle
 import sys
 from collections import ChainMap
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple, Self
 
 from superlearner._util.stored_names import stored_as
+from superlearner.errors.phrases import OTHER_BYTECODE
 from superlearner.pickling.classes.code_pickler import (  # noqa: F401 - stored applications refer to these here
     CodePickler,
     ModulesByName,
@@ -24,15 +25,53 @@ from superlearner.pickling.classes.code_pickler import (  # noqa: F401 - stored 
 )
 from superlearner.pickling.classes.pickle_cache import dump_reusing
 from superlearner.pickling.objects.layouts import reducer_with_names
+from superlearner.pickling.other_python.origin import THIS_PYTHON, VERSION, python_of
 from superlearner.sandbox.payloads.parcel import LARGE, Deferred
 
 __name__ = stored_as("sandbox.pickling.by_value")
 
+#: Separates an application from its `Handover`. It is stored, so it must not change.
+_HANDOVER = b"\nsuperlearner handover\n"
 _imports_from_senders = False
 
 
 class PythonVersionMismatch(Exception):
     """The code was pickled by another version of Python."""
+
+
+class ForeignSnapshot(NamedTuple):
+    """A checkpoint that another Python has pickled by value as a whole, so that not even its outline loads here."""
+
+    data: bytes
+
+
+class Handover(NamedTuple):
+    """What a program sends to a sandbox that another Python has stored, besides its application.
+
+    It follows the application's pickle, where pickle ignores it. So it is stored with that, and a conversion that a
+    crash has interrupted is repeated without the program.
+    """
+
+    #: What the program has found for the names that the sandbox has asked for.
+    definitions: Mapping[tuple[str, str], list[Any]]
+    #: The names in ``accept_edits``.
+    accepted: tuple[str, ...] = ()
+    #: Whether the sandbox only tries the conversion, and then fails.
+    is_trial: bool = False
+
+    def after(self, application: bytes, dumps: Callable[[Any], bytes]) -> bytes:
+        """Return a pickled application, followed by this."""
+        return application + _HANDOVER + dumps(tuple(self))
+
+    @staticmethod
+    def follows(application: bytes) -> bool:
+        """Return whether one follows a pickled application."""
+        return _HANDOVER in application
+
+    @classmethod
+    def of(cls, application: bytes) -> Self | None:
+        """Load the one that follows a pickled application, if any."""
+        return cls(*pickle.loads(application.rpartition(_HANDOVER)[2])) if cls.follows(application) else None
 
 
 def with_code(
@@ -65,7 +104,7 @@ def with_code(
         file = io.BytesIO()
         kind(file, protocol=protocol, buffer_callback=callback).dump(value)
         data = file.getvalue()
-    return Deferred(_rebuild, sys.version_info[:2], tuple(folders), data, *large)
+    return Deferred(_rebuild, VERSION, tuple(folders), data, *large)
 
 
 def import_from_senders() -> None:
@@ -78,23 +117,19 @@ def import_from_senders() -> None:
     _imports_from_senders = True
 
 
-def same_python(value: Any) -> object:
-    """Return what pickles as `value`, which contains pickled code, but loads only in this version of Python."""
-    return Deferred(_checked, sys.version_info[:2], value)
+def check_python(python: str | None) -> None:
+    """Raise `PythonVersionMismatch` if some code comes from another version of Python."""
+    if python not in (None, THIS_PYTHON):
+        raise PythonVersionMismatch(f"{OTHER_BYTECODE} {python}, but this process runs Python {THIS_PYTHON}")
 
 
-def _checked(version: tuple[int, int], value: Any) -> Any:
-    here = sys.version_info[:2]
-    if here != tuple(version):
-        theirs, ours = (".".join(map(str, one)) for one in (version, here))
-        raise PythonVersionMismatch(
-            f"its code was pickled by Python {theirs}, but this process runs Python {ours}"
-        )
-    return value
+def _checked(version: tuple[int, int], snapshot: dict[str, Any]) -> dict[str, Any]:
+    """Load a checkpoint with a script's code, as releases up to 0.12.0 have marked it."""
+    return snapshot | {"python": "{}.{}".format(*version)}
 
 
 def _rebuild(version: tuple[int, int], folders: Collection[str], data: bytes, *buffers: Any) -> Any:
-    _checked(version, None)
+    check_python("{}.{}".format(*version))
     if _imports_from_senders:
         # At the end, so that modules installed here have priority.
         sys.path.extend(folder for folder in folders if folder not in sys.path and Path(folder).is_dir())
@@ -103,10 +138,11 @@ def _rebuild(version: tuple[int, int], folders: Collection[str], data: bytes, *b
 
 def objects_in(data: bytes) -> Iterator[Any]:
     """Load a pickle of `with_code`, and yield every object that this creates, even the code of a class known here."""
+    check_python(python_of(data))
     found: list[Any] = []
 
-    def rebuild(version: tuple[int, int], _folders: Collection[str], inner: bytes) -> Any:
-        unpickler = pickle.Unpickler(io.BytesIO(_checked(version, inner)))
+    def rebuild(_version: tuple[int, int], _folders: Collection[str], inner: bytes) -> Any:
+        unpickler = pickle.Unpickler(io.BytesIO(inner))
         value = unpickler.load()
         found.extend(unpickler.memo.copy().values())
         return value

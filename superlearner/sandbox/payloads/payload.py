@@ -33,6 +33,7 @@ from superlearner.pickling.classes.copied_modules import with_copied_modules
 from superlearner.pickling.classes.global_generators import holds_global_generator
 from superlearner.pickling.objects.layouts import pickler_with_names
 from superlearner.pickling.objects.model_upgrade import Mismatch
+from superlearner.pickling.other_python.origin import WITH_CODE, is_foreign, python_of
 from superlearner.sandbox.payloads import by_value
 from superlearner.sandbox.payloads.error_chains import Chain, add_frames, chain_of, restore_chain, with_chain
 from superlearner.sandbox.payloads.local_modules import is_in_environment, local_modules
@@ -74,12 +75,20 @@ def dumps(value: Any, what: str = "the request", *, cached: bool = True) -> byte
 
 
 def dumps_snapshot(snapshot: Mapping[str, Any]) -> bytes:
-    """Serialise a snapshot. Its states are pickles already, so their code only needs the check of Python's version."""
+    """Serialise a snapshot. Its states are pickles already."""
     try:
-        data = _dumps_tree(snapshot)
+        return _dumps_tree(snapshot)
     except Exception:  # a child's id is of a class that arrived by value
         return dumps(snapshot, "the checkpoint")
-    return _dumps_tree(by_value.same_python(snapshot)) if has_local_code(data) else data
+
+
+def loads_snapshot(data: bytes | memoryview) -> dict[str, Any] | by_value.ForeignSnapshot:
+    """Deserialise a snapshot, but not its states."""
+    # Release 0.1.0 has not recorded its Python, but has also pickled only the states by value.
+    if WITH_CODE.match(data) and is_foreign(whole := bytes(data)):
+        return by_value.ForeignSnapshot(whole)
+    snapshot: dict[str, Any] = loads(data, "the checkpoint")
+    return snapshot
 
 
 def _dumps_tree(value: Any) -> bytes:
@@ -202,13 +211,12 @@ def has_local_code(data: bytes) -> bool:
 def loads(data: Payload | memoryview, what: str = "the message") -> Any:
     """Deserialise a value from any ``dumps`` function here; raise `NotSerializable` if that fails."""
     try:
+        if what == "the application":  # release 0.1.0 has not recorded its Python
+            by_value.check_python(python_of(bytes(data)))
         return data.load() if type(data) is Parcel else pickle.loads(data)  # type: ignore[arg-type]
     except by_value.PythonVersionMismatch as error:
         refused = NotSerializable(what, str(error))
-        refused.advice = (
-            "Run clients and workers with the same version of Python. "
-            'To move a stored sandbox to a new one, see "Reload reference" in the manual.'
-        )
+        refused.advice = "Run clients and workers with the same version of Python."
         raise refused from None
     except Mismatch as error:
         refused = NotSerializable(what, f"it comes from another version of a package: {error}")

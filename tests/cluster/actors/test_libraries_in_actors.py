@@ -120,7 +120,7 @@ def test_own_generator_keeps_its_sequence_across_a_restart(cluster, fresh):
 
 
 def test_client_on_another_python_is_told_the_versions(cluster, monkeypatch):
-    monkeypatch.setattr(by_value, "sys", SimpleNamespace(**vars(sys) | {"version_info": (3, 99)}))
+    monkeypatch.setattr(by_value, "VERSION", (3, 99))
     with pytest.raises(
         NotSerializable, match=rf"Python 3\.99.*Python 3\.{sys.version_info.minor}"
     ) as refused:

@@ -1,7 +1,6 @@
-"""Real clusters that restart after a package or Python has changed."""
+"""Real clusters that restart after a package has changed."""
 
 import os
-import subprocess
 import sys
 import uuid
 from contextlib import contextmanager
@@ -13,7 +12,6 @@ from superlearner.cluster.storage.bucket import Bucket
 from tests.support.cluster.cluster_kit import dask_by_hand
 from tests.support.cluster.power_cut import wait_until
 from tests.support.cluster.s3_kit import BUCKET, options
-from tests.support.manual_kit import ROOT, blocks
 from tests.support.pace import scaled
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
@@ -110,53 +108,3 @@ def test_states_survive_a_missing_module_and_an_upgraded_package(tmp_path, libra
         assert segments(**storage)
         cluster.destroy_sandbox("unwanted")
         wait_until(lambda: not segments(**storage))
-
-
-SCRIPT = """
-import dataclasses
-import superlearner as sl
-
-@dataclasses.dataclass
-class Order:
-    item: str
-
-class Shop:
-    def __init__(self):
-        self.orders = sl.DurableDict()
-
-    def add(self, item):
-        self.orders[len(self.orders)] = Order(item)
-
-    def has(self, item):
-        return Order(item) in self.orders.values()
-
-cluster = sl.connect(nodes=1)
-"""
-
-
-@pytest.mark.full
-def test_recipe_for_a_new_python(tmp_path, monkeypatch):
-    """Set SUPERLEARNER_TEST_OTHER_PYTHON to another version that has superlearner; by default, both are this one."""
-    old = sys.executable
-    new = os.environ.get("SUPERLEARNER_TEST_OTHER_PYTHON", old)
-    export, load = (block for block in blocks(ROOT / "docs/reloading.md", "python") if "shop.pickle" in block)
-    monkeypatch.setenv("SUPERLEARNER_STATE_DIR", str(tmp_path / "state"))
-    monkeypatch.setenv("SUPERLEARNER_RUNTIME_DIR", str(tmp_path / "run"))
-
-    def run(*command):
-        subprocess.run(command, cwd=tmp_path, timeout=scaled(120), check=True)
-
-    def run_script(python, source):
-        (tmp_path / "script.py").write_text(SCRIPT + source)
-        run(python, "script.py")
-
-    running = old
-    try:
-        run_script(old, "cluster.actor(Shop, name='shop', durable=True).add('book').result()")
-        run_script(old, export)
-        assert b"cloudpickle" not in (tmp_path / "shop.pickle").read_bytes()
-        run(old, "-m", "superlearner", "stop", "--yes", "--keep")
-        running = new
-        run_script(new, f"{load}cluster.sandbox('shop').restart()\nassert shop.has('book').result()")
-    finally:
-        run(running, "-m", "superlearner", "stop", "--yes")

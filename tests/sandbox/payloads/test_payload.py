@@ -164,7 +164,7 @@ sys.stdout.buffer.write(dumps((fib, half)))
 
 def test_code_of_another_python_is_refused_with_both_versions(monkeypatch):
     with monkeypatch.context() as then:
-        then.setattr(by_value.sys, "version_info", (3, 9, 1))
+        then.setattr(by_value, "VERSION", (3, 9))
         data = dumps(double)
     here = "{}.{}".format(*sys.version_info)
     with pytest.raises(NotSerializable, match=f"pickled by Python 3.9, but this process runs Python {here}"):

@@ -19,7 +19,7 @@ EXPECTED = (
     r"the last checkpoint was synced before",
     # It is for another version of Python.
     r"no id was recorded",
-    r"was stored by Python",
+    r"SUPERLEARNER_TEST_OTHER_PYTHON is not set",
     # CI also runs without root.
     r"mounting a file system takes root",
     r"needs the right to give a file away",

@@ -325,17 +325,6 @@ class Session:
         except StopIteration as stop:
             return cast("T", stop.value)
 
-    def run_prepared[T](
-        self, first: Coroutine[Any, Any, Any], then: Callable[[Any], Coroutine[Any, Any, T]]
-    ) -> T:
-        """Run ``then(await first)``, but call `then` in the caller's thread, as `run_steps` does."""
-
-        def both() -> Steps[T]:
-            prepared = yield first
-            return cast("T", (yield then(prepared)))
-
-        return self.run_steps(both())
-
     def time(self) -> float:
         """Return the time of the loop that serves the connection."""
         if self._transport is None:

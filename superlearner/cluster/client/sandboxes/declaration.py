@@ -17,6 +17,7 @@ from superlearner.cluster.client.sandboxes.handle import SandboxHandle
 from superlearner.cluster.client.sandboxes.hanging_calls import Hanging, HangingCalls
 from superlearner.cluster.client.sandboxes.new_options import NewOptions, needs_upgrade
 from superlearner.cluster.client.sandboxes.options import IfExists
+from superlearner.cluster.client.sandboxes.other_python import Resumption, loaded_by_name, waits_for_code
 from superlearner.cluster.client.sandboxes.reload_request import next_version
 from superlearner.core.control.version_history import VersionChanged, digest
 from superlearner.core.durability.shards import COLLECTION, ShardId
@@ -249,6 +250,8 @@ class Declaration:
         self._check_reloadable(stored, old)
         found = self._compare(stored, old)
         self._check_arguments(found.arguments)
+        if (yield waits_for_code(self.session, id)):
+            return None if (yield from self._resume()) else set()  # once it runs, it is compared as usual
         options = NewOptions.of(stored, old, self.spec, self.application, found.options - {"node"})
         actor = setup_of(self.application)
         becomes_durable = needs_upgrade(stored, old, self.application)
@@ -356,6 +359,13 @@ class Declaration:
                 self._warn("had failed, and was restarted to reload it.", alone=True)
                 yield from self._compare_running(stored, found, _RELOAD_TIMEOUT)
 
+    def _resume(self) -> Steps[bool]:
+        """Give the declared code to a sandbox that another Python has stored; return whether it runs."""
+        resumption = Resumption(self.session, self.application, self.accepted)
+        if self.first_shard is None:
+            return resumption.run(self.spec.id)
+        return self.first_shard.resume(self.spec.id, resumption)
+
     def _has_edited_globals(self, stored: SandboxSpec) -> bool:
         """Return whether the constants or helper functions in the two applications differ, without asking the actor."""
         code = CodeComparison()
@@ -454,7 +464,7 @@ def _loaded(spec: SandboxSpec) -> Any:
         return payload.loads(spec.application, "the application")
     except Exception as error:
         raise_if_interrupt(error)
-        return None
+        return loaded_by_name(spec.application)
 
 
 def _check_successor(id: str, old: Any, new: Any) -> None:

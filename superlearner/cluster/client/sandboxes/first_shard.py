@@ -11,6 +11,7 @@ from typing import Any
 from superlearner import setting
 from superlearner.cluster.client.connection.session import Session, Steps
 from superlearner.cluster.client.sandboxes.handle import SandboxHandle
+from superlearner.cluster.client.sandboxes.other_python import Resumption
 from superlearner.cluster.client.sandboxes.reload_request import reload_request
 from superlearner.core.durability.shards import ShardId, shard_ids
 from superlearner.errors import CallTimeout, ReloadFailed, SuperlearnerError
@@ -28,6 +29,7 @@ class FirstShard:
     id: str
     _application: bytes | None = None
     _has_tried: bool = False
+    _resumption: Resumption | None = None
 
     def note(self, id: str, application: bytes) -> None:
         """Record that a shard runs the declared code, as this application."""
@@ -52,6 +54,13 @@ class FirstShard:
             except SuperlearnerError as error:
                 if isinstance(error, ReloadFailed) and not isinstance(error.reason, CallTimeout):
                     raise
+
+    def resume(self, id: str, resumption: Resumption) -> Steps[bool]:
+        """Convert a shard that another Python has stored; before the first one, try all others."""
+        if self._resumption is None:
+            self._resumption = resumption
+            yield from resumption.try_later_shards(id)
+        return (yield from self._resumption.run(id))
 
     async def check(self, id: str) -> None:
         """Raise `Superseded` unless the declaration may still reload a shard.

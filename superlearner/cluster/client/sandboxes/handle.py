@@ -17,9 +17,10 @@ from superlearner._util.durations import Duration, as_seconds, call_timeout, wai
 from superlearner._util.stored_names import stored_as
 from superlearner.cluster.client.connection import call_reports, validation
 from superlearner.cluster.client.connection.origin import returned_by
-from superlearner.cluster.client.connection.session import Session
+from superlearner.cluster.client.connection.session import Session, Steps
 from superlearner.cluster.client.connection.task_reports import TaskReports, recorded_task
 from superlearner.cluster.client.connection.validation import process_address
+from superlearner.cluster.client.sandboxes.other_python import Resumption, waits_for_code
 from superlearner.cluster.client.sandboxes.reload_request import next_version, reload_request
 from superlearner.core.checking.operations import Operation, Outcome
 from superlearner.core.childspec import Strategy
@@ -582,9 +583,15 @@ class SandboxHandle(HasMode[Mode]):
         41
         """
         accepted = accepted_names(accept_edits)
-        return self._session.run_prepared(
-            self._prepare_reload(new_app), lambda found: self._reload(*found, accepted=accepted)
-        )
+
+        def steps() -> Steps[None]:
+            if (yield waits_for_code(self._session, self.id)):
+                yield from Resumption(self._session, new_app, accepted).run(self.id)
+            else:
+                prepared = yield self._prepare_reload(new_app)
+                yield self._reload(*prepared, accepted=accepted)
+
+        return self._session.run_steps(steps())
 
     @awaitable_if_async
     def start_child(self, supervisor: Any, spec: Any) -> Pid | None:

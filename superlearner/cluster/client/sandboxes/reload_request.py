@@ -19,7 +19,7 @@ def reload_request(application: Any, names: Iterable[tuple[str, str]], **options
     try:
         return serialized_application(((application, definitions, checksums), options))
     except NotSerializable, MessageTooLarge:
-        definitions = {name: found for name, found in definitions.items() if _can_send(found)}
+        definitions = {name: found for name, found in definitions.items() if can_send(found)}
     return serialized_application(((application, definitions, checksums), options))
 
 
@@ -30,7 +30,7 @@ def next_version(application: Any, names: Iterable[tuple[str, str]]) -> Callable
     their digest is appended, which pickle ignores; otherwise a rollback would skip the version before this one.
     """
     plain = serialized_application(application)
-    others = [one for one in _definitions(names).values() if not _is_class_in(plain, one) and _can_send(one)]
+    others = [one for one in _definitions(names).values() if not _is_class_in(plain, one) and can_send(one)]
     marked = with_sources(plain + digest(b"".join(map(serialized_application, others))).encode())
     return lambda running: marked if others and running.startswith(plain) else plain
 
@@ -45,7 +45,8 @@ def _is_class_in(pickled: bytes, definition: Any) -> bool:
     )
 
 
-def _can_send(definition: Any) -> bool:
+def can_send(definition: Any) -> bool:
+    """Return whether a class or function can be serialised."""
     try:
         serialized_application(definition)
     except NotSerializable, MessageTooLarge:
