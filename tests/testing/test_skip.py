@@ -1,12 +1,16 @@
 """`VirtualCluster.skip` runs the timers of days in order, and simulates only the work around them."""
 
 import asyncio
+import datetime as dt
+import threading
 import time
 
 import pytest
 
 import superlearner as sl
+from superlearner.errors import Unsupported
 from superlearner.testing import VirtualCluster, explore
+from superlearner.testing.virtual import dates
 
 HOUR = 3600
 DAY = 24 * HOUR
@@ -101,6 +105,116 @@ def test_a_method_that_does_not_return_holds_it_up_for_a_minute(cluster):
     assert cluster.time() - began < 200
 
 
+class Nightly:
+    """A daily job that takes 90 seconds, and only then sets its next timer."""
+
+    def __init__(self, method):
+        self.method = method
+        self.runs = 0
+        self.plan()
+
+    def plan(self, _result=None):
+        self.runs += 1
+        sl.call_later(DAY, getattr(self, self.method))
+
+    async def awaiting(self):
+        await asyncio.sleep(90)
+        self.plan()
+
+    async def timing_out(self):
+        await asyncio.wait([asyncio.get_running_loop().create_future()], timeout=90)
+        self.plan()
+
+    def sleeping(self):
+        time.sleep(90)
+        self.plan()
+
+    def submitting(self):
+        sl.submit(time.sleep, 90, then=self.plan)
+
+
+@pytest.mark.slow_after(1)
+@pytest.mark.parametrize("method", ["awaiting", "timing_out", "sleeping", "submitting"])
+def test_it_runs_the_timers_that_follow_a_long_wait(method):
+    with VirtualCluster(nodes=1) as cluster:
+        nightly = cluster.actor(Nightly, method)
+        cluster.skip(3 * DAY + HOUR)
+        assert nightly.runs == 1 + 3
+
+
+def test_it_refuses_to_jump_over_the_end_of_a_very_long_sleep():
+    with VirtualCluster(nodes=1) as cluster:
+        diary = cluster.actor(Diary)
+        cluster.actor(Diary, name="thinker").ponder_later(2 * HOUR, diary).result()
+        with pytest.raises(
+            Unsupported, match=r"cannot jump over a call in thinker.* stopped 82,7\d\d s early"
+        ):
+            cluster.skip("1 day")
+
+
+def test_it_jumps_over_a_method_that_only_another_call_can_wake():
+    class Waiter(Diary):
+        async def wait(self):
+            await asyncio.Event().wait()
+
+    with VirtualCluster(nodes=1) as cluster:
+        waiter = cluster.actor(Waiter, max_concurrency=10, durable=False)
+        call = waiter.wait()
+        waiter.note_later("due", 5 * HOUR).result()
+        cluster.skip("1 day")
+        assert (waiter.entries, call.done()) == ([("due", 5)], False)
+
+
+class Quota:
+    def __init__(self):
+        self.days = []
+        self.plan()
+
+    def plan(self):
+        now = dt.datetime.now(dt.UTC)
+        midnight = (now + dt.timedelta(days=1)).replace(hour=0, minute=0, second=0, microsecond=0)
+        if len(self.days) < 100:
+            sl.call_later(midnight - now, self.reset)
+
+    def reset(self):
+        self.days.append(dt.datetime.now(dt.UTC).date())
+        self.plan()
+
+    def clocks(self):
+        return time.time(), dt.datetime.now(dt.UTC).timestamp(), dt.date.today(), time.gmtime()  # noqa: DTZ011
+
+    def clock_of_thread(self):
+        seen = []
+        thread = threading.Thread(target=lambda: seen.append(dt.datetime.now(dt.UTC).timestamp()))
+        thread.start()
+        thread.join()
+        return seen[0]
+
+
+def test_a_timer_for_each_midnight_runs_once_a_day_as_datetime_follows(cluster):
+    quota = cluster.actor(Quota)
+    began, *_ = quota.clocks().result()
+    cluster.skip("30 days")
+    seconds, stamp, today, parts = quota.clocks().result()
+    assert len(quota.days) == len(set(quota.days)) == seconds // DAY - began // DAY >= 30
+    assert stamp == pytest.approx(seconds, abs=0.001)
+    assert (today, parts) == (dt.date.fromtimestamp(seconds), time.gmtime(seconds))  # noqa: DTZ012
+
+
+def test_the_test_and_other_threads_keep_the_real_date(cluster):
+    quota = cluster.actor(Quota)
+    cluster.skip("3 days")
+    now = time.time()
+    assert quota.clock_of_thread().result() == pytest.approx(now, abs=60)
+    assert quota.clocks().result()[1] == pytest.approx(now + 3 * DAY, abs=60)
+
+
+def test_it_refuses_where_datetime_cannot_be_moved(cluster, monkeypatch):
+    monkeypatch.setattr(dates, "IS_AVAILABLE", False)
+    with pytest.raises(Unsupported, match="no time has passed"):
+        cluster.skip("1 day")
+
+
 def test_it_can_be_awaited():
     async def program():
         async with VirtualCluster(asynchronous=True) as cluster:
@@ -117,6 +231,7 @@ def test_the_clock_of_a_scenario_follows():
         began = time.time()
         cluster.skip("1 day")
         assert time.time() - began == pytest.approx(DAY, abs=1)
+        assert dt.datetime.now(dt.UTC).date() == dt.date(2026, 1, 2)
 
     assert explore(scenario, runs=1).counterexample is None
 

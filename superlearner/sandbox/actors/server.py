@@ -647,6 +647,8 @@ class ActorServer(ClassHost):
             self.on_raised()
             if type(request) is Invoke:
                 self.last_error = unix_time(), outcome[1]
+            if (note := getattr(self._process.loop, "on_method_error", None)) is not None:  # in a simulation
+                note(outcome[1])
         elif outcome[0] == "refused" and type(sender) is OnceSender:
             sender.read_only = True  # so its id stays free for the updated caller
         return outcome

@@ -839,6 +839,7 @@ class TimerCall(Sender):
             self._alert_dropped(what)
 
     def _alert_dropped(self, what: str) -> None:
+        self._timers.outbox.failures.note(f"its timer for {self.method}()", f"It {what}".partition("\n")[0])
         reason = f"its timer for {self.method}() {what}"
         advice = "The actor continues. See its log, fix the cause, and set the timer again."
         self._process.kernel.record("state_lost", reason=reason, detail={"advice": advice})

@@ -14,7 +14,7 @@ INPUT_ADVICE = (
 )
 BREAKPOINT_ADVICE = (
     "A sandbox has no terminal for a debugger. Use print(), or cluster.sandbox(name).inspect() to see its state. "
-    "To step through a method, create the object in your notebook or script, and call it there."
+    "To step through a method, create the actor on superlearner.testing.VirtualCluster(), outside explore()."
 )
 _builtin_input = input
 

@@ -1,7 +1,7 @@
 """The result of an exploration: what was covered, and the counterexample if there is one."""
 
 import textwrap
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from typing import Any, Literal
@@ -20,6 +20,7 @@ Outcome = Literal[
     "not_reproduced",
     "unsupported",
 ]
+_MAX_FAILED_CALLS = 5
 
 
 class Counterexample:
@@ -46,6 +47,8 @@ class Counterexample:
         if lines:
             lines.append("")
         lines.append(self._failure.details)
+        if self._run.failed_calls:
+            lines += ["", "Failed calls:", list_failed_calls(self._run.failed_calls)]
         if self.output:
             lines += ["", "Output:", textwrap.indent(self.output.rstrip(), "  ")]
         if self.faults:
@@ -163,6 +166,15 @@ class Exploration:
         if self.counterexample is None:
             return {"text/plain": str(self)}
         return self.counterexample._repr_mimebundle_(text=str(self))
+
+
+def list_failed_calls(calls: Iterable[str]) -> str:
+    """Return the first few distinct failed calls as indented lines."""
+    distinct = list(dict.fromkeys(calls))
+    lines = distinct[:_MAX_FAILED_CALLS]
+    if len(distinct) > len(lines):
+        lines.append(f"... and {len(distinct) - len(lines):,} more")
+    return textwrap.indent("\n".join(lines), "  ")
 
 
 def _count(number: int, noun: str) -> str:

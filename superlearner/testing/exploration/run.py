@@ -21,6 +21,7 @@ from superlearner.testing.exploration.tracing import TracedCluster
 from superlearner.testing.failure import Failure
 from superlearner.testing.guard import SimulatorFailed
 from superlearner.testing.virtual.cluster import Simulation, VirtualCluster, VirtualSession
+from superlearner.testing.virtual.dates import simulated_dates
 from superlearner.testing.virtual.environment import SimulatedEnvironment, entered
 from superlearner.testing.virtual.host_loop import FREE_READINGS, POLL_TIME
 from superlearner.testing.virtual.interrupts import between_steps
@@ -65,6 +66,8 @@ class Run:
     failure: Failure | None = None
     #: What the scenario has printed.
     output: str = ""
+    #: Describes each stored call, timer and step that has failed.
+    failed_calls: list[str] = field(default_factory=list)
     #: Virtual seconds that it took.
     duration: float = 0.0
     #: Whether it entered ``cluster.chaos.explored()``.
@@ -106,6 +109,8 @@ def _play(
         changed: list[str] = []
         world.check_read_only = partial(checked, changed)
         world.scenario = SimulatedEnvironment(output, simulation, world.began, str(scenario.seed))
+        world.failed_calls = run.failed_calls
+        stack.enter_context(simulated_dates())
         stack.enter_context(entered(world.scenario))
         stack.callback(world.end)
 
@@ -137,6 +142,7 @@ def _play(
         _check_supported(world, run)
 
         world.watcher = None
+        world.failed_calls = None
         run.output = output.getvalue()
         run.duration = world.time.now - _START
         run.entered = block.entered
@@ -150,10 +156,10 @@ def _play(
 
 def _check_supported(world: World, run: Run) -> None:
     """Raise `CannotSimulate` if the run has done something that needs a real cluster."""
+    if run.failure is not None:
+        world.note_error(run.failure.summary)
     if world.unsupported is not None:
         raise CannotSimulate(world.unsupported)
-    if run.failure is not None and "No global client found" in run.failure.summary:  # Dask's get_client()
-        raise CannotSimulate("The simulation cannot run Dask tasks. Test this on a real Cluster.")
 
 
 def _call(function: Callable[[Any], Any], cluster: VirtualCluster, simulation: _BoundedSimulation) -> None:

@@ -23,7 +23,13 @@ from superlearner.otp.supervisor import is_behaviour
 from superlearner.testing.exploration.boundaries import Observation
 from superlearner.testing.exploration.network_search import NetworkSearch
 from superlearner.testing.exploration.progress import ProgressLine
-from superlearner.testing.exploration.report import Counterexample, Coverage, Exploration, Outcome
+from superlearner.testing.exploration.report import (
+    Counterexample,
+    Coverage,
+    Exploration,
+    Outcome,
+    list_failed_calls,
+)
 from superlearner.testing.exploration.run import CannotSimulate, Run, Scenario, play
 from superlearner.testing.network.simulation.spec import Network
 from superlearner.testing.virtual.cluster import labelled
@@ -36,8 +42,8 @@ _DEFAULT_SECONDS = 10.0
 _SHRINK_RUNS = 40
 _SHRINK_RUNS_IF_STUCK = 4
 _MAKE_DETERMINISTIC = (
-    "Each run must start from the same state: keep nothing in globals or files between runs, and use time, random "
-    "and uuid4, which are simulated, instead of datetime.now(), secrets or os.urandom."
+    "Each run must start from the same state: keep nothing in globals or files between runs, and use random "
+    "and uuid4, which are simulated, instead of secrets or os.urandom."
 )
 
 
@@ -268,6 +274,9 @@ class _Search:
         self._tried: Counter[str] = Counter()
         #: The simplest failing run so far.
         self._failed: Run | None = None
+        #: The distinct failed calls of all runs, in order, and how many runs had any.
+        self._failed_calls: dict[str, None] = {}
+        self._runs_with_failed_calls = 0
 
     def explore(self, selected: Callable[[PlannedFault], bool]) -> Exploration:
         """Try single faults, then pairs."""
@@ -319,6 +328,8 @@ class _Search:
         """Return the report so far."""
         kinds = {kind: (self._tried[kind], possible) for kind, possible in self._possible.items()}
         coverage = Coverage(len(self._boundaries), kinds, self._pairs)
+        if outcome is None and self._failed is None and self._failed_calls:
+            note = f"{note}\n{self._describe_failed_calls()}".lstrip()
         report = Exploration(outcome or "passed", self._runs, wall_clock() - self._began, coverage, note=note)
         if outcome is not None or self._failed is None:
             return report
@@ -326,6 +337,12 @@ class _Search:
             report,
             outcome="failed" if self._failed.injected else "fails_without_faults",
             counterexample=Counterexample(self._scenario, self._failed),
+        )
+
+    def _describe_failed_calls(self) -> str:
+        return (
+            f"Calls failed in {self._runs_with_failed_calls:,} of {self._runs:,} runs, and the scenario passed. "
+            f"If none should, assert that cluster.failed_calls() is empty.\n{list_failed_calls(self._failed_calls)}"
         )
 
     def _faulty_runs(self, selected: Callable[[PlannedFault], bool]) -> Iterator[Run]:
@@ -346,6 +363,8 @@ class _Search:
     def _play(self, plan: Plan, selected: Callable[[PlannedFault], bool] | None) -> Run:
         run = play(self._scenario, plan, selected)
         self._runs += 1
+        self._runs_with_failed_calls += bool(run.failed_calls)
+        self._failed_calls |= dict.fromkeys(run.failed_calls)
         if len(plan) == 1:
             self._tried[plan[0].fault.kind] += 1
         elif len(run.injected) > 1:

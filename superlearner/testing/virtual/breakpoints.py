@@ -40,6 +40,11 @@ _PATCHES = [
 ]
 
 
+def are_skipped() -> bool:
+    """Return whether a block of `skipping_breakpoints` is open."""
+    return bool(_blocks)
+
+
 @contextmanager
 def skipping_breakpoints(skips: Callable[[], bool]) -> Iterator[None]:
     """Call `skips` at each breakpoint in the block, and start no debugger if it returns true."""

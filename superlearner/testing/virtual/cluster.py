@@ -21,7 +21,7 @@ from superlearner.cluster.wire.names import NodesWanted, node_labels, node_names
 from superlearner.core.link_faults import CLIENT, SCHEDULER
 from superlearner.errors import ClusterClosed, InvalidSpec, SuperlearnerError
 from superlearner.testing.guard import SimulatorFailed
-from superlearner.testing.virtual import skipping
+from superlearner.testing.virtual import dates, skipping
 from superlearner.testing.virtual.chaos import VirtualChaos
 from superlearner.testing.virtual.comm import VirtualNetwork
 from superlearner.testing.virtual.environment import current, installed
@@ -111,7 +111,7 @@ class Simulation:
         observer = current_observer.get()
         stopped = handlers.stopped
         guard = self.world.guard
-        with guard, between_steps() as let_interrupt_through, installed():
+        with guard, between_steps() as let_interrupt_through, dates.simulated_dates(), installed():
             while guard.failure is None and not done() and self.world.time.step(until):
                 let_interrupt_through()
                 if stopped:
@@ -314,10 +314,12 @@ class VirtualCluster(Manager[Mode]):
 
     It runs the real cluster code and yours, and simulates OS processes, the network and time. Virtual time passes only
     while a method waits, and jumps over idle periods. It starts immediately, needs no threads or sockets, and is
-    deterministic. In its sandboxes the `time` module follows virtual time, and `random` and `uuid.uuid4` are seeded. A
-    handler that blocks on anything else, or exits its OS process, does that to this interpreter.
+    deterministic. In its sandboxes `time` and `datetime` follow virtual time, and `random` and `uuid.uuid4` are seeded.
+    A handler that blocks on anything else, or exits its OS process, does that to this interpreter. ``breakpoint()``
+    starts the debugger, unless the cluster is `live`.
 
-    It runs no Dask tasks, has no state directory, and cannot lose its scheduler.
+    It runs the tasks of `superlearner.submit`, but has no Dask client. It has no state directory, and cannot lose its
+    scheduler.
 
     Parameters
     ----------
@@ -394,6 +396,9 @@ class VirtualCluster(Manager[Mode]):
         asynchronous: bool = False,
     ) -> None:
         simulation = Simulation(labelled(nodes), World(seed), live=live)
+        simulation.world.can_debug = (
+            not live
+        )  # that also runs between cells, where no prompt could be answered
         self._begin(VirtualSession(simulation, asynchronous=asynchronous))
 
     def _begin(self, session: Session) -> None:
@@ -405,15 +410,23 @@ class VirtualCluster(Manager[Mode]):
         """Let days pass in a moment, and run each `superlearner.call_later` timer that falls due, in order.
 
         It sets the date forward from timer to timer. After each, it simulates until the actors have finished their
-        calls and every sandbox is running, for up to a minute. So the date ends slightly later than `duration`.
+        calls and steps, and every sandbox is running. So the date ends slightly later than `duration`. It waits a
+        minute for work that is stuck, and up to an hour for work that sleeps.
 
-        `time.time` and the times of events advance by all of it. `time.monotonic`, this cluster's `time`,
-        ``asyncio.sleep``, ``send_after``, timeouts and leases count only the simulated seconds: use `sleep` for those.
+        `time.time`, ``datetime.now`` and the times of events advance by all of it. `time.monotonic`, this cluster's
+        `time`, ``asyncio.sleep``, ``send_after``, timeouts and leases count only the simulated seconds: use `sleep` for
+        those.
 
         Parameters
         ----------
         duration
             A number of seconds, a string with a unit, or a ``timedelta``.
+
+        Raises
+        ------
+        Unsupported
+            A method or a task would sleep for over an hour, and wake within `duration`; only some of it has passed. Or
+            this is a browser, where ``datetime.now`` cannot be moved; no time has passed.
 
         Examples
         --------
@@ -436,6 +449,11 @@ class VirtualCluster(Manager[Mode]):
             raise InvalidSpec(f"duration={duration!r} must be finite and 0 or more; no time has passed.")
         session = cast("VirtualSession", self._session)
         _ = session.transport  # raises unless the session is open
+        if not dates.IS_AVAILABLE:
+            raise session.world.refuse(
+                "skip() needs the package time-machine to move datetime.now(); no time has passed. Install it; in a "
+                "browser, which has no build of it, use cluster.sleep()."
+            )
         work = skipping.skip(session.world, session.simulation.plane, seconds)
         return cast("VirtualRunner", session.runner).run(work, seconds + _LONGEST)
 

@@ -8,6 +8,7 @@ are unaffected. `superlearner.testing.virtual.patches` puts them in place and re
 from __future__ import annotations
 
 import asyncio
+import bdb
 import builtins
 import copyreg
 import math
@@ -34,7 +35,7 @@ from superlearner.errors import Unsupported
 from superlearner.pickling.classes import identity as class_identity
 from superlearner.sandbox.actors.timers import simulated_threads
 from superlearner.sandbox.host import prompts
-from superlearner.testing.virtual import patches
+from superlearner.testing.virtual import breakpoints, patches
 from superlearner.testing.virtual.patches import Attribute, Entry, FunctionStandIn, Patch, Place, StandIn
 
 if TYPE_CHECKING:
@@ -77,6 +78,8 @@ class SimulatedEnvironment(Environment):
         self.terminal = sys.stdin
         #: The threads of a host; None for other processes.
         self.threads: SimulatedThreads | None = None
+        #: Whether a breakpoint in a host starts the debugger.
+        self.can_debug = False
         #: Called before it opens a socket or looks up a host, and may refuse that by raising.
         self.on_socket: Callable[[], object] | None = None
 
@@ -194,12 +197,20 @@ class _Stream(StandIn):
 
 
 class _Breakpoint(StandIn):
-    """Stands in for ``breakpoint``, which a host skips. A method would add a frame, and other code would stop there."""
+    """Stands in for ``breakpoint``, which a host may skip. A method would add a frame, where the debugger stops."""
 
     @property
     def __call__(self) -> Any:
         is_host = getattr(current.environment, "threads", None) is not None
-        return prompts.skip_breakpoint if is_host else self.original
+        return prompts.skip_breakpoint if is_host and not _can_debug(current.environment) else self.original
+
+
+def _can_debug(environment: Environment | None) -> bool:
+    return (
+        isinstance(environment, SimulatedEnvironment)
+        and environment.can_debug
+        and not breakpoints.are_skipped()
+    )
 
 
 class _UuidOs(StandIn):
@@ -355,6 +366,17 @@ def _input(environment: SimulatedEnvironment, original: _Original, prompt: objec
     return prompts.refuse_input(prompt)
 
 
+def _debug(environment: SimulatedEnvironment, dispatch: _Original, /, *args: Any) -> Any:
+    """Give a debugger the real terminal. The code that it steps through runs between these calls, in simulation."""
+    if not _can_debug(environment):
+        return dispatch(*args)
+    current.environment = None
+    try:
+        return dispatch(*args)
+    finally:
+        current.environment = environment
+
+
 # -- The patches
 
 #: The other functions of `random` are methods of its hidden generator, and draw through these.
@@ -393,6 +415,7 @@ _PATCHES = [
     Patch(Attribute(sys, "stderr"), _Stream),
     _function(builtins, "input", _input),
     Patch(Attribute(builtins, "breakpoint"), _Breakpoint),
+    _function(bdb.Bdb, "trace_dispatch", _debug),
     Patch(Attribute(uuid, "os"), _UuidOs),
     Patch(Entry(copyreg.dispatch_table, BuiltinFunctionType, methodcaller("__reduce__")), _BuiltinReducer),
 ]

@@ -14,6 +14,8 @@ from superlearner._util.cpython_compat.event_loops import as_new_thread
 from superlearner._util.environ import variables_set
 from superlearner.errors import Unsupported
 from superlearner.otp import lowlevel
+from superlearner.otp.messages import one_line
+from superlearner.sandbox.payloads.parcel import Payload
 from superlearner.testing.virtual.environment import Environment, SimulatedEnvironment, current
 from superlearner.testing.virtual.event_loop import VirtualLoop
 from superlearner.testing.virtual.runaway_handlers import handlers
@@ -46,6 +48,7 @@ class HostLoop(VirtualLoop):
         self.pid = pid
         self._world = world
         self._environment = SimulatedEnvironment(output, self, world.began, f"{world.seed} {pid}", pid)
+        self._environment.can_debug = world.can_debug
         self._blocked_until = 0.0
         self._readings = 0
         #: The application's processes; None until the first one runs.
@@ -67,9 +70,25 @@ class HostLoop(VirtualLoop):
 
     def unsupported(self, what: str, alternative: str) -> Unsupported:
         """Record that the host's code does something that only a real cluster can run; return the error for it."""
-        message = f"The simulation cannot run {what}. {alternative}, or test this on a real Cluster."
-        self._world.unsupported = self._world.unsupported or message
-        return Unsupported(message)
+        return self._world.refuse(
+            f"The simulation cannot run {what}. {alternative}, or test this on a real Cluster."
+        )
+
+    def on_failed_call(self, description: str) -> None:
+        """Note a stored call, a timer or a step that has failed here, for `explore`."""
+        if self._world.failed_calls is not None:
+            self._world.failed_calls.append(description)
+            self._world.note_error(description)
+
+    def on_method_error(self, pickled: Payload) -> None:
+        """Note the exception of an actor's method, whose caller may ignore it."""
+        self._world.note_error(bytes(pickled).decode(errors="ignore"))
+
+    def call_exception_handler(self, context: dict[str, Any]) -> None:
+        """Also note the exception of a task or a callback."""
+        if isinstance(error := context.get("exception"), ValueError):
+            self._world.note_error(one_line(error))
+        super().call_exception_handler(context)
 
     @property
     def can_log(self) -> bool:

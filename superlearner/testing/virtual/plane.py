@@ -86,6 +86,12 @@ class VirtualPlane(ControlDriver):
         except OSError:
             del self._streams[address]
 
+    def record(self, *events: Event) -> None:
+        """Also look for a process that has crashed because it needs Dask."""
+        for event in events:
+            self._world.note_error(str(event.reason))
+        super().record(*events)
+
     # -- The `ControlDriver` interface
 
     async def send_start(self, i: StartInstance) -> None:

@@ -67,6 +67,7 @@ class VirtualWorkers:
         worker = self._world.start_host(node, ForwardingStream(partial(self._show, sandbox)))
         node_process = self._nodes.process_of(node)
         node_process.on_death.append(worker.process.die)
+        self._world.workers[worker] = sandbox
         has_ended = asyncio.Event()
         worker.process.on_death.append(has_ended.set)
 
@@ -87,6 +88,7 @@ class VirtualWorkers:
             self._mark(f"the scheduler has the outcome of a task of {sandbox}")
             return running.result()
         finally:
+            del self._world.workers[worker]
             with suppress(ValueError):
                 node_process.on_death.remove(worker.process.die)
             self._world.time.post(0.0, worker.process.die)

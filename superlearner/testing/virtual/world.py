@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TextIO
 
 from superlearner.cluster.wire.link_faults import Endpoint
 from superlearner.core.link_faults import SCHEDULER
+from superlearner.errors import Unsupported
 from superlearner.sandbox.protocol.calls import OutgoingMessage
 from superlearner.sandbox.protocol.link import ToNode
 from superlearner.testing.connections import Connections
@@ -30,6 +31,8 @@ if TYPE_CHECKING:
 _FIRST_PID = 5_000_001
 #: Unix time at the start of a repeatable world: midnight UTC, 1 January 2026.
 _FIXED_START = 1_767_225_600.0
+#: What Dask's ``get_client``, ``default_client`` and ``get_worker`` raise without a cluster.
+_NO_DASK = ("No global client found", "No clients found", "No worker found")
 
 
 class Watcher(Protocol):
@@ -73,6 +76,8 @@ class World:
         self.pids = itertools.count(_FIRST_PID)
         #: The running hosts, by their loops.
         self.hosts: dict[HostLoop, VirtualProcess] = {}
+        #: The running tasks of steps: the loop of each, and its sandbox.
+        self.workers: dict[HostLoop, str] = {}
         #: The real threads that hosts have started.
         self.host_threads: dict[threading.Thread, HostLoop] = {}
         #: In a notebook: called with a sandbox and each piece of its output.
@@ -86,6 +91,10 @@ class World:
         self.check_read_only: object = None
         #: The error message for the first unsupported operation of a host's code.
         self.unsupported: str | None = None
+        #: Describes each stored call, timer and step that has failed, during an exploration.
+        self.failed_calls: list[str] | None = None
+        #: Whether ``breakpoint()`` starts the debugger in a host's code.
+        self.can_debug = False
         #: The loops of all live processes.
         self._loops: dict[VirtualLoop, None] = {}
         self.ended = False
@@ -105,6 +114,19 @@ class World:
         self._loops[loop] = None
         loop.process.on_death.append(lambda: self._loops.pop(loop, None))
         return loop
+
+    def refuse(self, message: str) -> Unsupported:
+        """Record that the program needs something that cannot be simulated; return the error for it."""
+        self.unsupported = self.unsupported or message
+        return Unsupported(message)
+
+    def note_error(self, text: str) -> None:
+        """Look whether an error means that the code needs Dask. The error itself may reach no caller."""
+        if any(message in text for message in _NO_DASK):
+            self.refuse(
+                "The simulation cannot run Dask tasks that are submitted to a client. In a durable actor, use "
+                "sl.submit(); or test this on a real Cluster."
+            )
 
     def unix_time(self) -> float:
         """Return Unix time."""

@@ -231,6 +231,8 @@ def test_an_unread_exception_appears_with_its_line(notebook, code):
 def test_prompts_say_what_to_do_instead(notebook):
     shown = notebook.shown("print(repr(talker.run(lambda: input()).exception()))")
     assert shown == f"{EOFError(INPUT_ADVICE)!r}\n"
+    if notebook.shown("print(isinstance(cluster, VirtualCluster))") == "True\n":
+        return  # it starts the debugger
     shown = notebook.shown("assert talker.run(lambda: breakpoint() or 7).result() == 7")
     assert shown == f"[talker] breakpoint() in <lambda>, line 1, was skipped. {BREAKPOINT_ADVICE}\n"
 

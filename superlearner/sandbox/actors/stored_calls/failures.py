@@ -124,12 +124,18 @@ class Failures:
 
     def _keep(self, call: FailingCall, error: str, details: str = "") -> None:
         """Keep a call in the step that counts or consumes it, so that every checkpoint has both or neither."""
+        self.note(call.for_alert(), error)
         self._prepare()
         replaced = self.table.add(call, error, self._now(), traceback=details)
         if replaced is not None and replaced.arguments != call.arguments:
             _log("A later failure of its job has replaced the failed call", [replaced])
         self._limit()
         self._report()  # before the reply, so that a listing after ``wait_for_deliveries`` includes this actor
+
+    def note(self, call: str, error: str) -> None:
+        """Tell a simulation of a failure, which no caller gets."""
+        if (on_failed_call := getattr(self._process.loop, "on_failed_call", None)) is not None:
+            on_failed_call(f"In {self._process.kernel.sandbox}, {call} failed: {error}")
 
     def _alert_more_raised(self, describe: Callable[[int], str], count: int) -> None:
         self._alert(
@@ -163,6 +169,7 @@ class Failures:
             kept=len(calls),
         )
         for call in calls:
+            self.note(call.for_alert(), f"It was dropped, as {reason}")
             failed = call._replace(past=call.past.after_failure())
             self.table.add(failed, f"It was dropped, as {reason}", self._now(), may_have_run=True)
         self._limit()
