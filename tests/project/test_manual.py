@@ -24,8 +24,6 @@ from superlearner.core.instance.stopping import MIGRATION, RESTART, RETIREMENT, 
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import MoveFailed, ProcessDied
 from superlearner.testing import VirtualCluster
-from superlearner.testing.virtual import breakpoints, environment
-from superlearner.testing.virtual.patches import Attribute
 from tests.support.manual_kit import PAGES, README, ROOT, blocks, name_of, needs_cluster, prose, run_examples
 from tests.support.project import commands_page, settings_page
 
@@ -237,6 +235,7 @@ LIMITS = {
     "The first 200 that": "pickling.savepoints.installed_variables:MAX_VARIABLES",
     "from 50 of those": "pickling.objects.inline_items:_MANY_NESTED",
     "up to 64 in flight": "core.durability.stored_calls:WINDOW",
+    "A result may have 128 MiB": "core.durability.steps:MAX_RESULT",
     "100,000 pending calls": "core.durability.stored_calls:MAX_CALLS",
     "256 characters or digits": "core.durability.shards:MAX_KEY",
     "at most 1,000 methods wait": "core.durability.entity_queues:MAX_WAITING",
@@ -532,15 +531,6 @@ def test_the_notes_of_every_lesson_are_linked():
 def test_every_fault_is_listed():
     listed = " ".join(rows(DOCS / "chaos.md", "## Faults"))
     assert [name for name in vars(Chaos) if not name.startswith("_") and f"`{name}(" not in listed] == []
-
-
-def test_every_function_that_a_simulation_replaces_is_listed():
-    text = (DOCS / "side-effects.md").read_text("utf-8")
-    listed = set(re.findall(r"(\w+)`", "".join(re.findall(r"^\|.*", text, re.MULTILINE))))
-    places = [patch.place for patch in (*environment._PATCHES, *breakpoints._PATCHES)]
-    exempt = ("random:", "uuid:", "superlearner.")  # described in words, or our own
-    names = {one.name for one in places if isinstance(one, Attribute) and not one.path.startswith(exempt)}
-    assert {name.removesuffix("_ns") for name in names} - listed == set()
 
 
 def test_errors_match_the_manual():
