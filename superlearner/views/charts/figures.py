@@ -151,8 +151,12 @@ def _add_glyphs(fig: Any, x_axis: str) -> None:
 def _add_marks(fig: Any, source: Any) -> None:
     """Add a vertical line for each mark, with a label that hangs from the top of the frame."""
     fig.vspan("x", color=GREY, line_width=1.5, level="underlay", source=source)
-    fig.extra_y_ranges = {"frame": models.Range1d(0, 1, bounds="auto")}
-    fig.extra_y_scales = {"frame": models.LinearScale()}
+    # BokehJS refuses a numeric range beside a categorical one. A single factor also spans 0 to 1.
+    is_categorical = isinstance(fig.y_range, models.FactorRange)
+    frame = (
+        models.FactorRange("frame", bounds="auto") if is_categorical else models.Range1d(0, 1, bounds="auto")
+    )
+    fig.extra_y_ranges = {"frame": frame}
     labels = models.LabelSet(
         x="x", y=1, text="label", source=source, y_range_name="frame", name="mark_labels"
     )

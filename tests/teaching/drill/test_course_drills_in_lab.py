@@ -21,6 +21,7 @@ def test_every_goal_is_reached_without_scrolling(name, tmp_path):
         def look():
             screen.page.screenshot(path=tmp_path / f"{len(heights)}.png")
             heights.append(screen.height())
+            assert not screen.panel.get_by_text("could not be drawn").count()
 
         screen.button("Open the shop").wait_for()
         screen.panel.evaluate("panel => panel.scrollIntoView()")
