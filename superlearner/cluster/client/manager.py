@@ -1027,6 +1027,7 @@ class Manager(HasMode[Mode]):
         """Stop a node of a local cluster permanently; its sandboxes are checkpointed and restart elsewhere.
 
         Callers wait meanwhile. A call that takes more than 2 s is aborted; `drain` waits for it instead.
+        A node that is down can be removed from any cluster, so that it no longer counts for the quorum.
         """
         return self._session.ask("remove_node", node=name)
 

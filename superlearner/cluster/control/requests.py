@@ -72,6 +72,7 @@ from superlearner.core.link_faults import SCHEDULER, FaultRecord
 from superlearner.core.message_reports import MessageReport, TaskReport
 from superlearner.core.offers import Offer
 from superlearner.core.scheduling.rebalance import Suggestion, planning
+from superlearner.core.scheduling.usage import sustained_usage
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.rows import MEASURED, EventWithRows, Rows
 from superlearner.core.snapshot.serialization import event_to_plain
@@ -776,9 +777,11 @@ class Requests:
     async def remove_node(self, node: str) -> None:
         """Stop a node permanently; its sandboxes restart elsewhere."""
         known = self._plane.known_nodes.get(node)
-        if self._plane.launcher is None and known is not None and not known.is_up:
+        if known is not None and not known.is_up:
             self._plane.alert_monitor.losses.dismiss(node)
-            self._plane.forget(node)  # the user confirms that it will not return
+            if self._plane.launcher is not None:
+                await self._plane.launcher.remove(node)  # it may only be cut off, or about to be restarted
+            await self._forget_when_down(node)  # the user confirms that it will not return
             return
         launcher = self._launcher()
         self._address(node)
@@ -804,7 +807,8 @@ class Requests:
     async def rebalance(self, *, dry_run: bool) -> list[Suggestion]:
         """Return the suggested migrations; unless `dry_run`, execute them and raise the first failure."""
         state = self._plane.state
-        steps = planning(state.sandboxes.values(), [node.load for node in state.nodes.values()])
+        usage = sustained_usage(sample for samples in self._plane.samples.values() for sample in samples)
+        steps = planning(state.sandboxes.values(), [node.load for node in state.nodes.values()], usage)
         suggested = []
         for number, step in enumerate(steps, start=1):
             if step is not None:

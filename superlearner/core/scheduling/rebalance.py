@@ -3,6 +3,10 @@
 A sandbox migrates if its target is then less full than its source was, in the resources that this sandbox reserves.
 That compares nodes only with each other, so it holds for machines of any size. Each migration lowers the highest share
 that it changes, so planning ends; and it ends only when no sandbox can migrate, so a second plan is empty.
+
+What a sandbox keeps using beyond its reservation counts as reserved. As that is a measurement, there is a plan only if
+some migration is worthwhile even if it overstates. The plan then takes it at face value, which leaves a margin
+for noise.
 """
 
 from __future__ import annotations
@@ -10,7 +14,8 @@ from __future__ import annotations
 import math
 from bisect import bisect_left, insort
 from collections import defaultdict
-from collections.abc import Collection, Generator, Hashable, Iterable, Iterator
+from collections.abc import Collection, Generator, Hashable, Iterable, Iterator, Mapping
+from dataclasses import replace
 from functools import partial
 from heapq import heapify, heappop, heappush
 from itertools import islice
@@ -19,6 +24,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from superlearner.core.control.labels import Labels
 from superlearner.core.scheduling.node_loads import NodeLoad
 from superlearner.core.scheduling.placement import refusal, requirements
+from superlearner.core.scheduling.usage import Usage, counted
 from superlearner.core.spec import SandboxSpec
 
 if TYPE_CHECKING:
@@ -26,6 +32,8 @@ if TYPE_CHECKING:
 
 #: The fraction of the sandbox's own share that a migration must gain to be worth its pause.
 MIN_GAIN = 0.1
+#: The fraction of a node's measured excess that may be noise.
+NOISE = 0.3
 #: Differences between shares up to this are rounding errors.
 _ROUNDING = 1e-12
 
@@ -97,8 +105,11 @@ def pressure(load: NodeLoad) -> float:
 class _Layout:
     """Where the sandboxes would be after some migrations."""
 
-    def __init__(self, records: Iterable[SandboxRecord], loads: Iterable[NodeLoad]) -> None:
+    def __init__(
+        self, records: Iterable[SandboxRecord], loads: Iterable[NodeLoad], usage: Mapping[str, Usage]
+    ) -> None:
         self.loads = {load.node: load for load in loads}
+        self._reserved = dict(self.loads)
         self.moves: list[Suggestion] = []
         #: The sandboxes that may migrate, and their nodes.
         self.specs: dict[str, SandboxSpec] = {}
@@ -108,8 +119,30 @@ class _Layout:
             if record.node is not None:
                 self._labels.add(record.node, record.spec)
             if record.status == "running" and record.node in self.loads:
-                self.specs[record.id] = record.spec
+                self.specs[record.id] = self._counted(record.spec, record.node, usage.get(record.id))
                 self.nodes[record.id] = record.node
+        self._measured = dict(self.loads)
+
+    def _counted(self, spec: SandboxSpec, node: str, used: Usage | None) -> SandboxSpec:
+        """Return the spec with what its sandbox uses beyond its reservation, and add that to its node's load."""
+        if used is None or (resources := counted(spec.resources, used)) == spec.resources:
+            return spec
+        load = self.loads[node]
+        memory = (resources.memory_bytes or 0) - (spec.resources.memory_bytes or 0)
+        cpu = resources.cpu - spec.resources.cpu
+        self.loads[node] = replace(
+            load, reserved_memory=load.reserved_memory + memory, reserved_cpu=load.reserved_cpu + cpu
+        )
+        return replace(spec, resources=resources)
+
+    @property
+    def has_excess(self) -> bool:
+        """Whether any measurement counts."""
+        return self._measured != self._reserved
+
+    def excess(self, gauge: _Gauge, node: str) -> float:
+        """Return how much of a node's level was measured, before any migration."""
+        return gauge.level(self._measured[node]) - gauge.level(self._reserved[node])
 
     def accepts(self, node: str, spec: SandboxSpec) -> bool:
         return refusal(spec, self.loads[node], None, {}, partial(self._labels.neighbour, spec)) is None
@@ -147,8 +180,9 @@ class _Emptiest:
 class _Sweep:
     """Offers each sandbox of one gauge a migration: always the largest that is left on the fullest node."""
 
-    def __init__(self, layout: _Layout, gauge: _Gauge) -> None:
+    def __init__(self, layout: _Layout, gauge: _Gauge, noise: float) -> None:
         self._layout = layout
+        self._noise = noise
         self._gauge = gauge
         self._emptiest = [_Emptiest(part, layout.loads.values()) for part in gauge.parts]
         #: By requirements: the level below which no node had room, so that equal sandboxes skip the search.
@@ -177,6 +211,7 @@ class _Sweep:
     def _find_target(self, spec: SandboxSpec, source: NodeLoad) -> Generator[None, None, str | None]:
         """Return the emptiest node to which a migration is allowed and worthwhile."""
         limit = self._gauge.level(source) - MIN_GAIN * self._gauge.size(source, spec) - _ROUNDING
+        limit -= self._noise * self._layout.excess(self._gauge, source.node)
         needs = requirements(spec)
         if limit <= self._no_room[needs]:
             return None
@@ -202,11 +237,24 @@ class _Sweep:
         return self._gauge.level(self._layout.loads[node])
 
 
-def planning(records: Iterable[SandboxRecord], loads: Iterable[NodeLoad]) -> Iterator[Suggestion | None]:
+def planning(
+    records: Iterable[SandboxRecord], loads: Iterable[NodeLoad], usage: Mapping[str, Usage] | None = None
+) -> Iterator[Suggestion | None]:
     """Yield None after each short step of the work, so that the caller can pause; then yield the migrations."""
-    records = list(records)  # the cluster may change during a pause
-    loads = list(loads)
-    layout = _Layout(records, loads)
+    # Lists, because the cluster may change during a pause.
+    initial = partial(_Layout, list(records), list(loads), usage or {})
+    layout = initial()
+    if layout.has_excess:
+        yield from _balance(layout, NOISE)
+        if not layout.moves:
+            return
+        layout = initial()
+    yield from _balance(layout, 0)
+    yield from _without_detours(layout, initial())
+
+
+def _balance(layout: _Layout, noise: float) -> Iterator[None]:
+    """Add migrations to a layout until none is worthwhile, and yield after each step."""
     by_gauge: defaultdict[_Gauge, list[SandboxSpec]] = defaultdict(list)
     for spec in layout.specs.values():
         by_gauge[_Gauge.of(spec)].append(spec)
@@ -215,8 +263,7 @@ def planning(records: Iterable[SandboxRecord], loads: Iterable[NodeLoad]) -> Ite
     while planned != len(layout.moves):
         planned = len(layout.moves)
         for gauge in sorted(by_gauge, reverse=True):
-            yield from _Sweep(layout, gauge).run(by_gauge[gauge])
-    yield from _without_detours(layout, _Layout(records, loads))
+            yield from _Sweep(layout, gauge, noise).run(by_gauge[gauge])
 
 
 def _without_detours(final: _Layout, layout: _Layout) -> Iterator[Suggestion | None]:
@@ -241,7 +288,9 @@ def _without_detours(final: _Layout, layout: _Layout) -> Iterator[Suggestion | N
     yield from layout.moves
 
 
-def plan(records: Iterable[SandboxRecord], loads: Iterable[NodeLoad]) -> list[Suggestion]:
+def plan(
+    records: Iterable[SandboxRecord], loads: Iterable[NodeLoad], usage: Mapping[str, Usage] | None = None
+) -> list[Suggestion]:
     """Return migrations from fuller nodes to emptier ones, in order, until none is worthwhile.
 
     Only running sandboxes migrate, and only where placement allows.
@@ -252,4 +301,4 @@ def plan(records: Iterable[SandboxRecord], loads: Iterable[NodeLoad]) -> list[Su
     >>> plan([SandboxRecord("shop", spec, "running", "alpha", "tcp://a", 1)], loads)[0][:3]
     ('shop', 'alpha', 'beta')
     """
-    return [move for move in planning(records, loads) if move is not None]
+    return [move for move in planning(records, loads, usage) if move is not None]

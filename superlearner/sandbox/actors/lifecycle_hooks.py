@@ -53,10 +53,20 @@ class LifecycleHooks:
         self._predecessors = Predecessors()
         #: The threads that the start hook has started, which may run only a library's code.
         self._threads: list[threading.Thread] = []
+        #: The descriptions of the tasks and timers that it has started itself.
+        self._own_work: Collection[str] = ()
 
     def has_threads(self) -> bool:
         """Return whether a thread of the start hook is alive, so that running the hook again would add another."""
         return any(thread.is_alive() for thread in self._threads)
+
+    def passing_work(self, cls: type) -> set[str]:
+        """Describe the tasks and timers that the start hook's own work has started, and will start again."""
+        if not self._own_work:
+            return set()
+        running = background_work.on_loop(cls).items()
+        others = {name for work, name in running if not work.get_context().get(_in_hook)}
+        return {name for _, name in running}.difference(others, self._own_work)
 
     def schedule(self, state: Any) -> None:
         """Make `START_HOOK` the process's next message, if there is a hook to run or an old object to clean up."""
@@ -113,6 +123,7 @@ class LifecycleHooks:
 
         # Work that a method had started and the hook has now restarted must not run twice.
         again = {name for work, name in background_work.on_loop(cls).items() if work not in old}
+        self._own_work = again
         await _cancel(work for work, name in old.items() if name in again)
         survivors.update(name for work, name in background_work.on_loop(cls).items() if work in old)
         state_losses.report_survivors(kernel, survivors)

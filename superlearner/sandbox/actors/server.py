@@ -406,7 +406,7 @@ class ActorServer(ClassHost):
         cls = class_of(state)
         return sorted(
             {
-                *self.running_work(),
+                *set(self.running_work()).difference(self._hooks.passing_work(cls)),
                 *background_work.attributes(state),
                 *background_work.decimal_context(self._context),
                 *self._class_data.changes(cls),

@@ -5,7 +5,7 @@ from itertools import islice
 from typing import NotRequired
 
 from superlearner.core.health.findings import STALL_WINDOW, Finding
-from superlearner.core.scheduling.quorum import has_quorum
+from superlearner.core.scheduling.quorum import can_decide, has_quorum
 from superlearner.views.stage.payloads import Headline, State
 from superlearner.views.stage.recent import RecentSummary
 from superlearner.views.text.error_text import stopped
@@ -152,6 +152,10 @@ def _failed(state: Facts) -> Iterator[Headline]:
             yield _wrong(f"{id} failed and will not be restarted.", advice, id)
         elif sandbox["status"] == "lost":
             advice = "Start another Dask worker." if state.get("external") else "Add a node."
+            if (reach := state.get("reach")) and not can_decide(
+                *reach
+            ):  # one more node may not be a majority
+                advice = "Bring the missing nodes back, or remove those that will not return."
             yield _wrong(f"{id} is waiting for a node that can host it.", advice, id)
 
 

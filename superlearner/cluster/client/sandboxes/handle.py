@@ -878,8 +878,16 @@ class SandboxHandle(HasMode[Mode]):
 
     async def _restart(self, *, skip_call: bool) -> Any:
         if skip_call:
-            with contextlib.suppress(SandboxDown, SandboxFailed):  # no call is running
-                await self._request("instance", "skip_call", ((), {}), INSPECT_TIMEOUT, idempotent=True)
+            try:
+                with contextlib.suppress(SandboxDown, SandboxFailed):  # no call is running
+                    await self._request("instance", "skip_call", ((), {}), INSPECT_TIMEOUT, idempotent=True)
+            except CallTimeout as error:
+                error.target = f"the node of {self.id}"
+                error.advice = error.plain_advice = (
+                    "The sandbox was not restarted, but its running call may have been skipped. "
+                    "Restart it without skip_call, or migrate it to a node that this client can reach."
+                )
+                raise
         info = await self._session.transport.ask("restart", sandbox=self.id)
         if self.real:  # a simulated run must not depend on files
             with contextlib.suppress(SuperlearnerError):  # the restart has succeeded
