@@ -245,8 +245,8 @@ CHART = ChartQuestion(
         "both": "Both, because both have stored a pid.",
     },
     right="hotel",
-    why="The hotel's line rises with every order. The station's stays at 1: its crash makes it look up the new "
-    "pid.",
+    why="The hotel loses every order, because nothing tells it that its pid is stale. The station loses one: its "
+    "crash makes it look up the new pid.",
 )
 
 QUESTIONS = (STORED, COMPANY, NOTE, THANKS, NODE, KIOSK, CHART)

@@ -14,7 +14,11 @@ from tests.support.teaching.drill_kit import LESSONS, panel_of
 
 #: For each drill that runs a learner's code: a mistake that its exercise knows, and moves that reveal it.
 MISTAKES = {
+    "07_names_not_handles": ("noted", [2, "Kill the hall", 3, "Migrate the hall", 3]),
     "09_moving_house": ("left-behind", [4]),
+    "10_slow_is_not_dead": ("late", [2, "Freeze", "Next step", "Next step", "Deliver the late note", 4]),
+    "11_split_in_two": ("dark", [2, "Cut off two nodes", 12]),
+    "12_sale_night": ("reset", [3, ("Part", "hall"), "Crash it"]),
 }
 
 
