@@ -1,4 +1,4 @@
-"""Every lesson has a Bokeh chart that ipywidgets sliders drive, and a question about it."""
+"""Every lesson of part one has a question about a Bokeh chart: that of its sweep, or else that of its drill."""
 
 from pathlib import Path
 from types import SimpleNamespace
@@ -17,6 +17,7 @@ from tests.support.teaching.lesson_kit import cells_of
 LESSONS = [
     lesson for lesson in find_lessons(Path(__file__).parents[3] / "lessons") if "01" < lesson.name < "13"
 ]
+WITH_SWEEP = [lesson for lesson in LESSONS if "sweep(" in lesson.text()]
 SLIDERS = (ipywidgets.IntSlider, ipywidgets.FloatSlider, ipywidgets.SelectionSlider)
 
 
@@ -39,7 +40,7 @@ def plotted(panel) -> set:
     return {key for figure in figures for key in figure.select_one({"name": "points"}).data["key"]}
 
 
-@pytest.mark.parametrize("lesson", LESSONS, ids=lambda lesson: lesson.name)
+@pytest.mark.parametrize("lesson", WITH_SWEEP, ids=lambda lesson: lesson.name)
 @pytest.mark.slow
 @pytest.mark.full_after(1)
 def test_each_slider_changes_the_result_and_adds_it_to_a_bokeh_chart(lesson):
@@ -60,6 +61,9 @@ def test_a_lesson_asks_about_its_chart_and_proves_the_answer(lesson):
     [question] = [one for one in lesson.questions().values() if isinstance(one, ChartQuestion)]
     cells = cells_of(lesson, solution=True)
     at = cells.index(f'q.ask("{question.id}")')
+    if lesson not in WITH_SWEEP:  # the drill's goals are the proof, and have their own tests
+        assert cells[at - 1].startswith("q.drill(")
+        return
     assert "def run(cluster" in cells[at - 1]
     assert "sweep(" in cells[at - 1]
     assert f'q.ask("{question.id}", "{question.right}")' in cells[at + 1]
