@@ -172,15 +172,22 @@ def test_built_notebooks_are_not_taken_for_copies():
 
 
 @pytest.fixture
-def locked(tmp_path):
-    """A folder that this process cannot write to; root switches to another user for that."""
+def locked(tmp_path, monkeypatch):
+    """A folder in which this process cannot create another."""
     folder = tmp_path / "locked"
     folder.mkdir(mode=0o500)
-    user = os.geteuid()
-    if user == 0:
+    mkdir = os.mkdir
+
+    def as_another_user(*arguments):  # only for this call: that user may be unable to read the clone
         os.seteuid(65534)
-    yield folder
-    os.seteuid(user)
+        try:
+            mkdir(*arguments)
+        finally:
+            os.seteuid(0)
+
+    if os.geteuid() == 0:
+        monkeypatch.setattr(os, "mkdir", as_another_user)
+    return folder
 
 
 def test_read_only_folder_is_reported_with_advice(locked):
