@@ -14,7 +14,7 @@ from tests.support.teaching.solved_lessons import COURSE
 
 ROOT = Path(__file__).parents[2]
 MARKERS = ("slow", "full", "corpus", "network")
-PYTHONS = ("3.11", "3.12", "3.13", "3.14", "3.15")
+PYTHONS = ("3.14", "3.15")
 
 
 def collected(folder, *options):

@@ -1,34 +1,24 @@
-"""Deals the lessons across Pythons, start methods and releases, so that one run does not try every combination.
+"""Deals the lessons across Pythons and start methods, so that one run does not try every combination.
 
-The deal changes each week, by the date of the commit: a run of the same commit repeats it.
-``SUPERLEARNER_TEST_TURN=N`` chooses another. ``python -m tests.support.rotation PYTHON ALL_PYTHONS...`` prints how one
-Python runs its notebooks.
+Every commit gets the same deal, so a failure does not depend on the date. The scheduled run chooses another with
+``SUPERLEARNER_TEST_TURN=N``. ``python -m tests.support.rotation PYTHON ALL_PYTHONS...`` prints how one Python runs its
+notebooks.
 """
 
 import os
-import subprocess
 import sys
 from collections.abc import Iterator, Sequence
-from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
-WEEK = 7 * 24 * 3600
 #: ``spawn`` is slower, so it gets a third of the lessons.
 START_METHODS = ("fork", "fork", "spawn")
 #: The tour, the playground, and the lessons that need Dask's tasks or the REST API.
 ON_A_REAL_CLUSTER = ("00_", "17_", "18_", "playground")
 
 
-@cache
 def current_turn() -> int:
-    if chosen := os.environ.get("SUPERLEARNER_TEST_TURN"):
-        return int(chosen)
-    try:
-        date = subprocess.check_output(["git", "log", "-1", "--format=%ct"], cwd=ROOT, stderr=subprocess.PIPE)
-    except OSError, subprocess.CalledProcessError:  # a source distribution has no commits
-        return 0
-    return int(date) // WEEK
+    return int(os.environ.get("SUPERLEARNER_TEST_TURN") or 0)
 
 
 def deal(pythons: Sequence[str], turn: int) -> Iterator[tuple[str, str, str]]:

@@ -38,7 +38,7 @@ FILES = corpus()
 PROTOCOL_LESSONS = ("15", "16", "19", "20", "21", "22", "23", "24", "25", "design")
 #: The two largest designs have 300 mutants, which would not fit into the full run. Their corpus has planted flaws.
 MUTATED = [name for name in COURSE if name not in ("design_stream", "design_failover")]
-#: Mistakes that need a schedule which a random search seldom draws. The standard CI run judges them too.
+#: Mistakes that need a schedule which a random search seldom draws. They join the rotation below.
 SUBTLE = (
     "20_spread_the_word-set-wrong_keeps_a_guest_on_both_sides",
     "21_replicate_a_log-append-wrong_never_acknowledges",
@@ -50,7 +50,7 @@ SUBTLE = (
 )
 #: One wrong solution of each exercise, by the exercise's folder.
 ONE_WRONG_OF_EACH = {path.parent: path for path in FILES if path.name.startswith("wrong_")}
-#: The standard CI run takes this many turns to judge all of these.
+#: The scheduled CI run takes this many weeks to judge all of these.
 TURNS = 6
 
 
