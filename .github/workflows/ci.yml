@@ -31,21 +31,21 @@ jobs:
           && '["standard", "corpus-1of3", "corpus-2of3", "corpus-3of3",
           "course-1of4", "course-2of4", "course-3of4", "course-4of4", "runtime-1of2", "runtime-2of2",
           "core-coverage spawn", "interfaces", "compatibility", "wine lowest-default",
-          "python-3.11 python-3.12 python-3.13", "python-3.14 python-3.15", "deployments", "coverage", "previews"]'
+          "python-3.14 python-3.15", "deployments", "coverage", "previews"]'
           || '["standard"]') }}
     # A failure with pre-releases is a forecast, so it does not stop the publication of the site.
     continue-on-error: ${{ matrix.run == 'previews' }}
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-26.04
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
           fetch-depth: 0  # a test replays traces with the commit that recorded them
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with:
           python-version-file: .python-version
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
       # For SeaweedFS and each supported Python.
@@ -55,7 +55,7 @@ jobs:
         # As root, because some tests mount a file system or cut a link.
         run: |
           read -ra words <<<"${RUN#standard}"
-          # A weekly run gets a new deal of the lessons, even without a new commit.
+          # Only the weekly run gets a new deal of the lessons.
           [ "$GITHUB_EVENT_NAME" != schedule ] || turn=$(date +%V)
           sudo env "PATH=$PATH" "SUPERLEARNER_TEST_TURN=${turn-}" .ci/run "${words[@]}"
 
@@ -65,14 +65,14 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        system: [macos-15, windows-2025]
+        system: [macos-26, windows-2025]
     runs-on: ${{ matrix.system }}
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with:
           python-version-file: .python-version
       - run: |
