@@ -11,8 +11,8 @@ import cloudpickle
 
 from superlearner.errors import Unsupported
 
-#: The oldest and the newest tested release of cloudpickle.
-TESTED = ("3.0", "3.1")
+#: The tested release of cloudpickle.
+TESTED = "3.1.2"
 PRIVATE_NAMES = (
     "_DYNAMIC_CLASS_TRACKER_BY_CLASS",
     "_DYNAMIC_CLASS_TRACKER_BY_ID",
@@ -44,8 +44,7 @@ def _exists(name: str) -> bool:
 if _missing := [name for name in PRIVATE_NAMES if not _exists(name)]:
     raise Unsupported(
         f"The installed cloudpickle ({cloudpickle.__version__}) lacks {', '.join(_missing)}, which superlearner needs "
-        "for sending classes; nothing was started. Install a tested version of cloudpickle "
-        f"({TESTED[0]} to {TESTED[1]}), or upgrade superlearner."
+        "for sending classes; nothing was started. Install cloudpickle {TESTED}, or upgrade superlearner."
     )
 
 #: The module. Look a function up here when it is called if a hook or a simulation may wrap it.
