@@ -31,7 +31,7 @@ jobs:
           && '["standard", "corpus-1of3", "corpus-2of3", "corpus-3of3",
           "course-1of4", "course-2of4", "course-3of4", "course-4of4", "runtime-1of2", "runtime-2of2",
           "core-coverage spawn", "interfaces", "compatibility", "wine lowest-default",
-          "python-3.14 python-3.15", "deployments", "coverage", "previews"]'
+          "python-3.14", "deployments", "coverage", "previews"]'
           || '["standard"]') }}
     # A failure with pre-releases is a forecast, so it does not stop the publication of the site.
     continue-on-error: ${{ matrix.run == 'previews' }}

@@ -1,6 +1,6 @@
 """The systems other than Linux. For Wine, run ``.ci/wine DIR`` and put ``DIR/bin`` on the path.
 
-The tests must then run on Python 3.13 too, because a client sends its classes as bytecode.
+The tests must then run on Python 3.14 too, because a client sends its classes as bytecode.
 """
 
 import shutil

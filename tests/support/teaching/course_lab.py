@@ -18,7 +18,7 @@ IN_VIEW = """element => {
 
 
 @contextmanager
-def running_lab(home: Path):
+def running_lab(home: Path, python: str = sys.executable):
     (home / "jupyter_server_config.json").write_text(json.dumps({"LabApp": {"expose_app_in_browser": True}}))
     environment = os.environ | dict.fromkeys(
         ("JUPYTER_CONFIG_DIR", "JUPYTER_DATA_DIR", "IPYTHONDIR"), str(home)
@@ -29,7 +29,7 @@ def running_lab(home: Path):
     }
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port = probe.getsockname()[1]
-    command = [sys.executable, "-m", "superlearner", "lab", "--no-browser", f"--port={port}", home / "course"]
+    command = [python, "-P", "-m", "superlearner", "lab", "--no-browser", f"--port={port}", home / "course"]
     with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True) as server:
         try:
             yield (
