@@ -9,6 +9,8 @@ import sys
 import nbformat
 import pytest
 
+from superlearner.teaching.definition.lesson import find_lesson
+from superlearner.teaching.definition.notebook import render
 from tests.support.pace import scaled
 from tests.support.teaching.course_lab import running_lab
 from tests.support.views import lab
@@ -22,10 +24,10 @@ ERRORS = """() => jupyterapp.shell.currentWidget.content.model.toJSON().cells.fl
     .map(output => output.ename ?? output.text)"""
 
 
-def test_the_first_lesson_runs_and_a_traceback_is_readable(tmp_path):
+def test_the_solved_first_lesson_runs_and_a_traceback_is_readable(tmp_path):
     python = os.environ.get("SUPERLEARNER_TEST_LAB_PYTHON", sys.executable)
     with running_lab(tmp_path, python) as (url, folder), lab.browser_page() as page:
-        notebook = nbformat.read(folder / f"{LESSON}.ipynb", as_version=4)
+        notebook = nbformat.reads(render(find_lesson(LESSON, lab.ROOT), solution=True), as_version=4)
         notebook.cells.append(nbformat.v4.new_code_cell(RAISES))
         nbformat.write(notebook, folder / f"{LESSON}.ipynb")
 
