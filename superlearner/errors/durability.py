@@ -15,6 +15,7 @@ from superlearner.errors.phrases import (
     NOT_AWAITED,
     NOT_WRITTEN,
 )
+from superlearner.errors.serialization import advice_for_cause
 
 
 class DurabilityWarning(UserWarning):
@@ -51,7 +52,7 @@ def unsaved_advice(reason: Any) -> str:
             "That value can be pickled but not unpickled: store plain data instead, such as an exception's message, "
             "or give its class a __reduce__."
         )
-    return (
+    return advice_for_cause(reason) or (
         "Connections, open files and threads cannot be saved: exclude them in __getstate__. Start an actor's threads "
         "and tasks in __actor_start__, and reopen connections and files in __setstate__. For a loaded model, define a "
         '__reduce__ that returns the class and the constructor\'s arguments, as in the guide "Serve a model".'

@@ -1,5 +1,6 @@
 """Errors of values that cannot be sent."""
 
+import re
 from typing import Any
 
 from superlearner.errors.base import (
@@ -7,10 +8,32 @@ from superlearner.errors.base import (
     in_words,
     with_fields,
 )
+from superlearner.errors.phrases import LAZY_IMPORT, NOT_UNPICKLED, UNNAMED_SENTINEL
 
 #: Values of `NotSerializable.what_is` that come back from a sandbox, and that are sent to one.
 _REPLIES = ("the reply", "the answer", "the result")
 _REQUESTS = ("the request", "the message", "the arguments", "the application")
+#: What to do about each cause other than a lock, file or connection, by a pattern of the reason. The first one counts.
+_ADVICE = {
+    "cannot pickle 'coroutine'": "An async function returns a coroutine, not its result. Is an await missing?",
+    r"cannot pickle '(generator|async_generator|itertools\.\w+)'": (
+        "An iterator cannot be pickled: use a list of its items instead, or exclude it in __getstate__."
+    ),
+    UNNAMED_SENTINEL: "Assign it at the top level of its module, or in the body of a class there.",
+    LAZY_IMPORT: "Install that module here too, or import it inside the function that needs it.",
+    f"{NOT_UNPICKLED}: (ModuleNotFoundError|ImportError|AttributeError: (module|Can't get))": (
+        "Install the same packages, in the same versions, on clients and nodes."
+    ),
+    NOT_UNPICKLED: "It can be pickled but not unpickled: use plain data instead, or give its class a __reduce__.",
+    "excessively deep recursion": (
+        "It is nested too deeply for pickle: keep the parts of a long chain in a list or a dict."
+    ),
+}
+
+
+def advice_for_cause(reason: Any) -> str | None:
+    """Return what to do about a value that pickle has failed on for this reason; None if the cause is not listed."""
+    return next((advice for cause, advice in _ADVICE.items() if re.search(cause, str(reason))), None)
 
 
 @with_fields
@@ -29,8 +52,9 @@ class NotSerializable(SuperlearnerError, TypeError):
         super().__post_init__()
         # The handler has returned before its reply is pickled.
         self.definite = self.what_is not in _REPLIES
-        if "cannot pickle 'coroutine'" in str(self.reason):
-            self.advice = "An async function returns a coroutine, not its result. Is an await missing?"
+        if advice := advice_for_cause(self.reason):
+            unchanged = "The state in the sandbox is unchanged. " if self.what_is == "the state" else ""
+            self.advice = unchanged + advice
         elif self.what_is == "the application":
             self.advice = (
                 "Create locks, sockets and open files in the sandbox: in a GenServer's init(), or in the __init__ "

@@ -36,6 +36,7 @@ SHARING = {
     "test_libraries_in_actors.py",
     "test_manager_contract.py",
     "test_manual_examples.py",
+    "test_new_syntax.py",
     "test_offers.py",
     "test_prometheus.py",
     "test_sandboxes.py",

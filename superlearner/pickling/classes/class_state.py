@@ -30,6 +30,7 @@ from superlearner.pickling.classes.fingerprints import (
 )
 from superlearner.pickling.classes.graph_hash import graph_hash
 from superlearner.pickling.classes.identity import ClassRecord, identify
+from superlearner.pickling.classes.lazy_imports import import_globals
 from superlearner.pickling.classes.versions import CHANGED, COMPUTED, INITIAL, RELOADED, Version
 
 #: The packed version and the value of each variable, by path.
@@ -223,6 +224,7 @@ class _Search:
 
     def _add_globals(self, scope: dict[str, Any], names: list[str], separator: str) -> None:
         module = scope.get("__name__", "").replace("__mp_main__", "__main__")
+        import_globals(scope, names)
         for name in names:
             versions = scope.get(_VERSIONS)
             if type(versions) is not GlobalVersions:

@@ -12,16 +12,24 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from operator import attrgetter
 from types import CellType, CodeType, FunctionType, ModuleType
-from typing import Any, ClassVar, NamedTuple, TypeVar
+from typing import Any, ClassVar, NamedTuple, TypeAliasType
 
 import cloudpickle
 
 from superlearner._util.interrupts import suppress_errors
 from superlearner._util.stored_names import stored_as
-from superlearner.pickling.classes import copied_modules, lazy_annotations, url_parts, variables
+from superlearner.pickling.classes import (
+    copied_modules,
+    lazy_annotations,
+    lazy_imports,
+    named_objects,
+    type_parameters,
+    url_parts,
+    variables,
+)
 from superlearner.pickling.classes.class_state import Update
 from superlearner.pickling.classes.cloudpickle_compat import internals
-from superlearner.pickling.classes.fingerprints import CACHED, is_single_dispatch
+from superlearner.pickling.classes.fingerprints import CACHED, NAMED_OBJECTS, is_single_dispatch
 from superlearner.pickling.classes.global_generators import GENERATORS, reduce_global_generator
 from superlearner.pickling.classes.syntax_hashes import with_syntax_hashes
 
@@ -86,8 +94,8 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
 
     dispatch_table: ClassVar[ChainMap[type, Function]] = ChainMap(
         {CACHED: _reduce_cache, functools.partialmethod: _reduce_partial_method, CodeType: _reduce_code},
-        {ModuleType: copied_modules.reduce_module, TypeVar: copied_modules.reduce_type_variable},
-        lazy_annotations.REDUCERS,
+        {ModuleType: copied_modules.reduce_module},
+        {**lazy_annotations.REDUCERS, **lazy_imports.REDUCERS, **type_parameters.REDUCERS},
         *cloudpickle.Pickler.dispatch_table.maps,
     )
     before_first_class: Callable[[type], None] | None = None
@@ -95,7 +103,7 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self.updates: list[Update] = []
-        #: The reductions of `superlearner.pickling.classes.variables.constants`, by the object's id.
+        #: By the object's id: the reductions of `variables.constants`, and of the type parameters of aliases.
         self._constants: dict[int, Any] = {}
 
     def dump(self, obj: Any) -> None:
@@ -111,11 +119,18 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
             return NotImplemented if self.is_by_name(obj) else self._dynamic_function_reduce(obj)
         if kind is WithUpdates:
             return variables.apply_updates, tuple(obj)
+        if kind in NAMED_OBJECTS:
+            return self._reduce_named_object(obj)
         if not issubclass(kind, type):
             if kind.__name__ in GENERATORS and id(obj) not in self._constants:
                 return reduce_global_generator(obj)
             return self._constants.get(id(obj), NotImplemented)
         return self._reduce_class(obj)
+
+    def _reduce_named_object(self, obj: Any) -> Any:
+        if type(obj) is TypeAliasType:
+            self._constants.update(type_parameters.parameters_of(obj))
+        return named_objects.reduce(obj, self.is_by_name)
 
     def _reduce_class(self, cls: type) -> Any:
         reduced = super().reducer_override(cls)
@@ -135,7 +150,12 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
         return copied_modules.is_by_name(obj)
 
     def _dynamic_function_reduce(self, func: FunctionType) -> Any:
-        return super()._dynamic_function_reduce(lazy_annotations.evaluable(func))
+        lazy_imports.import_for(func)
+        reduced = super()._dynamic_function_reduce(lazy_annotations.evaluable(func))
+        if func.__type_params__:
+            _, _, (_, attributes), *_ = reduced
+            attributes["__type_params__"] = func.__type_params__
+        return reduced
 
     def _function_getnewargs(self, func: FunctionType) -> tuple[Any, ...]:
         # cloudpickle gives each function cells of its own. Share them as it shares globals, by the id of the original.

@@ -1,6 +1,7 @@
 """Hashes of definitions and values that do not depend on the process, the file or the line numbers."""
 
 import abc
+import builtins
 import dataclasses
 import dis
 import enum
@@ -9,10 +10,11 @@ import hashlib
 import inspect
 import pickle
 import sys
+from annotationlib import ForwardRef
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from types import CodeType, FunctionType, MemberDescriptorType, ModuleType, SimpleNamespace
-from typing import Any
+from typing import Any, NewType, ParamSpec, TypeAliasType, TypeVarTuple
 
 import cloudpickle
 
@@ -22,6 +24,7 @@ from superlearner._util.interrupts import raise_if_interrupt
 from superlearner._util.user_code import is_user_file
 from superlearner.pickling.classes.bytecode import outline
 from superlearner.pickling.classes.global_generators import reduce_global_generator
+from superlearner.pickling.classes.lazy_annotations import evaluated
 from superlearner.pickling.classes.models import schema_references
 from superlearner.pickling.classes.read_only import has_read_only_mark
 
@@ -36,6 +39,11 @@ HASH_BYTES = 12
 _TUPLE, _SET = range(2)
 CACHED = type(functools.cache(len))
 SCALARS = frozenset({bool, bytes, complex, float, int, str, type(None)})
+#: None in Python 3.14.
+SENTINEL: Any = getattr(builtins, "sentinel", None)
+#: Besides classes and functions, what pickle stores by name; see `superlearner.pickling.classes.named_objects`.
+NAMED_OBJECTS: tuple[type, ...] = tuple(filter(None, [NewType, TypeAliasType, SENTINEL]))
+_HASHED_BY_VALUE = frozenset({*NAMED_OBJECTS, ParamSpec, TypeVarTuple})
 
 
 def module_of(obj: Any) -> str:
@@ -263,6 +271,18 @@ class Hasher(pickle.Pickler):
             return id, (obj.__name__,)
         if kind is CodeType:
             return id, (code_hash(obj, legacy=self.legacy),)
+        if kind is ForwardRef:
+            return id, (obj.__forward_arg__,)
+        if kind in _HASHED_BY_VALUE and not (
+            lookup(obj.__module__, obj.__name__) is obj and is_library_code(obj)
+        ):
+            # As its state, since an alias may contain itself.
+            value = (
+                evaluated(obj.evaluate_value)
+                if kind is TypeAliasType
+                else getattr(obj, "__supertype__", None)
+            )
+            return id, (obj.__name__,), value
         return (id, functions_in(obj)) if functions_in(obj) else reduce_global_generator(obj)
 
 

@@ -122,6 +122,8 @@ class Registry:
     pickles: dict[Any, Any] = field(default_factory=dict)
     #: The cache of `superlearner.pickling.classes.virtual_subclasses`, with the token of `abc` that it is valid for.
     registrations: tuple[object, WeakKeyDictionary[type, WeakSet[type]]] | None = None
+    #: By name: the hash and the copy of each of the `superlearner.pickling.classes.named_objects` that have arrived.
+    named_objects: dict[Name, tuple[bytes, Any]] = field(default_factory=dict)
     #: The `superlearner.pickling.classes.reloads.Reload` in progress.
     reload: Any = None
 

@@ -32,11 +32,12 @@ _MAX_SIZE = 2**16
 #: Consecutive cache misses after which a class is no longer cached.
 _MAX_MISSES = 4
 _MAX_CLASSES = 64
-#: Objects whose pickle cannot change, unless that of an object in them does; also those of `typing` and `dataclasses`.
+#: Objects whose pickle cannot change, unless that of an object in them does.
 _IMMUTABLE = {
     str, bytes, tuple, frozenset, property, classmethod, staticmethod,
     types.CodeType, types.BuiltinFunctionType, WithUpdates,
 }  # fmt: skip
+_IMMUTABLE_MODULES = ("annotationlib", "dataclasses", "typing")
 #: What `fingerprint` returns for a list that it cannot pickle.
 _UNHASHABLE = b"list"
 #: Stands for a missing global, or an empty cell.
@@ -100,7 +101,7 @@ class ClassPickle:
             if not pickler.is_by_name(obj):
                 mutable.add_mapping(vars(obj))
                 mutable.add_globals(vars(obj), list(vars(obj)))
-        elif kind not in _IMMUTABLE and kind.__module__ not in ("typing", "dataclasses"):
+        elif kind not in _IMMUTABLE and kind.__module__ not in _IMMUTABLE_MODULES:
             if hasattr(kind, "__del__") or weakref.getweakrefcount(obj):
                 raise TypeError(kind)  # holding it would delay a finalizer, such as that of an actor's proxy
             self._others.append(obj)

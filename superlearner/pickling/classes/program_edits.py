@@ -25,6 +25,7 @@ from superlearner.pickling.classes.fingerprints import (
     module_of,
 )
 from superlearner.pickling.classes.identity import ClassId, identify
+from superlearner.pickling.classes.lazy_imports import import_for
 from superlearner.pickling.classes.versions import COMPUTED, INITIAL, RELOADED, same_origin
 
 #: By the path of a variable: the content hashes that its value may have in the program that sent it. There are
@@ -205,6 +206,7 @@ def _named_by(function: FunctionType) -> Iterator[tuple[str, Any]]:
 
 def _used_by(function: FunctionType) -> dict[str, Any]:
     """Return the globals and closure variables of a function."""
+    import_for(function)
     scope = function.__globals__
     used = {name: scope[name] for name in extract_code_globals(function.__code__) if name in scope}
     return used | {name: cell.cell_contents for name, cell in cells(function)}

@@ -24,6 +24,7 @@ from superlearner.pickling.classes.class_state import (
 from superlearner.pickling.classes.enum_members import with_members
 from superlearner.pickling.classes.fingerprints import attributes
 from superlearner.pickling.classes.identity import identify
+from superlearner.pickling.classes.lazy_annotations import with_annotations
 from superlearner.pickling.classes.versions import CHANGED, RELOADED, Version, same_origin
 
 #: How many earlier origins a variable remembers; some values differ with every reload.
@@ -70,7 +71,8 @@ class Reload:
         """Replace the attributes, and with them the globals, of all the classes."""
         for cls, state, values in self.updates:
             if cls not in self._before:
-                self._before[cls] = with_members(cls, (attributes(cls), {})), identity.records[cls].versions
+                namespace = with_annotations(cls, attributes(cls))
+                self._before[cls] = with_members(cls, (namespace, {})), identity.records[cls].versions
                 reloaded = _reloaded_versions(cls, values)
                 _delete_removed(cls, values)
                 replace_attributes(cls, state)

@@ -22,6 +22,7 @@ from superlearner.pickling.classes.class_state import (
 from superlearner.pickling.classes.enum_members import with_members
 from superlearner.pickling.classes.fingerprints import is_library_code, special_method
 from superlearner.pickling.classes.identity import ClassId, ClassRecord, identify, thread
+from superlearner.pickling.classes.lazy_annotations import with_annotations
 from superlearner.pickling.classes.merging import as_received, merge
 from superlearner.pickling.classes.reloads import Reload
 from superlearner.pickling.classes.versions import CHANGED, COMPUTED, INITIAL, RELOADED, same_origin
@@ -39,9 +40,10 @@ def reduce_class(
 ) -> tuple[Any, ...]:
     """Add the id to cloudpickle's reduction of a class; append what `apply_updates` needs to `updates`."""
     make, (*arguments, _random_id, _annotation), state, *_ = reduced
-    namespace, _ = state
+    namespace, slot_state = state
     # Python caches this when an object is first pickled or copied, which must not change the pickle of its class.
     namespace.pop("__slotnames__", None)
+    state = with_annotations(cls, namespace), slot_state
     record = identify(cls)
 
     values = {}

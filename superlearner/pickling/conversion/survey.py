@@ -14,7 +14,7 @@ import types
 import weakref
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any
+from typing import Any, ParamSpec, TypeAliasType, TypeVar, TypeVarTuple
 
 from superlearner._util.cpython_compat.stdlib import result_of
 from superlearner.pickling.classes.fingerprints import CACHED, SCALARS
@@ -24,10 +24,11 @@ from superlearner.pickling.objects.durable_dict import DurableDict
 
 FUNCTIONS = (types.FunctionType, CACHED)
 _SUSPENDED = (types.GeneratorType, types.CoroutineType, types.AsyncGeneratorType)
-#: What belongs to the OS process rather than to a state, and the packages whose objects are handles of the runtime.
+#: What belongs to the OS process or to the code, rather than to a state.
 _OUTSIDE = (
     types.ModuleType, types.CodeType, types.FrameType, types.TracebackType, contextvars.Context,
     threading.Thread, asyncio.AbstractEventLoop, asyncio.Future, asyncio.Handle, logging.Logger,
+    TypeAliasType, TypeVar, TypeVarTuple, ParamSpec,
 )  # fmt: skip
 #: The prefixes of the runtime's modules, some of which have their stored names.
 _RUNTIME = tuple(

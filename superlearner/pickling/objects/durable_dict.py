@@ -40,7 +40,7 @@ from superlearner.core.durability.change_log import ChangeLog, Record, SavedLog,
 from superlearner.core.durability.code_table import CodeTable
 from superlearner.core.durability.segments import SegmentId
 from superlearner.pickling.classes.copied_modules import is_by_name
-from superlearner.pickling.classes.fingerprints import SCALARS
+from superlearner.pickling.classes.fingerprints import NAMED_OBJECTS, SCALARS
 from superlearner.pickling.objects.array_views import PICKLED_ITEMS
 from superlearner.pickling.objects.inline_items import MAX_EMBEDDED, Reason, warn_if_many
 from superlearner.pickling.objects.layouts import Layout
@@ -52,7 +52,7 @@ __name__ = stored_as("otp._state.durable_dict")
 
 #: Each checkpoint checks the untouched inline items in turn, and stops once it has found this many still shared.
 _RECHECKS = 4
-_CODE_TYPES = (type, FunctionType, Layout)
+_CODE_TYPES = (type, FunctionType, Layout, *NAMED_OBJECTS)
 #: The last part of a saved dictionary. Up to release 0.5.0 it is missing, and records have no layouts.
 _FORMAT = 2
 
@@ -478,7 +478,7 @@ class _RecordPickler(pickle.Pickler):
         return _code, (index,)
 
     def _new_index(self, obj: Any) -> int | None:
-        if not isinstance(obj, Layout) and (obj.__module__ == "builtins" or is_by_name(obj)):
+        if isinstance(obj, type | FunctionType) and (obj.__module__ == "builtins" or is_by_name(obj)):
             return None
         if type(obj) is FunctionType and "<" in obj.__qualname__ and not self._is_checked(obj):
             raise pickle.PicklingError("a closure that __getstate__ has made may refer to the item")

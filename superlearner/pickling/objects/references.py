@@ -16,12 +16,12 @@ from typing import Any
 
 from superlearner._util.cpython_compat.stdlib import DATACLASS_OPTIONS
 from superlearner._util.value_parts import library_name
-from superlearner.pickling.classes.fingerprints import SCALARS
+from superlearner.pickling.classes.fingerprints import NAMED_OBJECTS, SCALARS
 from superlearner.pickling.objects.closures import function_contents
 from superlearner.pickling.objects.own_functions import own_globals
 
 #: These are pickled by name, or once for all values.
-_NAMED = (type, FunctionType, ModuleType, enum.Enum)
+_NAMED = (type, FunctionType, ModuleType, enum.Enum, *NAMED_OBJECTS)
 _COLLECTIONS = (tuple, frozenset)
 #: The objects of these packages are immutable if they are hashed by value.
 _VALUE_PACKAGES = frozenset(

@@ -21,6 +21,7 @@ from superlearner._util.code_parts import named_globals, unwrap_method
 from superlearner._util.user_code import is_user_code, is_user_file
 from superlearner.pickling.classes.code_pickler import CodePickler
 from superlearner.pickling.classes.copied_modules import is_by_name
+from superlearner.pickling.classes.fingerprints import NAMED_OBJECTS
 from superlearner.pickling.classes.variables import is_constant, is_plain
 from superlearner.pickling.objects.durable_dict import DurableDict
 from superlearner.pickling.objects.layouts import Layout
@@ -34,7 +35,7 @@ from superlearner.pickling.savepoints.loaders import _emptied, _fill_mapping, _k
 from superlearner.pickling.savepoints.variables import CONTAINERS, Values, contents_of
 
 #: What is kept by reference. A directory would be deleted when an undo replaces it by a copy.
-_KEPT = (type, ModuleType, Layout, TemporaryDirectory)
+_KEPT = (type, ModuleType, Layout, TemporaryDirectory, *NAMED_OBJECTS)
 #: In a variable, a copy must not replace these, even while they are held.
 _LOCKS = (type(threading.Lock()), type(threading.RLock()), threading.Condition)
 #: The methods that affect whether and how an object is pickled and loaded.

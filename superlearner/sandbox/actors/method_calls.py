@@ -17,6 +17,7 @@ from superlearner.otp.lowlevel import explain_missing_attribute, explain_refusal
 from superlearner.otp.messages import explain
 from superlearner.pickling.classes.identity import Conflict
 from superlearner.sandbox.actors.actor_class import is_private
+from superlearner.sandbox.actors.child_processes import explain_child_process
 from superlearner.sandbox.actors.class_mismatches import converted_arguments
 from superlearner.sandbox.actors.dask_client import PICKLED_FUTURE, dask_clients
 from superlearner.sandbox.actors.shard import class_of, method_of
@@ -89,6 +90,7 @@ def for_caller(error: BaseException, cls: type) -> BaseException:
         return RuntimeError(f"{cls.__name__} raised {type(raised).__name__}: {raised}".removesuffix(": "))
     explain_refusal(cls, raised, is_server=False)
     explain_missing_attribute(cls, raised)
+    explain_child_process(raised)
     explain(raised)
     return raised
 

@@ -24,6 +24,7 @@ from typing import Any
 from superlearner._util.interrupts import locked, raise_if_interrupt, suppress_errors
 from superlearner._util.stored_names import stored_as
 from superlearner.errors import MessageTooLarge, NotSerializable, ProcessDied, SuperlearnerError, in_words
+from superlearner.errors.phrases import NOT_UNPICKLED
 from superlearner.otp.lowlevel import snapshots
 from superlearner.otp.messages import explain
 from superlearner.pickling.classes import cloudpickle_hook
@@ -224,7 +225,7 @@ def loads(data: Payload | memoryview, what: str = "the message") -> Any:
         raise refused from None
     except Exception as error:
         raise_if_interrupt(error)
-        raise NotSerializable(what, f"it cannot be unpickled here: {_one_line(error)}") from error
+        raise NotSerializable(what, f"{NOT_UNPICKLED}: {_one_line(error)}") from error
 
 
 def loads_comparing(
@@ -386,7 +387,7 @@ def _pickle_by_value(value: Any, what: str, *, buffers: bool, cached: bool) -> o
     folders = local_modules.folders()
     with_code = functools.partial(by_value.with_code, buffers=buffers, cached=cached)
     try:
-        return with_copied_modules(modules, lambda: with_code(value, _PROTOCOL, folders))
+        pickled = with_copied_modules(modules, lambda: with_code(value, _PROTOCOL, folders))
     except Exception as error:
         raise_if_interrupt(error)
         # A module that contains a lock cannot be copied. The same machine can import it from its folder.
@@ -401,3 +402,6 @@ def _pickle_by_value(value: Any, what: str, *, buffers: bool, cached: bool) -> o
             reason += f" (it is at {where})"
         # Omit the pickler's traceback, which is long and adds nothing.
         raise NotSerializable(what, reason) from None
+    if local_modules.names() <= modules:
+        return pickled
+    return _pickle_by_value(value, what, buffers=buffers, cached=cached)  # a lazy import has added a module

@@ -1,6 +1,8 @@
 """Serialisation of values, by reference or by value."""
 
+import functools
 import importlib
+import itertools
 import pickle
 import subprocess
 import sys
@@ -53,8 +55,41 @@ def test_class_pickled_by_value_round_trips():
 def test_pickling_error_names_object_and_cause():
     with pytest.raises(NotSerializable, match=r"the request.*lock"):
         dumps(threading.Lock())
-    with pytest.raises(NotSerializable, match="cannot be unpickled here: ModuleNotFoundError"):
+    with pytest.raises(
+        NotSerializable, match=r"cannot be unpickled here: ModuleNotFoundError.*Install the same packages"
+    ):
         loads(b"cnowhere\nthing\n.")
+
+
+def chain(length):
+    return functools.reduce(lambda rest, item: [item, rest], range(length), None)
+
+
+class Unloadable:
+    def __getstate__(self):
+        return ["no dict"]
+
+
+class Reduced(Unloadable):
+    def __reduce__(self):
+        return Reduced, ()
+
+
+@pytest.mark.parametrize(
+    ("make", "advice", "remedy"),
+    [
+        (lambda: (n for n in range(3)), "use a list of its items", lambda: [0, 1, 2]),
+        (lambda: itertools.batched("abc", 2, strict=False), "use a list of its items", lambda: [("a", "b")]),
+        (Unloadable, "give its class a __reduce__", Reduced),
+        (lambda: chain(200_000), "keep the parts of a long chain in a list", lambda: list(range(200_000))),
+    ],
+    ids=["generator", "itertools", "unloadable", "deep"],
+)
+def test_the_advice_fits_the_cause(make, advice, remedy):
+    with pytest.raises(NotSerializable, match=advice) as caught:
+        loads(dumps(make(), "the application"), "the application")
+    assert "locks" not in str(caught.value)
+    assert type(loads(dumps(remedy()))) is type(remedy())
 
 
 def test_an_error_keeps_its_cause_and_its_traceback():

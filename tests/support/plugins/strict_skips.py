@@ -20,6 +20,7 @@ EXPECTED = (
     # It is for another version of Python.
     r"no id was recorded",
     r"SUPERLEARNER_TEST_OTHER_PYTHON is not set",
+    r"needs Python 3.15",
     # CI also runs without root.
     r"mounting a file system takes root",
     r"needs the right to give a file away",
