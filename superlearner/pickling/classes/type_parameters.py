@@ -50,7 +50,8 @@ def _reduce_parameter(parameter: Any) -> Any:
     if type(parameter) is TypeVar:
         variances = ("covariant", "contravariant", "infer_variance")
         options |= {option: getattr(parameter, f"__{option}__") for option in ("bound", *variances)}
-    return functools.partial(type(parameter), name, *getattr(parameter, "__constraints__", ()), **options), ()
+    kind: Any = type(parameter)
+    return functools.partial(kind, name, *getattr(parameter, "__constraints__", ()), **options), ()
 
 
 def _source(parameters: Iterable[Any], parts: list[Any]) -> str:
