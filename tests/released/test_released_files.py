@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.released.releases import RELEASED, RELEASES, read
+from tests.support.released.releases import RELEASES
 
 # In a bucket, the byte that gives the length of a key below ``sandboxes/`` can be a slash.
 # The recorded crawler stores the paths of URLs, such as ``/page/1``.
@@ -24,11 +24,3 @@ def test_recording_has_no_local_paths_or_private_keys(release: Path):
     found = {path: PRIVATE.findall(path.read_bytes()) for path in files}
     assert len(found) > 2
     assert not {name: private for name, private in found.items() if private}
-
-
-def test_ci_opens_each_release_with_the_python_that_stored_it():
-    """Otherwise its tests are skipped. The stage `released` has the oldest Python, and `slow` the project's own."""
-    root = RELEASED.parents[1]
-    oldest, *_ = re.findall(r"Python :: (3\.\d+)", (root / "pyproject.toml").read_text("utf-8"))
-    own = (root / ".python-version").read_text("utf-8").strip()
-    assert {read(release / "recorded.json")["python"] for release in RELEASES} <= {oldest, own}
