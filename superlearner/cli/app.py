@@ -34,6 +34,7 @@ SECTIONS = {
         "logs": ("logs", "Print the output of a sandbox or actor; --follow keeps printing."),
         "history": ("history", "Print the event log of the cluster."),
         "op": ("op", "Run an operation; --list shows them all."),
+        "backup": ("backup", "Copy the state of a running cluster to a new directory."),
         "stop": ("cluster", "Stop the local cluster; the next start restores its sandboxes."),
     },
     "To offer them over HTTP": {

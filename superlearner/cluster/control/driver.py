@@ -538,6 +538,11 @@ class ControlDriver(Effects):
         return None if self._directory is None or self._store is not None else Path(self._directory.path)
 
     @property
+    def registry(self) -> Registry | None:
+        """The state directory or the object store."""
+        return self._directory
+
+    @property
     def keeps_state(self) -> bool:
         """Whether there is a state directory or an object store."""
         return self.state_dir is not None or self._store is not None

@@ -24,6 +24,7 @@ from superlearner._util.signal_numbers import SIGKILL, signal_name
 from superlearner.cluster.control.actor_collector import ActorCollector, CollectorHost
 from superlearner.cluster.control.alert_monitor import AlertMonitor
 from superlearner.cluster.control.application_versions import ApplicationVersions
+from superlearner.cluster.control.backups import BackupHost, Backups
 from superlearner.cluster.control.faults import FaultControl, FaultTarget
 from superlearner.cluster.control.held_tasks import HeldTasks
 from superlearner.cluster.control.offer_registry import OfferRegistry
@@ -121,7 +122,7 @@ class _Serialised(bytes):
     """A response that is already serialised."""
 
 
-class ServedPlane(CollectorHost, FaultTarget, Protocol):
+class ServedPlane(BackupHost, CollectorHost, FaultTarget, Protocol):
     """What the request handlers need of the control plane."""
 
     actor_collector: ActorCollector
@@ -201,6 +202,7 @@ class Requests:
         self._followers: set[ServedChannel] = set()
         self._connections = 0
         self._offers = OfferRegistry()
+        self._backups = Backups(plane, self.checkpoint)
         #: The cached, serialised sandbox list, after its cache key.
         self._listed: tuple[tuple[Any, ...], _Serialised] | None = None
 
@@ -435,6 +437,10 @@ class Requests:
         stored: dict[str, Any] = await self._on_instance(address, sandbox, epoch, "checkpoint")
         await self._wait_stored(sandbox, epoch, stored)
         return stored
+
+    async def backup(self, path: str) -> dict[str, str]:
+        """Copy the state directory; see `Backups.take`."""
+        return await self._backups.take(path)
 
     async def checkpoints(self, sandbox: str, timeout: float) -> CheckpointListing:
         """Return a sandbox's checkpoints on all nodes, and in the state directory or the object store."""

@@ -20,6 +20,8 @@ from superlearner._util.call_mode import Async, Blocking, Mode, awaitable_if_asy
 from superlearner._util.cpython_compat.event_loops import running_loop
 from superlearner._util.durations import Duration, in_seconds
 from superlearner._util.node_names import GREEK
+from superlearner._util.os_compat.files import path_for_cluster
+from superlearner._util.paths import local_path
 from superlearner.cluster.client.adapt import Adaptation
 from superlearner.cluster.client.connection.calling_context import in_sandbox, this_worker
 from superlearner.cluster.client.connection.current_session import scheduler_of, session_of
@@ -41,6 +43,8 @@ if TYPE_CHECKING:
     from superlearner.cluster.client.actors.proxy import Actor
     from superlearner.cluster.control.install import StateChoice
 
+logger = logging.getLogger(__name__)
+
 
 class _Link(str):
     """A URL that says what to write if it is mistaken for a method."""
@@ -57,7 +61,7 @@ class _Link(str):
 @functools.cache
 def _explain_missing_link() -> None:
     """Warn once, before a possible call: programs may test for None, and calling that explains nothing."""
-    logging.getLogger(__name__).warning(
+    logger.warning(
         "superlearner: cluster.dashboard is None: like dashboard_link, it is the URL of Dask's dashboard, which this "
         "cluster does not serve. %s",
         ABOUT_DASHBOARD,
@@ -287,6 +291,37 @@ class Cluster(Manager[Mode]):
         from superlearner.cluster.control.install import uninstall
 
         return self._session.run(uninstall(self.address, self.security))
+
+    @awaitable_if_async
+    def backup(self, path: str | os.PathLike[str]) -> dict[str, str]:
+        """Copy the state directory to the new directory `path` on the scheduler's machine, while the cluster runs.
+
+        The copy is the state of one moment, with every change that was acknowledged before this call. It opens as a
+        ``state_dir``. Durable replies wait for up to 2 s at a time. `path` appears only when the copy is whole.
+
+        Returns
+        -------
+        dict
+            Empty, unless a sandbox's newest state cannot be saved: then the reason, by id. Each is logged too.
+
+        Raises
+        ------
+        InvalidSpec
+            `path` exists, or is inside the state directory; no backup was made.
+        Unsupported
+            The cluster has no state directory, or uses object storage; no backup was made.
+        """
+        if not isinstance(path, str | os.PathLike) or not os.fspath(path):
+            raise InvalidSpec(f"{path!r} is not the path of a new directory; no backup was made.")
+        target = path_for_cluster(local_path(path, "The backup's path").expanduser())
+
+        async def back_up() -> dict[str, str]:
+            unsaved: dict[str, str] = await self._session.transport.ask("backup", path=target)
+            for id, why in unsaved.items():
+                logger.warning("superlearner: the backup lacks the newest state of %r: %s", id, why)
+            return unsaved
+
+        return self._session.run(back_up())
 
     async def _find_actor(self, name: str) -> Actor:
         actor = await super()._find_actor(name)

@@ -20,6 +20,7 @@ from superlearner.cluster.client.sandboxes.declaration import running_code
 from superlearner.cluster.local.base_guardian import STOP_TIMEOUT
 from superlearner.cluster.local.launch import stop_daemon
 from superlearner.cluster.local.locks import LockHeld, holder_name, lock_holder, locked
+from superlearner.cluster.storage.backup_manifest import refuse_altered_backup
 from superlearner.cluster.storage.connection_file import JOURNAL, ConnectionInfo
 from superlearner.cluster.storage.journal import read_newest_run
 from superlearner.cluster.storage.privacy import prepare_directory
@@ -86,6 +87,7 @@ class PersistentSession(Session):
     def _take_ownership(self, ownership: ExitStack) -> None:
         try:
             prepare_directory(self._path)
+            refuse_altered_backup(self._path)
             ownership.enter_context(locked(self._path / _OWNER_LOCK))
         except LockHeld as held:
             raise self._in_use(f"a cluster of {holder_name(held)}") from None

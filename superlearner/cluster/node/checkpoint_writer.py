@@ -67,6 +67,17 @@ class CheckpointWriter:
         self._syncing: dict[str, asyncio.Task[None]] = {}
         self._retrying: asyncio.Task[None] | None = None
         self._closing: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        #: Cleared while writes are held, until the timer sets it.
+        self._may_write = asyncio.Event()
+        self._may_write.set()
+        self._end_of_hold: asyncio.TimerHandle | None = None
+
+    def hold(self, seconds: float) -> None:
+        """Let new writes wait for this long from now, so that a backup finds the files unchanged; 0 releases them."""
+        if self._end_of_hold is not None:
+            self._end_of_hold.cancel()
+        self._may_write.clear()
+        self._end_of_hold = asyncio.get_running_loop().call_later(seconds, self._may_write.set)
 
     def syncs(self, policy: Checkpoint) -> bool:
         """Return whether each write under this policy waits for its sync."""
@@ -76,6 +87,8 @@ class CheckpointWriter:
 
     async def write(self, version: CheckpointVersion, policy: Checkpoint) -> Replication:
         """Write a checkpoint; return whether the directory has it, or why not."""
+        if not self._may_write.is_set():
+            await self._may_write.wait()
         sandbox = version.sandbox
         keep = version.kept(policy.keep)
         sync = self.syncs(policy) or sandbox in self._unsynced

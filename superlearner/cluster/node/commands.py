@@ -168,6 +168,11 @@ class Commands:
         elif (instance := self._agent.instances.get((sandbox, epoch))) is not None:
             await instance.signal(number)
 
+    async def hold_writes(self, seconds: float) -> None:
+        """Let writes to the state directory wait for this long; 0 releases them."""
+        if self._agent.writer is not None:
+            self._agent.writer.hold(seconds)
+
     async def follow(self, version: int, rules: list[list[Any]]) -> str:
         """Apply new link rules; return the name of this endpoint."""
         self._agent.endpoint.adopt(version, rules)

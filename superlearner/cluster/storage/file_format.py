@@ -194,6 +194,11 @@ def _replacing(path: str, reused: str | None = None) -> Iterator[int]:
         with contextlib.suppress(FileNotFoundError, PermissionError):  # removed meanwhile, or open on Windows
             os.replace(reused, temporary)  # noqa: PTH105
     handle = open_own(temporary, os.O_WRONLY | os.O_CREAT)
+    # A backup has pinned it. Checked after the rename, from which on no link can be added under the old name.
+    if reused is not None and os.fstat(handle).st_nlink > 1:
+        os.close(handle)
+        Path(temporary).unlink()
+        handle = open_own(temporary, os.O_WRONLY | os.O_CREAT)
     try:
         try:
             yield handle

@@ -19,10 +19,12 @@ from superlearner.errors import InvalidSpec
 
 SANDBOXES = "sandboxes"
 GROUPS = "groups"
+MANIFEST = "backup-manifest"
+PINS = ".backup-pins"
 _OUR_NAME = re.compile(
     r"""
-    sandboxes | groups | set-aside | lock
-    | (\.new-\d+-)? (\.next-|\.syncing-)? (cluster-id|running)
+    sandboxes | groups | set-aside | lock | \.backup-pins
+    | (\.new-\d+-)? (\.next-|\.syncing-)? (cluster-id|running|backup-manifest)
     | journal\.sqlite (\.damaged-\d+)? (-wal|-shm|-journal)?
     | \.? (owner|journal\.sqlite) \.lock (\.pid (\.\w+)?)?
     | \.new-probe-\w+

@@ -12,6 +12,8 @@
 - ``sandboxes/<id>/moving``: exists while a migration into a cluster is unfinished.
 - ``set-aside/<id>-<number>``: files of a sandbox that could not be restored, after a new one got its id.
 - ``groups/<id>``: the group's spec, its members in order, and whether it has given up.
+- ``.backup-pins``: hard links to the files that a running `backup` has yet to copy.
+- ``backup-manifest``: the files of a backup, until a cluster opens it.
 
 An ``<id>`` has a suffix if another system would confuse or refuse it: see `id_names`. The directory may also
 hold other people's files, so `privacy` lists every name that is used at its top.
@@ -34,9 +36,10 @@ from superlearner._util.os_compat.file_locks import FileLock
 from superlearner._util.os_compat.id_names import id_of, portable_name
 from superlearner._util.os_compat.own_files import open_own, refuse_replaced
 from superlearner._util.paths import local_path
+from superlearner.cluster.storage.backup_manifest import end_backup, refuse_altered_backup
 from superlearner.cluster.storage.file_format import checkpoint_name, peek_checkpoint, stored_versions
 from superlearner.cluster.storage.interfaces import InUse
-from superlearner.cluster.storage.privacy import GROUPS, SANDBOXES, is_our_name, prepare_directory
+from superlearner.cluster.storage.privacy import GROUPS, PINS, SANDBOXES, is_our_name, prepare_directory
 from superlearner.cluster.storage.staged_files import StagedFiles, read_newest, recover
 from superlearner.cluster.wire.processes import machine_id
 from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
@@ -91,6 +94,8 @@ class StateDirectory:
         try:
             created = [folder for folder in (self.path, *self.path.parents) if not folder.exists()]
             prepare_directory(self.path)
+            refuse_altered_backup(self.path)
+            end_backup(self.path)
             lock = FileLock(self.path / LOCK, open_own)
         except OSError as error:
             raise InvalidSpec(
@@ -110,6 +115,7 @@ class StateDirectory:
                 "twice. Close the other manager, or choose another directory."
             )
         self._lock = lock
+        delete_folder(self.path / PINS)  # of a backup whose scheduler was killed
         for folder in (self.path, self._groups, *self.folders()):
             with contextlib.suppress(OSError):  # readers find staged files, too
                 recover(folder, is_our_name if folder == self.path else None)
@@ -266,6 +272,7 @@ class StateDirectory:
         """Delete all sandboxes and groups."""
         for folder in (self._sandboxes, self._groups, self._set_aside):
             delete_folder(folder)
+        end_backup(self.path)
 
     def mark_move(self, sandbox: str, move: UnfinishedMove | None) -> None:
         """Store the state of a sandbox's unfinished promotion; None marks it finished."""

@@ -1,7 +1,6 @@
 """With a state directory, an externally managed Dask cluster recovers all durable state."""
 
 import os
-import shutil
 
 import pytest
 from distributed import Client
@@ -19,26 +18,6 @@ class Counter:
     def increment(self):
         self.n += 1
         return self.n
-
-
-@pytest.mark.full
-def test_backup_recipe(tmp_path):
-    state = tmp_path / "state"
-    backup = tmp_path / "backup"
-    with dask_by_hand(tmp_path, ["a"]) as address:
-        with sl.connect(address, state_dir=state) as cluster:
-            assert cluster.actor(Counter, name="counter", durable=False).increment().result() == 1
-            cluster.uninstall()
-        shutil.copytree(state, backup)
-        with sl.connect(address, state_dir=state) as cluster:
-            assert [cluster.actor("counter").increment().result() for _ in range(2)] == [2, 3]
-            cluster.uninstall()
-        shutil.rmtree(state)
-        shutil.copytree(backup, state)
-        with sl.connect(address, state_dir=state) as cluster:
-            assert cluster.actor("counter").increment().result() == 2
-    with dask_by_hand(tmp_path, ["b"]) as address, sl.connect(address, state_dir=backup) as cluster:
-        assert cluster.actor("counter").increment().result() == 2
 
 
 @pytest.mark.slow

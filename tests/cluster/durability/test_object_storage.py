@@ -168,7 +168,7 @@ def test_acknowledged_calls_survive_the_loss_of_all_disks(dask, url, s3_endpoint
         wait_until(lambda: Bucket(url, options(s3_endpoint)).keys("sandboxes") == [])
 
 
-def test_outage_gives_not_durable_and_hides_credentials(dask, url, s3_endpoint):
+def test_outage_gives_not_durable_and_hides_credentials(dask, url, s3_endpoint, tmp_path):
     running = dask(env={"DASK_SUPERLEARNER__STORE_LEASE": "60"})
     for where, given in [(url, {"secret": "wrong"}), ("s3://no-such-bucket/state", {})]:
         with pytest.raises(sl.InvalidSpec, match=r"No sandbox was started.*returned 40[34]"):
@@ -179,6 +179,8 @@ def test_outage_gives_not_durable_and_hides_credentials(dask, url, s3_endpoint):
     ):
         wait_for_nodes(cluster, 2)
         actor = cluster.actor(ledger(), name="ledger", durable=True)
+        with pytest.raises(sl.errors.Unsupported, match="cannot be copied consistently"):
+            cluster.backup(tmp_path / "backup")
         before = len(proxy.requests)
         for future in [actor.add(n) for n in range(200)]:
             future.result()
