@@ -245,7 +245,7 @@ LIMITS = {
     "at most 30 s after its start": "core.durability.stored_calls:MAX_HOLD",
     "last 16 replaced": "pickling.classes.reloads:_MAX_SUPERSEDED",
     "16 MiB": "sandbox.state_files:MAX_INLINE_STATE_SIZE",
-    "at most 2 s at a time": "cluster.control.backups:MAX_HOLD",
+    "are held for up to 2 s": "cluster.control.backups:MAX_HOLD",
     "512 MiB": "cluster.node.replicator:MAX_LEFT_SIZE",
     "256 MiB in a simulated": "sandbox.protocol.frames:MAX_FRAME",
     "may have up to 64 MiB": "cluster.client.connection.validation:APPLICATION_LIMIT",
