@@ -287,15 +287,15 @@ HALL = Exercise(
 
 CHART = ChartQuestion(
     id="crowd",
-    question="One session is killed. As the shop gets more customers, how does the damage change?",
+    question="You killed a session, with and without links. With more customers, how does the damage change?",
     choices={
         "links": "It grows with links, and stays the same with monitors.",
         "both": "It grows with both, but faster with links.",
         "neither": "It stays the same: two processes with links, one with monitors.",
     },
     right="links",
-    why="With links the exit spreads through the hall to every session: 9 processes for 8 customers. A monitor "
-    "only delivers a message.",
+    why="With links the exit spreads through the hall to every session: 4 processes for 3 customers, and 101 for 100. "
+    "A monitor only delivers a message.",
 )
 
 QUESTIONS = (NOTICED, STATE, UNWATCHED, LINKED, LATE, HALL, CHALLENGE, CHART)

@@ -245,15 +245,15 @@ SHOP = Exercise(
 
 CHART = ChartQuestion(
     id="position",
-    question="One child crashes often, and no other depends on it. Where does it do the least harm under rest_for_one?",
+    question="Think of your kills in the drill. Under rest_for_one, where does a child's crash do the least harm?",
     choices={
         "last": "Last in the list.",
         "first": "First in the list.",
         "anywhere": "Its position makes no difference.",
     },
     right="last",
-    why="The rest_for_one line falls from 5 to 1. For the first child it acts like one_for_all, and for the last "
-    "like one_for_one.",
+    why="Killing prices restarts three parts, seats two, and the till only itself. For the first child, rest_for_one "
+    "acts like one_for_all, and for the last like one_for_one.",
 )
 
 QUESTIONS = (REMEMBERS, HELD, ALONE, EVERYBODY, FINISHED, SHOP, CHALLENGE, CHART)

@@ -14,6 +14,12 @@ from tests.support.teaching.drill_kit import LESSONS, panel_of
 
 #: For each drill that runs a learner's code: a mistake that its exercise knows, and moves that reveal it.
 MISTAKES = {
+    "01_a_process_that_dies": ("forgets", [4]),
+    "02_someone_is_watching": ("not-watching", ["Kill Ann", 3]),
+    "03_back_to_life": ("till-transient", ["Finish till", 3]),
+    "04_who_else_must_fall": ("nobody-else", ["Kill prices", 3]),
+    "05_storm_and_alarm": ("never-again", ["Close the bank", "Open the bank", 6]),
+    "06_memory_that_survives": ("fresh", [4, "Kill the process", 3]),
     "07_names_not_handles": ("noted", [2, "Kill the hall", 3, "Migrate the hall", 3]),
     "09_moving_house": ("left-behind", [4]),
     "10_slow_is_not_dead": ("late", [2, "Freeze", "Next step", "Next step", "Deliver the late note", 4]),
