@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from superlearner.cli.output import echo
 from superlearner.errors import SuperlearnerError, in_words
+from superlearner.errors.sandboxes import DECLARE_AGAIN, is_from_other_python
 
 if TYPE_CHECKING:
     from superlearner.core.info import SandboxInfo
@@ -55,7 +56,7 @@ class RestoreReport:
                 self.starting.append(info.id)
             elif info.status not in _DOWN:
                 self.restored.append(info.id)
-            elif info.status != "stopped":
+            elif info.status != "stopped" and not _is_outdated_lesson(info):
                 self.not_restored[info.id] = in_words(info.reason).rstrip(".")
         stored: dict[str, float | None] = {}
         with suppress(SuperlearnerError):  # without a journal this is not known
@@ -106,7 +107,8 @@ class RestoreReport:
                 if id not in self._broken:
                     echo(f"{label}: {id} ({why}).", err=True)
         for name, why in self.not_restored.items():
-            echo(f"Not restored: {name} ({why}). Its other files are kept.", err=True)
+            advice = DECLARE_AGAIN if is_from_other_python(why) else "Its other files are kept."
+            echo(f"Not restored: {name} ({why}). {advice}", err=True)
         if self.starting:
             echo(f"Still starting: {', '.join(self.starting)}. `superlearner ls` shows the outcome.")
         for path in self.damaged_journals:
@@ -114,6 +116,15 @@ class RestoreReport:
                 f"The journal was corrupt, so a new one was started; the old one is kept as {path}. The end time of "
                 "the last run is unknown."
             )
+
+
+def _is_outdated_lesson(info: SandboxInfo) -> bool:
+    """Return whether a lesson has left a sandbox under another Python; the next lesson removes it."""
+    if not is_from_other_python(info.reason):
+        return False
+    from superlearner.teaching.housekeeping.leftovers import is_of_a_lesson
+
+    return is_of_a_lesson(info.id)
 
 
 def _settled(take_snapshot: Callable[[], ClusterSnapshot]) -> list[SandboxInfo]:

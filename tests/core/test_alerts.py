@@ -32,6 +32,7 @@ from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.supervision.restart import ASKED, RESTART, RESTORED
 from superlearner.errors import NoAlert
+from superlearner.errors.phrases import OTHER_PYTHON
 
 LIMITS = Thresholds(processes=10, memory=100)
 
@@ -60,6 +61,7 @@ LIMITS = Thresholds(processes=10, memory=100)
             "failed permanently (it crashed)",
         ),
         (SandboxFacts("s", "failed", reason="its state is lost"), "sandbox_failure", "critical", "rejoins"),
+        (SandboxFacts("s", "failed", reason=OTHER_PYTHON), "sandbox_failure", "critical", "keeps everything"),
         (SandboxFacts("s", "lost"), "sandbox_failure", "critical", "No node can take sandbox s."),
         (SandboxFacts("s", "running", responsive=False), "sandbox_failure", "warning", "is not responding"),
         (

@@ -37,7 +37,8 @@ def test_an_unchanged_script_continues_after_a_kill_during_the_conversion(tmp_pa
             interrupted.kill()
             kill_everything()
 
-    for step in ("declare", "look up"):
-        with running(state):
-            run(sys.executable, step)
-            kill_everything()
+    with running(state):
+        run(sys.executable, "declare")
+        kill_everything()
+    with running(state):
+        run(sys.executable, "look up")

@@ -4,14 +4,19 @@ Here only the marks of the pickles are foreign. `test_released_state.py` and `te
 foreign bytecode.
 """
 
+import io
 import pickle
 
+import cloudpickle
 import pytest
 
 import superlearner as sl
 from superlearner.cluster.storage.state_dir import read_newest
 from superlearner.errors import NotSerializable, ReloadFailed
+from superlearner.otp._runtime import snapshot
 from superlearner.sandbox.payloads import payload
+from superlearner.teaching import Progress, Questions
+from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.testing import VirtualCluster
 from tests.support.released.other_python import Upgrade
 from tests.support.released.releases import RELEASES
@@ -71,6 +76,20 @@ def test_a_checkpoint_of_the_other_python_can_still_be_restored(upgrade):
     loaded(upgrade, "")
     sandbox.restore(earlier.epoch, earlier.seq)
     assert upgrade.cluster.actor("it").get().result() == 7
+
+
+def test_a_lesson_removes_what_lessons_have_left_without_a_message(upgrade):
+    lesson = Questions(find_lesson("06"), Progress(), upgrade.cluster)
+    id = lesson.start("superlearner.cli.demo_app:Counter").id.replace("-06-", "-05-")
+    lesson.clean_up()
+    upgrade.before(BOX, f"declare(Box), cluster.actor(Box, name={id!r})")
+    assert "other lessons" not in repr(lesson.recall())
+    assert [info.id for info in upgrade.cluster.sandboxes()] == ["it"]
+
+
+def test_data_that_is_a_pickle_of_another_python_is_no_code(upgrade):
+    spec, *_ = pickle.loads(read_newest(RELEASES[0] / "state/cluster/sandboxes/shop/spec"))
+    assert upgrade.cluster.actor(io.BytesIO, spec.application).getvalue().result() == spec.application
 
 
 # -- Classes
@@ -228,6 +247,27 @@ def test_an_edited_initial_value_must_be_meant(upgrade, edit, error, accepted):
     assert upgrade.after(tally(**edit, accepted=["Tally"])).got == accepted
 
 
+def test_a_state_without_class_ids_keeps_its_variables_and_nested_classes(upgrade, monkeypatch):
+    script = """
+        class Desk:
+            issued = 0
+            class Ticket: ...
+            def issue(self):
+                Desk.issued += 1
+                self.last, before = Desk.Ticket(), getattr(self, "last", None)
+                return Desk.issued, type(before) is Desk.Ticket
+        got = declare(Desk, durable=False, accept_edits={}).issue().result()
+    """
+    with monkeypatch.context() as as_in_the_first_releases:
+        as_in_the_first_releases.setattr(
+            snapshot, "_by_value", lambda _, value, *__: cloudpickle.dumps(value)
+        )
+        upgrade.before(script.format([]))
+    with pytest.raises(ReloadFailed, match=r"Desk\.issued would keep its stored value"):
+        upgrade.after(script.format([]))
+    assert upgrade.after(script.format(["Desk"])).got == (2, True)
+
+
 # -- Lambdas and closures
 
 RULES = """
@@ -318,7 +358,7 @@ def test_a_retried_request_with_a_class_gets_its_stored_reply(upgrade):
     main = upgrade.after(ORDER, script)
     assert main.got == [main.Order(3), main.Order(7)]
     with pytest.raises(sl.errors.RequestIdTaken):
-        main.till.call("Till", 5, request_id="b")
+        main.till.call("Till", main.Order(5), request_id="a")
 
 
 def test_no_shard_is_converted_if_a_later_one_refuses(upgrade):

@@ -371,6 +371,12 @@ def test_failed_sandbox_shows_reason():
     assert now["advice"] == "ValueError: no key. Fix the cause, then restart shop."
 
 
+def test_a_sandbox_of_another_python_asks_for_its_program():
+    waiting = replace(FAILED, reason="its code was pickled by Python 3.11")
+    now = stage(WELL.changed(Rows(sandboxes={"shop": waiting}), 2))["glance"]
+    assert 'if_exists="reload"' in now["advice"]
+
+
 def test_an_alert_about_a_node_is_the_same_on_the_panel_of_one_sandbox():
     flaps = Alert("flapping-1", "flapping", "warning", "firing", "Node gamma has failed.", 1.0, node="gamma")
     other = replace(flaps, id="flapping-2", sandbox="till", summary="Sandbox till has failed.")

@@ -13,6 +13,7 @@ from superlearner.core.info import SandboxStatus
 from superlearner.core.reason_codes import GRACEFUL
 from superlearner.core.supervision.restart import was_requested
 from superlearner.errors import StateLost, is_state_lost
+from superlearner.errors.sandboxes import DECLARE_AGAIN, is_from_other_python
 
 #: The events that indicate a failure of a node or a sandbox.
 _FAILS = frozenset(
@@ -264,6 +265,10 @@ def _of_sandbox(sandbox: SandboxFacts, limits: Thresholds) -> Iterator[Condition
     if sandbox.status == "failed" and is_state_lost(sandbox.reason):
         summary = f"{who} accepts no requests because {sandbox.reason}."
         yield Condition(failure, "critical", f"{summary} {StateLost.plain_advice}", sandbox.node)
+    elif sandbox.status == "failed" and is_from_other_python(sandbox.reason):
+        yield Condition(
+            failure, "critical", f"{who} waits for its program{why}. {DECLARE_AGAIN}", sandbox.node
+        )
     elif sandbox.status == "failed":
         yield Condition(failure, "critical", f"{who} has failed permanently{why}.", sandbox.node)
     elif sandbox.status == "lost" and sandbox.queued:

@@ -290,9 +290,11 @@ def prepare(kernel: Kernel, snapshot: dict[str, Any] | None) -> None:
 
 
 def _own_classes(snapshot: dict[str, Any]) -> ApplicationClasses:
-    python = snapshot.get("python", THIS_PYTHON)
     pickles = (parts(one)[0] for kind in ("states", "children") for one in snapshot[kind].values())
-    if python != THIS_PYTHON and any(map(python_of, pickles)):
+    python = (
+        None if snapshot.get("python") == THIS_PYTHON else next(filter(None, map(python_of, pickles)), None)
+    )
+    if python not in (None, THIS_PYTHON):
         raise StartFailed(f"{OTHER_BYTECODE} {python}, but this process runs Python {THIS_PYTHON}")
     return ApplicationClasses(snapshot.get("shapes", {}))
 

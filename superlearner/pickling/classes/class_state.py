@@ -150,12 +150,19 @@ def _refer(obj: Any) -> Any:
     return obj.__code__, obj.__defaults__, obj.__kwdefaults__, implementations
 
 
-def content_hash(value: Any) -> bytes:
+def content_hash(value: Any, refer: Callable[[Any], Any] = _refer) -> bytes:
     """Return a hash that is the same for equal values in every process, however their classes were pickled."""
     sets: list[Any] = []
-    outline = fingerprint(value, _refer, portable=True, sets=sets)
+    outline = fingerprint(value, refer, portable=True, sets=sets)
     # Appended rather than combined, so that `legacy_hash` can recover what checkpoints contain.
-    return outline + graph_hash(sets, _refer) if sets else outline
+    return outline + graph_hash(sets, refer) if sets else outline
+
+
+def hash_by_names(value: Any) -> bytes:
+    """Return a `content_hash` in which a class counts only by its name, which outlasts an edit and a new Python."""
+    return content_hash(
+        value, lambda obj: f"{module_of(obj)}.{obj.__qualname__}" if isinstance(obj, type) else _refer(obj)
+    )
 
 
 def find_variables(cls: type, by_name: Callable[[Any], bool] = is_library_code) -> dict[str, Variable]:

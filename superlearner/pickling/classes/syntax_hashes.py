@@ -7,7 +7,6 @@ import ast
 import functools
 import hashlib
 import linecache
-import warnings
 from collections.abc import Iterable
 from types import CodeType
 from typing import Any
@@ -48,7 +47,7 @@ def _with_hashes(code: CodeType, file: str, qualname: str) -> CodeType:
 
 def _node_of(code: CodeType, file: str) -> ast.AST | None:
     linecache.checkcache(file)
-    nodes, compiled = _parsed("".join(linecache.getlines(file)))
+    nodes, compiled = _parsed("".join(linecache.getlines(file)), file)
     # The file may have been edited since it was imported.
     if not any(_place(one) == _place(code) and code_hash(one) == code_hash(code) for one in compiled):
         return None
@@ -61,12 +60,11 @@ def _place(code: CodeType) -> tuple[int, bytes]:
 
 
 @functools.lru_cache(_CACHED_SOURCES)
-def _parsed(source: str) -> tuple[list[_Function], list[CodeType]]:
+def _parsed(source: str, file: str) -> tuple[list[_Function], list[CodeType]]:
     """Return the functions in a source, outermost first, and its code objects."""
     try:
-        with warnings.catch_warnings(action="ignore"):  # its import has shown them
-            tree = ast.parse(source)
-            module = compile(tree, "", "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT, dont_inherit=True)
+        tree = ast.parse(source, file)
+        module = compile(tree, file, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT, dont_inherit=True)
     except SyntaxError, ValueError, RecursionError:
         return [], []
     return [node for node in ast.walk(tree) if isinstance(node, _Function)], [*with_nested([module])]

@@ -14,8 +14,8 @@ WITH_CODE = re.compile(
 )
 #: The name that precedes the first code object: in cloudpickle's form, or in that of `marshal`.
 _CODE = re.compile(rb"\x8c\x08CodeType\x94|\x8c\x07marshal\x94\x8c\x05loads\x94")
-#: Where `marshal` puts the bytecode: after a tag, five numbers, and the tag and length of the bytes.
-_MARSHALLED_BYTECODE = 26
+#: Where each form has the bytecode. `marshal` begins with a tag, five numbers, and the tag and length of the bytes.
+_OFFSETS = {"CodeType": 0, "marshal": 26}
 #: Bytecode up to its first instruction RESUME, in each Python that ran releases which did not always record it.
 _BEGINNINGS = {
     "3.11 or 3.12": rb"(?:[\x01\x4b\x87\x90\x95].)*\x97\0",
@@ -31,17 +31,18 @@ def python_of(data: bytes) -> str | None:
     >>> import cloudpickle
     >>> python_of(cloudpickle.dumps(lambda: 0)) == THIS_PYTHON, python_of(cloudpickle.dumps("CodeType"))
     (True, None)
+    >>> nested = cloudpickle.dumps(cloudpickle.dumps(lambda: 0))
+    >>> python_of(nested), python_within(nested) == THIS_PYTHON
+    (None, True)
     """
     if recorded := WITH_CODE.match(data):
         return f"{ord(recorded[1])}.{ord(recorded[2])}"
-    for name in _CODE.finditer(data):
-        bytecode = _first_bytes(data[name.end() :])
-        if b"marshal" in name[0]:
-            bytecode = bytecode[_MARSHALLED_BYTECODE:]
-        for python, beginning in _BEGINNINGS.items():
-            if re.match(beginning, bytecode, re.DOTALL):
-                return python
-    return None
+    return _first_python(data) if _CODE.search(data) else None
+
+
+def python_within(data: bytes) -> str | None:
+    """Return the version of the first code anywhere in some data, even in a pickle within a pickle."""
+    return next(filter(None, (_first_python(data[name.start() :]) for name in _CODE.finditer(data))), None)
 
 
 def is_foreign(data: bytes) -> bool:
@@ -49,7 +50,16 @@ def is_foreign(data: bytes) -> bool:
     return python_of(data) not in (None, THIS_PYTHON)
 
 
-def _first_bytes(instructions: bytes) -> bytes:
-    with suppress(ValueError):  # the name was a part of some data
-        return next((value for _, value, _ in pickletools.genops(instructions) if type(value) is bytes), b"")
-    return b""
+def _first_python(instructions: bytes) -> str | None:
+    """Identify the first bytes that follow one of the names in `_OFFSETS`."""
+    offset = None
+    with suppress(ValueError):  # a name was a part of some other data
+        for _, value, _ in pickletools.genops(instructions):
+            if type(value) is str and value in _OFFSETS:
+                offset = _OFFSETS[value]
+            elif type(value) is bytes and offset is not None:
+                bytecode = value[offset:]
+                return next(
+                    (one for one, start in _BEGINNINGS.items() if re.match(start, bytecode, re.DOTALL)), None
+                )
+    return None

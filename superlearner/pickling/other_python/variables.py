@@ -6,8 +6,7 @@ from typing import Any
 
 from superlearner.pickling.classes import identity, models
 from superlearner.pickling.classes.class_state import Values, Variable, content_hash, is_code
-from superlearner.pickling.classes.fingerprints import fingerprint, functions_in, is_library_code, module_of
-from superlearner.pickling.classes.graph_hash import graph_hash
+from superlearner.pickling.classes.fingerprints import functions_in, is_library_code, module_of
 from superlearner.pickling.classes.reloads import Reload
 from superlearner.pickling.classes.versions import COMPUTED, Version, same_origin
 from superlearner.pickling.conversion.class_data import Change, ClassData, is_data
@@ -109,10 +108,7 @@ class StoredVariables:
                 return str(self._classes[obj].id)
             return str(identity.identify(obj).id) if isinstance(obj, type) else None
 
-        # As `content_hash` has computed it, with the ids that the classes had then.
-        sets: list[Any] = []
-        as_stored = fingerprint(initial, refer, portable=True, sets=sets)
-        if same_origin(as_stored + graph_hash(sets, refer) if sets else as_stored, origin):
+        if same_origin(content_hash(initial, refer), origin):  # with the ids that the classes had then
             return content_hash(initial)
         return origin if is_comparable else None
 

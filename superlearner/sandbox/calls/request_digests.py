@@ -18,9 +18,9 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
-from superlearner.pickling.classes.class_state import content_hash
+from superlearner.pickling.classes.class_state import content_hash, hash_by_names
 from superlearner.pickling.classes.fingerprints import legacy_hash
-from superlearner.pickling.other_python.origin import python_of
+from superlearner.pickling.other_python.origin import python_within
 from superlearner.sandbox.calls.actor_messages import Invoke
 from superlearner.sandbox.payloads.parcel import HoldsParcel, Parcel, Payload
 from superlearner.sandbox.payloads.payload import loads
@@ -51,7 +51,7 @@ def request_digest(target: Any, request: Any, received: Payload) -> bytes:
 
 
 def inherited(digest: bytes) -> bytes:
-    """Mark a digest that another Python has computed.
+    """Mark a digest that release 0.12.0 or earlier has computed under another Python.
 
     It covers the bytecode of the classes in a request, so a request with code is then recognised by its id alone.
     """
@@ -61,11 +61,13 @@ def inherited(digest: bytes) -> bytes:
 def is_same_request(stored: bytes, target: Any, request: Any, received: Payload) -> bool:
     """Return whether a request is the one whose digest is `stored`."""
     if len(stored) > _SIZE:
-        if not isinstance(received, bytes) or python_of(received):
+        if not isinstance(received, bytes) or python_within(received):
             return True
         stored = stored[:_SIZE]
     digest = request_digest(target, request, received)
     if stored[:_HALF] == digest[:_HALF] or stored[_HALF:] == digest[_HALF:]:
+        return True
+    if stored[:_HALF] == _hash(content_hash((target, request)))[:_HALF]:  # 0.6.0 to 0.12.0
         return True
     return stored in map(_hash, _legacy_contents(target, request, received))
 
@@ -79,7 +81,7 @@ def _content(target: Any, request: Any) -> bytes:
     except HoldsParcel:  # the large arguments of an actor, whose proxy never reuses an id: do not read them
         return bytes(Parcel.around((target, request)).header().data)
     except Exception:  # the value contains itself, or its class is pickled by value
-        return content_hash((target, request))
+        return hash_by_names((target, request))
     return written.getvalue()
 
 

@@ -8,6 +8,7 @@ import pickle
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from superlearner.core.durability.request_ids import PlainRecord, SavedRequests
 from superlearner.errors import StartFailed, in_words
 from superlearner.errors.phrases import OTHER_PYTHON, TRIED
 from superlearner.otp.lowlevel import ApplicationClasses, Kernel, snapshots
@@ -15,10 +16,10 @@ from superlearner.otp.messages import Exit
 from superlearner.pickling.conversion.doubtful_edits import Doubt, DoubtfulEdits, refuse_unless_accepted
 from superlearner.pickling.other_python.by_name import ByName, Unresolved
 from superlearner.pickling.other_python.definitions import ApplicationCode
-from superlearner.pickling.other_python.origin import THIS_PYTHON, python_of
+from superlearner.pickling.other_python.origin import THIS_PYTHON, python_within
 from superlearner.sandbox.actors.unsaved_states import path_name
 from superlearner.sandbox.calls.request_digests import inherited
-from superlearner.sandbox.payloads.by_value import ForeignSnapshot, Handover
+from superlearner.sandbox.payloads.by_value import LEGACY_PYTHON, ForeignSnapshot, Handover
 from superlearner.sandbox.payloads.payload import dumps, dumps_error
 
 
@@ -26,15 +27,14 @@ def takeover(
     snapshot: dict[str, Any] | ForeignSnapshot, segments: Any, application: bytes
 ) -> Takeover | None:
     """Return the restore of a snapshot of another Python, for an application that has been loaded; otherwise None."""
-    if not isinstance(snapshot, ForeignSnapshot):
-        if "python" in snapshot:
-            is_own = snapshot["python"] == THIS_PYTHON
-        else:  # up to release 0.12.0, only a checkpoint with a script's code has it
-            found = next(filter(None, map(python_of, _pickles_in([snapshot, segments]))), None)
-            is_own = found == THIS_PYTHON if found else not Handover.follows(application)
-        if is_own:
-            return None
-    return Takeover(Handover.of(application))
+    if isinstance(snapshot, ForeignSnapshot):
+        is_own = False
+    elif python := snapshot.get("python") or snapshot.get(LEGACY_PYTHON):
+        is_own = python == THIS_PYTHON
+    else:
+        found = next(filter(None, map(python_within, _pickles_in([snapshot, segments]))), None)
+        is_own = found == THIS_PYTHON if found else not Handover.follows(application)
+    return None if is_own else Takeover(Handover.of(application))
 
 
 def _pickles_in(value: Any) -> Iterator[bytes]:
@@ -67,8 +67,7 @@ class Takeover(ApplicationClasses):
                     path: snapshots.dumps(self._by_name.loads(one)) for path, one in new[kind].items()
                 }
             if "answers" in new:
-                then, records = new["answers"]
-                new["answers"] = then, {id: self._renewed_answer(*record) for id, record in records.items()}
+                new["answers"] = self._renewed_answers(*new["answers"], is_legacy="python" not in new)
             if "retries" in new:
                 new["retries"] = [list(map(self._renewed_message, retry)) for retry in new["retries"]]
         except Unresolved as error:
@@ -77,11 +76,16 @@ class Takeover(ApplicationClasses):
         self.add_shapes(new.get("shapes", {}))
         return new | {"classes": self}
 
-    def _renewed_answer(self, digest: bytes, at: float, status: int | None, body: bytes) -> tuple[Any, ...]:
-        return inherited(digest), at, status, self._renewed_message(body)
+    def _renewed_answers(
+        self, then: float, records: dict[str, PlainRecord], *, is_legacy: bool
+    ) -> SavedRequests:
+        return then, {
+            id: (inherited(digest) if is_legacy else digest, at, status, self._renewed_message(body))
+            for id, (digest, at, status, body) in records.items()
+        }
 
     def _renewed_message(self, part: Any) -> Any:
-        has_code = type(part) is bytes and part.startswith(pickle.PROTO) and python_of(part)
+        has_code = type(part) is bytes and part.startswith(pickle.PROTO) and python_within(part)
         return self._by_name.renewed(part) if has_code else part
 
     def loads(self, state: bytes, arrays: list[Any]) -> Any:

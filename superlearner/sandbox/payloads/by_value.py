@@ -30,6 +30,8 @@ from superlearner.sandbox.payloads.parcel import LARGE, Deferred
 
 __name__ = stored_as("sandbox.pickling.by_value")
 
+#: In place of a snapshot's ``python``. Releases up to 0.12.0 have recorded it only for a script's code.
+LEGACY_PYTHON = "python_of_code"
 #: Separates an application from its `Handover`. It is stored, so it must not change.
 _HANDOVER = b"\nsuperlearner handover\n"
 _imports_from_senders = False
@@ -124,8 +126,8 @@ def check_python(python: str | None) -> None:
 
 
 def _checked(version: tuple[int, int], snapshot: dict[str, Any]) -> dict[str, Any]:
-    """Load a checkpoint with a script's code, as releases up to 0.12.0 have marked it."""
-    return snapshot | {"python": "{}.{}".format(*version)}
+    """Load a checkpoint that has `LEGACY_PYTHON`."""
+    return snapshot | {LEGACY_PYTHON: "{}.{}".format(*version)}
 
 
 def _rebuild(version: tuple[int, int], folders: Collection[str], data: bytes, *buffers: Any) -> Any:

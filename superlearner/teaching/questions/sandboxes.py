@@ -10,6 +10,7 @@ from superlearner.core.checking.operations import Operation
 from superlearner.core.health.state_loss import BROKEN
 from superlearner.core.history import Event
 from superlearner.errors import NoSandbox, SuperlearnerError
+from superlearner.errors.sandboxes import is_from_other_python
 from superlearner.teaching.grading.kernel_history import own_labels
 from superlearner.teaching.grading.recorder import MAIN, traced
 from superlearner.teaching.housekeeping.fault_alerts import acknowledge_own
@@ -61,9 +62,16 @@ def _left_by_others(context: LessonContext) -> dict[str, str]:
         return {}
     own = context.stem.removeprefix("lesson-")
     try:
+        _remove_outdated(context.cluster)
         return left_by_others([info.id for info in context.cluster.sandboxes()], sibling_names(), own)
     except SuperlearnerError:  # the cells that need the cluster report the error
         return {}
+
+
+def _remove_outdated(cluster: Any) -> None:
+    """Destroy what this learner's lessons have left under another Python. No cell can start those again."""
+    waiting = [info.id for info in cluster.sandboxes() if is_from_other_python(info.reason)]
+    _destroy(cluster, left_by_others(waiting, sibling_names(), own="") if waiting else ())
 
 
 def leftovers_notice(context: LessonContext) -> Shown | None:

@@ -6,6 +6,7 @@ from typing import NotRequired
 
 from superlearner.core.health.findings import STALL_WINDOW, Finding
 from superlearner.core.scheduling.quorum import can_decide, has_quorum
+from superlearner.errors.sandboxes import DECLARE_AGAIN, is_from_other_python
 from superlearner.views.stage.payloads import Headline, State
 from superlearner.views.stage.recent import RecentSummary
 from superlearner.views.text.error_text import stopped
@@ -146,7 +147,9 @@ def _crash_losses(state: Facts) -> Iterator[Headline]:
 
 def _failed(state: Facts) -> Iterator[Headline]:
     for id, sandbox in state["sandboxes"].items():
-        if sandbox["status"] == "failed":
+        if sandbox["status"] == "failed" and is_from_other_python(sandbox.get("why")):
+            yield _wrong(f"{id} was stored by another Python, and waits for its program.", DECLARE_AGAIN, id)
+        elif sandbox["status"] == "failed":
             why = str(sandbox.get("why") or "it exited").rstrip(".")
             advice = f"{why[:1].upper()}{why[1:]}. Fix the cause, then restart {id}."
             yield _wrong(f"{id} failed and will not be restarted.", advice, id)
