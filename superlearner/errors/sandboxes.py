@@ -9,7 +9,7 @@ from superlearner.errors.base import (
     in_words,
     with_fields,
 )
-from superlearner.errors.phrases import OTHER_BYTECODE, OTHER_PYTHON, UNFIT_AFTER_RELOAD
+from superlearner.errors.phrases import OTHER_BYTECODE, OTHER_PYTHON, UNFIT, UNFIT_AFTER_RELOAD
 from superlearner.errors.processes import (
     NoProcess,
 )
@@ -111,6 +111,11 @@ class SandboxFailed(SuperlearnerError):
             self.plain_advice = (
                 "The checkpoint is kept. Reload the sandbox with code that can read it, or roll it back. To discard "
                 "the state, reset it."
+            )
+        elif isinstance(self.reason, str) and UNFIT in self.reason:
+            self.advice = "The checkpoint is kept. Fix the installed code on every node, and call restart()."
+            self.plain_advice = (
+                "The checkpoint is kept. Fix the installed code on every node, and restart it."
             )
         elif isinstance(self.reason, str) and NOT_RESTORED in self.reason:
             self.advice = (

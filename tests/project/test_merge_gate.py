@@ -54,6 +54,7 @@ MODULES = [
     "sandbox/payloads/test_own_variables.py",
     "sandbox/actors/test_outside_data.py",
     "sandbox/actors/test_quick_calls.py",
+    "sandbox/reloads/test_misread_states.py",
     "sandbox/reloads/test_refused_edits.py",
     "sandbox/instance/test_request_queue.py",
     "sandbox/reloads/test_rolling_back_arguments.py",

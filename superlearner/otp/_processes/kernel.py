@@ -75,6 +75,10 @@ class RestoredClasses:
         """Return the imported classes that now have other fields or hooks, each with its shape in the checkpoint."""
         return {}
 
+    def stored_names(self) -> list[tuple[str, str]]:
+        """Return the module and the name of each imported class that the checkpoint describes."""
+        return []
+
     def removed_methods(self, cls: type) -> set[str]:
         """Return the methods that an actor's imported class has lost since the checkpoint."""
         return set()

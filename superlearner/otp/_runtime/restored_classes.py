@@ -15,6 +15,7 @@ from superlearner.pickling.classes.successors import Successors
 from superlearner.pickling.conversion.conversion import Conversion
 from superlearner.pickling.conversion.doubtful_edits import Doubt, DoubtfulEdits, Edits
 from superlearner.pickling.conversion.lost_equality import split_keys
+from superlearner.pickling.conversion.repeated_hooks import repeated_conversions
 from superlearner.pickling.conversion.survey import Survey
 from superlearner.pickling.objects.shapes import Shape, note_saved
 
@@ -60,11 +61,18 @@ class ApplicationClasses(RestoredClasses):
         if not has_hook:
             doubts += edits.removed_fields()
             doubts += split_keys(survey, edits.other_constructors())
+            doubts += edits.missing_attributes(state)
+        # Not an edited hook: its hash also changes with the version of Python.
+        first_hooks = [cls for cls in edits.with_new_hooks() if not (shapes[cls].hook or _is_foreign(cls, owner))]
+        doubts += repeated_conversions(state, first_hooks)
         self.refuse(doubts)
 
     def refuse(self, doubts: Iterable[Doubt]) -> None:
         if (refused := DoubtfulEdits(*doubts)).names:
             raise refusal(f"{refused.risks}. {refused.remedies}")
+
+    def stored_names(self) -> list[Name]:
+        return list(self._shapes)
 
     def removed_methods(self, cls: type) -> set[str]:
         shape = self._shapes.get((cls.__module__, cls.__qualname__))

@@ -35,6 +35,7 @@ from superlearner.pickling.classes.pickle_cache import dump_reusing
 from superlearner.pickling.classes.reloads import Reload
 from superlearner.pickling.classes.variables import unpickling
 from superlearner.pickling.conversion.conversion import Conversion, unified
+from superlearner.pickling.conversion.missing_classes import remedy_for_missing
 from superlearner.pickling.objects.durable_dict import Saving, loading
 from superlearner.pickling.objects.layouts import restoring
 from superlearner.pickling.objects.loadable import CheckedReducers, Unloadable
@@ -372,7 +373,9 @@ def _load(kernel: Kernel, state: PickledState, contents: dict[Any, bytes]) -> An
     except Mismatch as error:
         raise refusal(str(error)) from error
     except Exception as error:
-        # A missing module or class; or, say, a new __setstate__ that raises.
+        if (remedy := remedy_for_missing(error, kernel.restored_classes.stored_names())) is not None:
+            raise refusal(f"{type(error).__name__}: {error}. {remedy}") from error
+        # A missing package; or, say, a new __setstate__ that raises.
         if isinstance(error, ImportError | AttributeError) or kernel.restored_classes.edited():
             raise refusal(one_line(error)) from error
         raise

@@ -8,12 +8,9 @@ An older checkpoint may have one copy of a class for each client. A restore unif
 the copies stay distinct and an ``unsaved_state`` alert names them.
 """
 
-import enum
-import functools
 import gc
 import traceback
 import types
-import weakref
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import Any
@@ -21,7 +18,6 @@ from typing import Any
 from superlearner._util.stored_names import stored_as
 from superlearner.pickling.classes import identity
 from superlearner.pickling.classes.class_state import content_hash
-from superlearner.pickling.classes.fingerprints import is_library_code, module_of
 from superlearner.pickling.classes.identity import Name
 from superlearner.pickling.classes.models import is_pydantic
 from superlearner.pickling.classes.reloads import current_reload
@@ -34,32 +30,24 @@ from superlearner.pickling.conversion.doubtful_edits import (
     Edits,
     refuse_unless_accepted,
 )
+from superlearner.pickling.conversion.key_code import KeyCode
 from superlearner.pickling.conversion.key_collisions import collision
 from superlearner.pickling.conversion.lost_equality import split_keys, unfindable_keys
 from superlearner.pickling.conversion.pinning import Pins, restorer
+from superlearner.pickling.conversion.plain_data import CODE, data_in, is_data
 from superlearner.pickling.conversion.proxies import forget_signatures
+from superlearner.pickling.conversion.repeated_hooks import repeated_conversions
 from superlearner.pickling.conversion.running_work import functions_holding
 from superlearner.pickling.conversion.stale_references import update_references
-from superlearner.pickling.conversion.survey import FUNCTIONS, Survey, is_outside, reachable
+from superlearner.pickling.conversion.survey import FUNCTIONS, Survey
 from superlearner.pickling.conversion.used_classes import possibly_renamed, used_by
 from superlearner.pickling.objects.closures import Globals
-from superlearner.pickling.objects.durable_dict import DurableDict, any_exist
+from superlearner.pickling.objects.durable_dict import any_exist
 from superlearner.pickling.objects.model_upgrade import Mismatch, has_setstate, is_outdated
-from superlearner.pickling.objects.shapes import Shape
+from superlearner.pickling.objects.shapes import Shape, has_value
 
 __name__ = stored_as("otp._conversion")
 
-_CODE = (
-    type,
-    enum.Enum,
-    types.MethodType,
-    types.BuiltinMethodType,
-    weakref.ref,
-    *weakref.ProxyTypes,
-    *FUNCTIONS,
-)
-_CONTAINERS = (object, dict, list, set, tuple, bytearray, DurableDict)
-_DATA_PACKAGES = ("abc", "collections", "numpy", "pandas", "typing")
 _REMEDY_FOR_UNFIT = (
     "If an attribute was renamed, move its value in the __setstate__ of its class. Keep the __eq__ and __hash__ of a "
     "key. For any other edit, keep the old class, give the new class another name, and convert the objects in the "
@@ -91,6 +79,7 @@ class Conversion:
         is_rollback: bool = False,
     ) -> None:
         self.successors = successors or NewCode(current_reload())
+        self._is_reload = successors is None
         self._accepted = accepted
         self._servers = servers or {}
         self._is_rollback = is_rollback
@@ -101,8 +90,9 @@ class Conversion:
         self._copies: dict[int, tuple[Any, Any]] = {}
         #: The functions that `undo` calls, in reverse order.
         self.on_undo: list[Callable[[], None]] = []
-        #: The classes and functions that stay in use: without a successor, or held by a generator or the like.
-        self._orphans: set[Name] = set()
+        #: For the classes that may be keys: their code before the reload, which may update them in place.
+        self._key_code: dict[type, KeyCode] = {}
+        #: The classes and functions that stay in use, because a generator or the like holds them.
         self._held: set[tuple[Name, bool]] = set()
         self._warnings: list[str] = []
         self._renamed: dict[Name, Name] = {}
@@ -118,6 +108,7 @@ class Conversion:
         successors = {cls: self.successors.of_class(cls) or cls for cls in known if reload.updates}
         self._class_data = ClassData(reload, successors | dict(self._servers))
         used = used_by(self._servers)
+        self._key_code = {cls: KeyCode.of(cls) for cls in successors if has_value(cls) and cls.__hash__}
 
         self.on_undo.append(reload.undo)
         reload.apply()
@@ -165,17 +156,21 @@ class Conversion:
             return self._convert(Survey(state, Successors(), replaced), part, has_hook=True)
 
     def _convert(self, survey: Survey, draft: Any = None, *, has_hook: bool) -> Any:
-        survey.add_classes({cls: cls for cls in _updated_in_place(survey) - survey.classes.keys()})
+        updated = _updated_in_place(survey) | self._keys_with_other_code(survey)
+        survey.add_classes({cls: cls for cls in updated - survey.classes.keys()})
         pins = Pins(survey)
         pins.find_hidden_callbacks()
         edits = Edits(survey, {cls: Shape.of(cls) for cls in survey.classes}, is_rollback=self._is_rollback)
         self.refuse(self._doubts(survey, edits, has_hook=has_hook))
-        about_keys = [] if has_hook else list(split_keys(survey, edits.other_constructors()))
+        about_keys = [] if has_hook else list(split_keys(survey, edits.other_constructors(self._key_code)))
+        untried = [
+            cls for cls in edits.with_new_hooks() if self._is_reload and cls.__name__ not in self._accepted
+        ]
         affected = survey.with_holders(survey.stale)
         if any(map(has_setstate, survey.classes.values())):  # it may change what it is given, and then fail
-            affected |= _data_in(survey.state, _is_data, survey, pins, affected)
+            affected |= data_in(survey.state, is_data, survey, pins, affected)
         if draft is not None and id(draft) in survey.objects:
-            affected |= _data_in(draft, lambda cls: cls is not object, survey, pins, affected)
+            affected |= data_in(draft, lambda cls: cls is not object, survey, pins, affected)
 
         try:
             state = self._copy_or_rewrite(survey, pins, affected) if affected else survey.state
@@ -189,11 +184,17 @@ class Conversion:
                 remedy=_REMEDY_FOR_UNFIT,
             ) from error
         self.refuse(about_keys)  # only now: if the keys do not even load, that error says more
-        if not has_hook:  # otherwise `code_change` may replace them
-            self._orphans.update(map(name_of, survey.orphans))
+        if not has_hook:
+            self.refuse(edits.missing_attributes(state))
+        self.refuse(repeated_conversions(state, untried))
         self.on_undo += forget_signatures(survey)
         self._renamed |= {name_of(old): name_of(new) for old, new in survey.classes.items()}
         return state
+
+    def _keys_with_other_code(self, survey: Survey) -> set[type]:
+        """Return the stored classes of possible keys whose helper functions or constants the reload has replaced."""
+        stored = set(map(type, survey.objects.values())) if self._key_code else set()
+        return {cls for cls in stored & self._key_code.keys() if KeyCode.of(cls) != self._key_code[cls]}
 
     def _doubts(self, survey: Survey, edits: Edits, *, has_hook: bool) -> Iterator[Doubt]:
         yield from (doubt for _, doubt in edits.removed_hooks())
@@ -201,26 +202,24 @@ class Conversion:
         if has_hook:
             return
         yield from edits.removed_fields()
-        orphans = [one for one in survey.orphans if isinstance(one, type)]
-        yield from map(self._about_orphan, orphans)
+        yield from map(self._about_orphan, survey.orphans)
+        yield from map(_about_namesake, survey.ambiguous)
         stored = set(map(type, survey.objects.values())) if self._unused else set()
-        for cls in stored - {*orphans}:
+        for cls in stored - {*survey.orphans}:
             if (gained := self._unused.get(name_of(cls))) is not None:
                 name = cls.__name__
                 risk = f"the new code uses {gained} instead of {name}, but stored objects would keep the class {name}"
                 yield Doubt(name, risk, f"For a rename, add an alias such as {name} = NewName, and reload.")
 
-    def _about_orphan(self, cls: type) -> Doubt:
-        module, name = name_of(cls)
+    def _about_orphan(self, definition: Any) -> Doubt:
+        module, name = name_of(definition)
         if self._is_rollback:
-            risk = f"the sandbox knows no earlier version of {name}, so stored objects would keep their present code"
-            return Doubt(
-                cls.__name__, risk, f"Reload the earlier code instead, from a program that defines {name}."
-            )
-        risk = (
-            f"the new code has no successor for {module}.{name}, so stored objects would keep the old class"
-        )
-        return Doubt(cls.__name__, risk, _remedy_for_orphan(name))
+            risk = f"the sandbox knows no earlier version of {name}, so the state would keep its present code"
+            remedy = f"Reload the earlier code instead, from a program that defines {name}."
+        else:
+            risk = f"the new code has no successor for {module}.{name}, so the state would keep its old code"
+            remedy = _remedy_for_orphan(name)
+        return Doubt(definition.__name__, risk, remedy)
 
     def _copy_or_rewrite(self, survey: Survey, pins: Pins, affected: set[int]) -> Any:
         """Copy the affected objects; if pickle cannot do that even for the old code, pin them all."""
@@ -281,7 +280,7 @@ class Conversion:
 
     def check_running_work(self) -> None:
         """Refuse to replace an object with a copy while a thread or task holds it."""
-        data = {key for key, obj in self._originals.items() if not issubclass(type(obj), _CODE)}
+        data = {key for key, obj in self._originals.items() if not issubclass(type(obj), CODE)}
         self.refuse(
             Doubt(
                 name.partition(".")[0],
@@ -293,19 +292,13 @@ class Conversion:
 
     def warnings(self) -> list[str]:
         """Return what has kept its old code, each with the remedy."""
-        orphans = [
-            f"the new code has no successor for {module}.{name}, so the state keeps its old definition. "
-            + _remedy_for_orphan(name)
-            for module, name in sorted(self._orphans)
-            if name.rpartition(".")[2] not in self._accepted
-        ]
         held = [
             f"a stored generator, or another object that cannot be copied, still uses the old {name}. Create that "
             "object again."
             for (_, name), is_class in sorted(self._held)
             if not is_class
         ]
-        return [*orphans, *held, *dict.fromkeys(self._warnings)]
+        return [*held, *dict.fromkeys(self._warnings)]
 
     def undo(self) -> None:
         """Restore all that was changed in place."""
@@ -351,27 +344,6 @@ def stored_functions(states: list[Any]) -> dict[Name, Any]:
     }
 
 
-def _data_in(
-    root: Any, is_data: Callable[[type], bool], survey: Survey, pins: Pins, affected: set[int]
-) -> set[int]:
-    """Return the data that `root` holds, directly or through other data and `affected` objects; and its holders."""
-    is_data_class: Callable[[type], bool] = functools.cache(is_data)
-
-    def counts(key: int) -> bool:
-        obj = survey.objects[key]
-        kind = type(obj)
-        if issubclass(kind, _CODE):
-            return False
-        if key in affected:
-            return True
-        return (
-            is_data_class(kind) and not is_outside(kind) and (pins.can_copy(obj) or not is_library_code(kind))
-        )
-
-    data = reachable(filter(counts, [id(root)]), lambda key: filter(counts, survey.parts[key]))
-    return survey.with_holders(data)
-
-
 def _defeats_pickle(survey: Survey, affected: set[int]) -> bool:
     """Return whether pickle cannot copy these objects even without new code, as in a very long chain."""
     unchanged = Survey(survey.state, Successors())
@@ -406,18 +378,6 @@ def collect_discarded() -> None:
     """
     if any_exist():
         gc.collect()
-
-
-def _is_data(cls: type) -> bool:
-    """Return whether a copy can replace an object of this class, unlike a lock, a connection or a sentinel."""
-    if cls is object or hasattr(cls, "__del__") or cls.__name__ == "memmap":
-        return False
-    return all(
-        base in _CONTAINERS
-        or module_of(base).partition(".")[0] in _DATA_PACKAGES
-        or not is_library_code(base)
-        for base in cls.__mro__
-    )
 
 
 def unified(state: Any, on_failure: Callable[[str], None]) -> Any:
@@ -455,6 +415,14 @@ def _remedy_for_orphan(name: str) -> str:
     if "<locals>" in name:
         return "Define it outside any function, reload, and create its objects again."
     return f"Define or import it under that name, or add an alias such as {name} = NewName, and reload."
+
+
+def _about_namesake(function: Any) -> Doubt:
+    name = function.__qualname__
+    risk = f"the state holds different functions with the name {name}, so each would keep its old code"
+    return Doubt(
+        function.__name__, risk, "Remove all but one from the state, or store them again with distinct names."
+    )
 
 
 def _names(classes: Iterable[type]) -> str:

@@ -3,15 +3,17 @@
 Reloads and restores refuse these, unless a hook or ``accept_edits`` says that they are meant.
 """
 
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from types import FunctionType
+from types import FunctionType, MappingProxyType
 from typing import Any, NamedTuple
 
 from superlearner.errors import InvalidSpec
-from superlearner.pickling.classes.fingerprints import code_hash
+from superlearner.pickling.classes.successors import Successors
+from superlearner.pickling.conversion.key_code import KeyCode
 from superlearner.pickling.conversion.plain_attributes import replaced_attributes
 from superlearner.pickling.conversion.survey import Survey, reachable
-from superlearner.pickling.objects.shapes import Shape, constructors
+from superlearner.pickling.objects.shapes import Shape
 
 
 class Doubt(NamedTuple):
@@ -93,13 +95,43 @@ class Edits:
             if doubt is not None and not self._has_hook(cls, before, after):
                 yield doubt
 
-    def other_constructors(self) -> set[type]:
-        """Return the stored classes that may be keys, and are now constructed by other code, without a hook."""
+    def missing_attributes(self, state: Any) -> Iterator[Doubt]:
+        """Yield a doubt for each class whose objects in the converted `state` lack an attribute that new ones get."""
+        added = {
+            new: names
+            for _, before, new, after in self._edits
+            if before.initialised is not None
+            and (names := {*after.fields, *(after.initialised or ())} - {*before.fields, *before.initialised})
+        }
+        missing = defaultdict(set)
+        for obj in Survey(state, Successors()).objects.values() if added else ():
+            missing[type(obj)].update(name for name in added.get(type(obj), ()) if _lacks(obj, name))
+        for cls in added:
+            if names := sorted(missing[cls]):
+                yield _about_missing(cls.__name__, ", ".join(names))
+
+    def with_new_hooks(self) -> list[type]:
+        """Return the new versions of the stored classes whose ``__setstate__`` is new or edited."""
+        return [
+            new
+            for cls, before, new, after in self._edits
+            if _is_new_hook(before, after) and self._objects_of(cls)
+        ]
+
+    def other_constructors(self, earlier: Mapping[type, KeyCode] = MappingProxyType({})) -> set[type]:
+        """Return the stored classes that may be keys, and are now constructed by other code, without a hook.
+
+        `earlier` has the code of those that may have been updated in place.
+        """
+
+        def is_edited(old: type, new: type) -> bool:
+            return (earlier.get(old) or KeyCode.of(old)).builder != KeyCode.of(new).builder
+
         return {
             cls
             for cls, before, new, after in self._edits
             if None not in (before.constructor, after.constructor)
-            and (before.constructor != after.constructor or _constructor_code(cls) != _constructor_code(new))
+            and (before.constructor != after.constructor or is_edited(cls, new))
             and not self._has_hook(cls, before, after)
         }
 
@@ -152,8 +184,19 @@ def is_renamed_in_place(before: Sequence[str], after: Sequence[str]) -> bool:
     return len(before) <= len(after) and all(before.index(name) == after.index(name) for name in kept)
 
 
-def _constructor_code(cls: type) -> list[bytes]:
-    return [code_hash(code) for code in constructors(cls)]
+def _lacks(obj: Any, name: str) -> bool:
+    try:
+        return not hasattr(obj, name)
+    except Exception:  # from a property
+        return False
+
+
+def _about_missing(cls: str, names: str) -> Doubt:
+    return Doubt(
+        cls,
+        f"a new {cls} gets the attribute {names}, which a stored one lacks, as __init__ does not run again",
+        f"Set what is missing in {cls}.__setstate__, or give an immutable value as a default in the class.",
+    )
 
 
 def _has_reduce(cls: type) -> bool:

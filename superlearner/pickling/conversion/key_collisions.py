@@ -23,7 +23,7 @@ def collision(survey: Survey, container: Any, remaining: int) -> Mismatch:
     return Mismatch(
         f"{len(container)} keys of a {type(container).__name__} would become {remaining} in "
         f"{_location(survey, container)}, as {cause}. Stop the callers, read the state with get_state(), merge those "
-        'keys, write it back with replace_state(), and reload; "Reload reference" in the manual has an example'
+        "keys, write it back with replace_state(), and reload"
     )
 
 

@@ -31,7 +31,8 @@ def split_keys(survey: Survey, edited: set[type]) -> Iterator[Doubt]:
     for name in _names_in_keys(survey, edited):
         yield Doubt(
             name,
-            f"the constructor of {name} has changed and does not run on stored keys, so new keys may not equal them",
+            f"the constructor of {name} has changed, or code that it uses, and does not run on stored keys, so new "
+            "keys may not equal them",
             f"Normalise the stored keys in a new or edited {name}.__setstate__.",
         )
 

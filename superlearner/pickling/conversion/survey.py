@@ -91,10 +91,10 @@ class Survey:
 
         self._walk([state])
         functions = [obj for key in self.stale if type(obj := self.objects[key]) in FUNCTIONS]
-        ambiguous = successors.ambiguous(functions)
-        self.orphans += ambiguous
-        self.replaced |= {id(function): function for function in ambiguous}
-        self._walk(ambiguous)
+        #: The functions that have no successor because another one has the same name.
+        self.ambiguous = successors.ambiguous(functions)
+        self.replaced |= {id(function): function for function in self.ambiguous}
+        self._walk(list(self.ambiguous))
         self._find_classes()
 
     def _walk(self, pending: list[Any]) -> None:

@@ -1,4 +1,4 @@
-"""What decides how the stored objects of a class are read: its fields, its ``__setstate__``, and a key's constructor.
+"""What decides how the stored objects of a class are read: its attributes, ``__setstate__`` and constructor.
 
 A class that is pickled by name is not in a checkpoint. So the checkpoint has its shape, with which a restore compares
 the class that is installed by then.
@@ -16,9 +16,8 @@ from superlearner.pickling.classes.class_state import content_hash
 from superlearner.pickling.classes.fingerprints import functions_in, lookup, special_method
 from superlearner.pickling.classes.mentions import assigned_names, default_names, with_nested
 from superlearner.pickling.objects.array_views import note_own_package
+from superlearner.pickling.objects.initialisers import POST_INITS, initialised_names
 from superlearner.pickling.objects.model_upgrade import field_names, has_setstate
-
-_POST_INITS = ("__post_init__", "__attrs_post_init__", "model_post_init")
 
 
 class Shape(NamedTuple):
@@ -33,6 +32,8 @@ class Shape(NamedTuple):
     constructor: tuple[str, ...] | None = None
     #: Of a class without fields in a checkpoint: its defaults, and the attributes that its methods assign.
     attributes: tuple[tuple[str, ...], tuple[str, ...]] | None = None
+    #: The attributes that each new object gets; None in the checkpoints of releases up to 0.12.
+    initialised: tuple[str, ...] | None = None
 
     @classmethod
     def of(cls, kind: Any) -> Shape:
@@ -46,7 +47,8 @@ class Shape(NamedTuple):
         if has_value(kind) and kind.__hash__ is not None and not issubclass(kind, Enum):
             codes = with_nested(constructors(kind))  # only some versions of Python inline a comprehension
             constructor = tuple(sorted({name for code in codes for name in code.co_names}))
-        return cls(tuple(field_names(kind)), hook, constructor=constructor)
+        initialised = tuple(sorted(initialised_names(kind)))
+        return cls(tuple(field_names(kind)), hook, constructor=constructor, initialised=initialised)
 
     def differs_from(self, kind: type) -> bool:
         """Return whether a class may misread the objects that were stored with this shape."""
@@ -54,6 +56,7 @@ class Shape(NamedTuple):
         return (
             (self.fields, self.hook) != (now.fields, now.hook)
             or self.constructor not in (None, now.constructor)
+            or self.initialised not in (None, now.initialised)
             or (self.attributes is not None and not default_names(kind) <= {*self.attributes[0]})
         )
 
@@ -65,7 +68,7 @@ def has_value(cls: type) -> bool:
 
 def constructor_names(cls: type) -> tuple[str, ...]:
     """Return the methods in which a class may normalise a new object. A model's ``__init__`` is generated."""
-    return _POST_INITS if field_names(cls) else ("__new__", "__init__")
+    return POST_INITS if field_names(cls) else ("__new__", "__init__")
 
 
 def constructors(cls: type) -> list[CodeType]:

@@ -17,6 +17,7 @@ from superlearner.pickling.classes.reloads import Reload
 from superlearner.pickling.classes.successors import Successors, class_of
 from superlearner.pickling.conversion.doubtful_edits import Doubt, Edits
 from superlearner.pickling.conversion.lost_equality import split_keys, unfindable_keys
+from superlearner.pickling.conversion.repeated_hooks import repeated_conversions
 from superlearner.pickling.conversion.survey import Survey
 from superlearner.pickling.objects.model_upgrade import Mismatch, Upgrade
 from superlearner.pickling.other_python import closures
@@ -56,6 +57,8 @@ class Loaded(NamedTuple):
         if not has_hook:
             doubts += edits.removed_fields()
             doubts += split_keys(survey, edits.other_constructors())
+            doubts += edits.missing_attributes(self.value)
+        doubts += repeated_conversions(self.value, edits.with_new_hooks())
         return doubts
 
 

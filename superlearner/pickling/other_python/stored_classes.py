@@ -154,10 +154,11 @@ class StoredClass:
             hook = now.hook
         is_other = now.constructor is not None and any(map(is_edited, constructor_names(successor)))
         defaults = tuple(name for name, value in self._namespace.items() if not is_code(value))
-        attributes = None if self.fields else (defaults, tuple(frozenset().union(*methods.values())))
-        return Shape(
-            self.fields, hook, tuple(methods), ("edited",) if is_other else now.constructor, attributes
-        )
+        mentioned = frozenset().union(*methods.values())
+        attributes = None if self.fields else (defaults, tuple(mentioned))
+        constructor = ("edited",) if is_other else now.constructor
+        initialised = tuple(name for name in now.initialised or () if name in mentioned)
+        return Shape(self.fields, hook, tuple(methods), constructor, attributes, initialised)
 
     def _vocabulary(self, method: Any) -> frozenset[str]:
         codes = (

@@ -8,16 +8,18 @@ import inspect
 import logging
 import threading
 from collections.abc import Awaitable, Callable, Collection, Iterable
+from concurrent.futures import Executor
 from contextlib import suppress
 from contextvars import Context, ContextVar, copy_context
 from functools import partial
 from typing import Any
 
 from superlearner._util.cpython_compat.stdlib import thread_target
-from superlearner.errors import InvalidSpec
+from superlearner.errors import InvalidSpec, StartFailed
 from superlearner.otp.lowlevel import INFO, Process
 from superlearner.otp.messages import exit_reason, one_line
 from superlearner.pickling.conversion.conversion import collect_discarded
+from superlearner.pickling.conversion.pinning import restorer
 from superlearner.pickling.conversion.running_work import Predecessors
 from superlearner.sandbox.actors import background_work, state_losses
 from superlearner.sandbox.actors.method_calls import Raised, guarded, stepped
@@ -39,8 +41,9 @@ _in_hook: ContextVar[bool] = ContextVar("superlearner_start_hook")
 class LifecycleHooks:
     """The hooks of the objects that one process runs, in `context`; each reload starts the object again."""
 
-    def __init__(self, process: Process, context: Context) -> None:
+    def __init__(self, process: Process, context: Context, thread: Executor) -> None:
         self._process = process
+        self._thread = thread
         self._context = context
         #: Reports to the node whether the stop hook has yet to run; None while this instance does not own the sandbox.
         self.on_stop_hook: Callable[[bool], None] | None = None
@@ -51,6 +54,8 @@ class LifecycleHooks:
         #: The most recently started object.
         self.started: Any = None
         self._predecessors = Predecessors()
+        #: The object that a reload has replaced, until its stop hook runs; and a function that undoes its conversion.
+        self._replaced: tuple[Any, Callable[[], None]] | None = None
         #: The threads that the start hook has started, which may run only a library's code.
         self._threads: list[threading.Thread] = []
         #: The descriptions of the tasks and timers that it has started itself.
@@ -82,6 +87,37 @@ class LifecycleHooks:
             self.is_new = False
             state_losses.expect_background(self._process.kernel, self.expected)
 
+    def expect_reload(self, cls: type) -> Callable[[], None]:
+        """Have the next start stop the running object first; return a function that withdraws that.
+
+        Without a start hook, nothing would open again what the stop hook closes.
+        """
+        before = self._replaced
+        old = type(self.started)
+        if (
+            before is None
+            and hasattr(old, STOP_HOOK)
+            and (hasattr(old, START_HOOK) or hasattr(cls, START_HOOK))
+        ):
+            self._replaced = self.started, restorer([self.started])
+        return partial(setattr, self, "_replaced", before)
+
+    async def _stop_replaced(self, state: Any, run: Callable[[str, Any], Awaitable[Any]]) -> None:
+        if self._replaced is None:
+            return
+        old, undo_conversion = self._replaced
+        self._replaced = None
+        redo_conversion = restorer([state] if old is state else [])
+        if old is state:  # converted in place, so it has lost its class, and perhaps what was not to be saved
+            undo_conversion()
+        in_thread = partial(self._process.loop.run_in_executor, self._thread)
+        try:
+            await run(STOP_HOOK, partial(stop_before_start, old, in_thread))
+        except StartFailed as timeout:
+            log_failed_stop(timeout)
+        finally:
+            redo_conversion()
+
     def restart(self, state: Any) -> Callable[[], None]:
         """Schedule the start of a reloaded object, which may be the same one; return a function that withdraws it."""
         before = self.started
@@ -93,7 +129,8 @@ class LifecycleHooks:
     async def start(
         self, state: Any, run: Callable[[str, Any], Awaitable[Any]], threads: Callable[[type], Iterable[str]]
     ) -> None:
-        """Call the start hook through `run`; after a reload, first cancel the work it started for the old object."""
+        """Call the start hook through `run`; after a reload, first stop the old object, and cancel its work."""
+        await self._stop_replaced(state, run)  # first, as the stop hook may wait for that work
         cls = type(state)
         kernel = self._process.kernel
         reloaded = self.started is not None
@@ -151,8 +188,8 @@ def has_both_hooks(state: Any) -> bool:
     return hasattr(type(state), START_HOOK) and hasattr(type(state), STOP_HOOK)
 
 
-async def stop_before_undo(state: Any, in_thread: Callable[[Callable[[], Any]], Awaitable[Any]]) -> None:
-    """Call the stop hook of an object that an undo is about to replace; its exception does not prevent that."""
+async def stop_before_start(state: Any, in_thread: Callable[[Callable[[], Any]], Awaitable[Any]]) -> None:
+    """Call the stop hook of an object that an undo or a reload replaces; its exception does not prevent that."""
     context = copy_context()  # a copy, since the actor's later code is not in that hook
     try:
         outcome = await in_thread(partial(context.run, guarded, call_stop_hook, state))

@@ -164,7 +164,7 @@ class ActorServer(ClassHost):
         #: The context of all the object's code, so that context variables persist between calls.
         self._context = contextvars.copy_context()
         self.thread = ActorThread(self._process, lambda: self._context)
-        self._hooks = LifecycleHooks(self._process, self._context)
+        self._hooks = LifecycleHooks(self._process, self._context, self.thread.executor)
         self.stored_calls = StoredCalls(self._process)
         self.outbox = self.stored_calls.outbox
         self.inbox = self.stored_calls.inbox
@@ -371,6 +371,7 @@ class ActorServer(ClassHost):
         self.quick.forget()
         self.savepoints.forget_classes()
         self.turns.forget_classes()
+        conversion.on_undo.append(self._hooks.expect_reload(cls))
         new = await self._rebuild(self._converted, state, cls, conversion)
         self.timers.convert(conversion)
         self.stored_calls.convert(conversion)

@@ -3,9 +3,13 @@
 # ruff: noqa: T201 - the output of a sandbox outlives its objects
 
 import asyncio
+import subprocess
+import sys
 import time
+import weakref
 from pathlib import Path
 
+import psutil
 import pytest
 
 import superlearner as sl
@@ -67,18 +71,18 @@ def log(tmp_path):
 
 def test_the_start_hook_runs_once_for_each_object_before_its_first_call(cluster, log):
     actor, sandbox = cluster.actor(Journal, log, name="it"), cluster.sandbox("it")
-    for step in (
-        lambda: cluster.chaos.kill_sandbox("it"),
-        lambda: cluster.chaos.kill_node(sandbox.info().node) or cluster.sleep(5),
-        sandbox.migrate,
-        lambda: sandbox.reload(Journal),
-        sandbox.roll_back,
+    for step, before in (
+        (lambda: cluster.chaos.kill_sandbox("it"), ""),
+        (lambda: cluster.chaos.kill_node(sandbox.info().node) or cluster.sleep(5), ""),
+        (sandbox.migrate, ""),
+        (lambda: sandbox.reload(Journal), "stop "),
+        (sandbox.roll_back, "stop "),
     ):
         log.write_text("")
         sandbox.checkpoint()
         step()
         actor.write("call").result()
-        assert log.read_text("utf-8") == "start call "
+        assert log.read_text("utf-8") == f"{before}start call "
 
 
 @pytest.mark.slow
@@ -94,7 +98,7 @@ def test_the_start_hook_runs_before_the_calls_that_waited_for_a_reload(cluster, 
     cluster.sleep(0.1)
     cluster.sandbox("it").reload(Napping)
     actor.add().result()
-    assert log.read_text("utf-8") == "start start call "
+    assert log.read_text("utf-8") == "start stop start call "
 
 
 def test_no_hook_runs_on_the_target_of_a_migration_that_rolls_back(cluster, log):
@@ -264,6 +268,100 @@ def test_an_async_pickling_hook_counts_as_unsaveable(cluster, hook):
 
 
 # -- Stop
+
+
+class Renting(Journal):
+    """Holds something that is not saved."""
+
+    def __actor_start__(self):
+        self.lease = f"lease-{self.n}"
+        self.write(self.lease)
+
+    async def __actor_stop__(self):
+        self.write(f"end-{self.lease}")
+
+    def __getstate__(self):
+        return {name: value for name, value in vars(self).items() if name != "lease"}
+
+    def __setstate__(self, state):
+        vars(self).update(state)
+
+    def pin(self):
+        self.n += 1
+        weakref.finalize(self, int)
+
+
+@pytest.mark.parametrize("method", ["add", "pin"])
+def test_a_reload_stops_the_old_object_with_its_own_code(cluster, log, method):
+    class Edited(Renting):
+        def __actor_stop__(self):
+            self.write("edited")
+
+    actor = cluster.actor(Renting, log, name="it")
+    getattr(actor, method)().result()
+    cluster.sandbox("it").reload(Edited)
+    assert actor.add().result() == 2
+    cluster.destroy_sandbox("it")
+    assert log.read_text("utf-8") == "lease-0 end-lease-0 lease-1 edited "
+
+
+def test_a_refused_reload_stops_nothing(cluster, log):
+    class Broken(Journal):
+        def __setstate__(self, _):
+            raise ValueError
+
+    actor = cluster.actor(Journal, log, name="it")
+    with pytest.raises(errors.ReloadFailed):
+        cluster.sandbox("it").reload(Broken)
+    actor.add().result()
+    assert log.read_text("utf-8") == "start "
+
+
+@pytest.mark.slow
+def test_a_reload_does_not_stop_what_no_hook_would_start_again(cluster, log):
+    class Closing(Counter):
+        def __actor_stop__(self):
+            Journal(log).write("stop")
+
+    actor = cluster.actor(Closing, name="it")
+    cluster.sandbox("it").reload(Closing)
+    actor.add().result()
+    assert not log.exists()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fault", ["raises", "hangs"])
+def test_a_reload_starts_the_new_object_although_the_stop_hook_fails(cluster, log, fault):
+    class Failing(Journal):
+        async def __actor_stop__(self):
+            await asyncio.sleep(600 if fault == "hangs" else 0)
+            raise ValueError
+
+    actor = cluster.actor(Failing, log, name="it", start_timeout=3)
+    cluster.sandbox("it").reload(Journal)
+    assert (actor.add().result(), log.read_text("utf-8")) == (1, "start start ")
+
+
+@pytest.mark.slow
+def test_a_reload_leaves_one_helper_process():
+    class Helped:
+        def __actor_start__(self):
+            self.helper = subprocess.Popen([sys.executable, "-c", "input()"], stdin=subprocess.PIPE)
+
+        def __actor_stop__(self):
+            self.helper.communicate(b"\n")
+
+        def __getstate__(self):
+            return {}
+
+        def helpers(self):
+            return len(psutil.Process().children())
+
+    with sl.Cluster(nodes=1) as real:
+        actor = real.actor(Helped, name="it")
+        for _ in range(2):
+            real.sandbox("it").reload(Helped)
+        assert actor.helpers().result() == 1
 
 
 class Recorder(Journal):

@@ -3,7 +3,6 @@
 import asyncio
 import re
 import warnings
-from pathlib import Path
 
 import nbformat
 import pytest
@@ -356,17 +355,20 @@ def test_real_processes_refuse_an_old_client(script):
 
 
 @pytest.mark.slow
-def test_the_manual_repairs_the_split_keys_of_an_earlier_release(script):
-    manual = (Path(__file__).parents[3] / "docs/reloading.md").read_text(encoding="utf-8")
-    message, repair = re.search(
-        r"### Merging split keys.*?`(.*?)`.*?```python(.*?)```", manual, re.DOTALL
-    ).groups()
-    with sl.Cluster(nodes=1) as script.cluster:
-        stock = Deployment(script.cluster, script, "actor")
+def test_the_split_keys_of_an_earlier_release_are_merged_as_the_error_says(script):
+    with sl.Cluster(nodes=1) as cluster:
+        stock = Deployment(cluster, script, "actor")
         split_keys(stock)
-        with pytest.raises(ReloadFailed, match=f"{message}.*replace_state"):
+        with pytest.raises(
+            ReloadFailed, match=r"in Stock.counts, as they hold several versions of Sku.*replace_state"
+        ):
             stock.deploy()
-        script.run(repair)
+        state = stock.sandbox.get_state("actor")
+        total = sum(state.counts.values())
+        state.counts.clear()
+        state.counts[script.Sku("a")] = total
+        stock.sandbox.replace_state("actor", state)
+        stock.deploy()
         stock.sandbox.restart()
         assert stock.add(0) == [110]
 

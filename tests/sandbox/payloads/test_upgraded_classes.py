@@ -95,14 +95,28 @@ def test_a_removed_setstate_is_refused_until_there_is_one_again(cluster, install
 @pytest.mark.parametrize(
     ("source", "why", "fix"),
     [
-        (SHOP.replace("Account", "Wallet"), "AttributeError.*Account", "Account = Wallet"),
+        (
+            SHOP.replace("Account", "Wallet"),
+            "AttributeError.*`Account = NewName` in the module shop",
+            "Account = Wallet",
+        ),
         (
             SHOP.replace("# account", "def __setstate__(self, saved): 1 / 0"),
             "ZeroDivision",
             "del Account.__setstate__",
         ),
+        (
+            SHOP.replace("# account", "notes: list = dataclasses.field(default_factory=list)"),
+            "attribute notes, which a stored one lacks",
+            "Account.notes = ()",
+        ),
+        (
+            SHOP.replace("# account", "def __setstate__(self, saved): self.bal = saved['bal'] * 100"),
+            "changes bal again",
+            "del Account.__setstate__",
+        ),
     ],
-    ids=["renamed class", "failing hook"],
+    ids=["renamed class", "failing hook", "new attribute", "repeating hook"],
 )
 def test_a_checkpoint_that_does_not_load_under_new_classes_is_kept(cluster, install, source, why, fix):
     bank = cluster.actor(install(SHOP).Bank, name="bank", durable=False)
@@ -111,6 +125,25 @@ def test_a_checkpoint_that_does_not_load_under_new_classes_is_kept(cluster, inst
     install(source)
     fails_to_restore(cluster, why)
     install(source + fix)
+    cluster.sandbox("bank").restart()
+    assert bank.deposit(1).result() == 101
+
+
+def test_the_rollback_of_a_moved_class_names_its_alias(cluster, install, monkeypatch):
+    def install_module(source):
+        monkeypatch.setitem(sys.modules, "shop.models", module := ModuleType("shop.models"))
+        exec(source, vars(module))
+
+    install_module(SHOP)
+    bank = cluster.actor(install(SHOP + "from shop.models import Account").Bank, name="bank")
+    bank.deposit(100).result()
+    del sys.modules["shop.models"]
+    install(SHOP)
+    fails_to_restore(cluster, "`from shop import Account` in the module shop.models. The checkpoint is kept")
+    with pytest.raises(SuperlearnerError) as failed:
+        bank.deposit(1).result()
+    assert not any(lossy in str(failed.value) for lossy in ("reset", "restore("))
+    install_module("from shop import Account")
     cluster.sandbox("bank").restart()
     assert bank.deposit(1).result() == 101
 

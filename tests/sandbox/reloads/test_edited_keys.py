@@ -156,6 +156,51 @@ def test_a_key_with_another_constructor_is_refused_until_a_hook_normalises_it(
     assert stock.add(1).result() == [102]
 
 
+HELPER = "CASE = 'lower'\ndef normalised(code): return getattr(code, CASE)()\n"
+WITH_HELPER = {
+    "__post_init__": MODEL + UPPER.replace("self.code.upper()", "normalised(self.code)"),
+    "method": PLAIN.replace("= code\n", "= self.clean(code)\n")
+    + "    def clean(self, code): return normalised(code)\n",
+    "own __init__": MODEL
+    + "    def __init__(self, code): object.__setattr__(self, 'code', normalised(code))\n",
+    "converter": (
+        "import attrs\n@attrs.frozen(slots=False)\nclass Sku:\n"
+        "    code: str = attrs.field(converter=normalised)\n"
+    ),
+    "validator": (
+        "import pydantic\n@pydantic.dataclasses.dataclass(frozen=True)\nclass Sku:\n    code: str\n"
+        "    @pydantic.field_validator('code')\n    @classmethod\n    def clean(cls, code): return normalised(code)\n"
+    ),
+    "annotation": (
+        "import pydantic\n@pydantic.dataclasses.dataclass(frozen=True)\nclass Sku:\n"
+        "    code: typing.Annotated[str, pydantic.AfterValidator(normalised)]\n"
+    ),
+}
+
+
+@pytest.mark.slow_after(1)
+@pytest.mark.parametrize(
+    "edit", [("CASE)()", "CASE)().upper()"), ("lower", "upper")], ids=["helper", "constant"]
+)
+@pytest.mark.parametrize("sku", WITH_HELPER.values(), ids=WITH_HELPER)
+def test_an_edit_of_what_a_constructor_uses_is_refused_too(cluster, cell, sku, edit):
+    stock, reload = open_stock(cluster, cell, HELPER + sku)
+    reload(HELPER + sku + "    def label(self): ...\n")
+    reload(HELPER + sku)
+    with pytest.raises(ReloadFailed, match=r"constructor of Sku has changed.*Sku.__setstate__"):
+        reload(HELPER.replace(*edit) + sku)
+    assert stock.add(1).result() == [101]
+    reload(HELPER.replace(*edit) + sku + NORMALISES)
+    assert stock.add(1).result() == [102]
+
+
+def test_stored_keys_are_hashed_again_after_an_edit_of_what_the_hash_uses(cluster, cell):
+    sku = INIT + EQ + HASH.replace("self.code", "normalised(self.code)")
+    stock, reload = open_stock(cluster, cell, HELPER + sku)
+    reload(HELPER.replace("lower", "upper") + sku)
+    assert stock.add(1).result() == [101]
+
+
 @pytest.mark.slow
 def test_a_constructor_that_only_validates_is_accepted(cluster, cell):
     stock, reload = open_stock(cluster, cell, MODEL)

@@ -27,7 +27,10 @@ RENAMED = ACCOUNTS["dataclass"].format("balance")
 BANK = "class Bank:\n    def __init__(self): self.account = Account(bal=5)\n"
 MOVES = "    def __setstate__(self, saved): self.balance = saved.get('bal', saved.get('balance'))\n"
 KEEPS = "    def __setstate__(self, saved): vars(self).update(saved)\n"
-REPLACES = "    def __setstate__(self, saved): self.account = Account(saved['account'].bal)\n"
+REPLACES = (
+    "    def __setstate__(self, saved):\n"
+    "        self.account = Account(getattr(saved['account'], 'bal', saved['account'].balance))\n"
+)
 READS = "    def read(self, field): return getattr(self.account, field)\n"
 RENAME = "Account has lost bal and gained balance"
 

@@ -400,8 +400,11 @@ def test_a_function_from_a_message_is_found_by_name_unless_that_is_ambiguous(clu
     cluster.sandbox("rules").reload(cell("def rule(): return 2").Rules)
     assert rules.run().result() == [2]
     rules.add(cell("def rule(): return 3").rule).result()
-    with pytest.warns(UserWarning, match=r"no successor for __main__\.rule"):
+    with pytest.raises(
+        ReloadFailed, match=r"different functions with the name rule.*accept_edits=\['rule'\]"
+    ):
         cluster.sandbox("rules").reload(cell(RULES).Rules)
+    cluster.sandbox("rules").reload(cell(RULES).Rules, accept_edits=["rule"])
     assert rules.run().result() == [2, 3]
 
 
@@ -472,12 +475,18 @@ def test_a_busy_added_child_prevents_a_reload(cluster, cell):
     sandbox.reload(notebook.app(), accept_edits=[notebook.Keeper])
 
 
-def test_a_removed_method_is_reported_and_stays_bound_to_the_live_actor(cluster, cell):
+@pytest.mark.parametrize(("alias", "accepted", "total"), [(True, [], 10), (False, ["deposit"], 5)])
+def test_a_removed_method_needs_an_alias_or_stays_bound_to_the_live_actor(
+    cluster, cell, alias, accepted, total
+):
     source = ACCOUNT.format(handler="self.deposit", rate=1)
     account = cluster.actor(cell(source).Account, name="account")
-    with pytest.warns(UserWarning, match=r"no successor for __main__\.Account\.deposit"):
-        cluster.sandbox("account").reload(cell(source.replace("deposit", "credit")).Account)
-    assert account.handle(5).result() == 5
+    renamed = ACCOUNT.format(handler="self.deposit", rate=2).replace("deposit", "credit")
+    with pytest.raises(ReloadFailed, match=r"no successor for __main__\.Account\.deposit.*alias"):
+        cluster.sandbox("account").reload(cell(renamed).Account)
+    edited = cell(renamed + "\nAccount.deposit = Account.credit" * alias).Account
+    cluster.sandbox("account").reload(edited, accept_edits=accepted)
+    assert account.handle(5).result() == total
 
 
 def test_a_new_child_can_call_an_added_child_that_is_unchanged(cluster, cell):

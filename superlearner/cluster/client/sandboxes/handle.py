@@ -508,7 +508,7 @@ class SandboxHandle(HasMode[Mode]):
         new_app
             A supervisor spec, a behaviour class or an import path, as for `create_sandbox`; or an actor's class.
         accept_edits
-            The classes, or their names, whose edits are meant although the reload would be refused for them.
+            The classes, or the names of classes and functions, whose edits are meant although they would be refused.
 
         Raises
         ------
@@ -517,63 +517,14 @@ class SandboxHandle(HasMode[Mode]):
 
         Notes
         -----
-        After a reload:
+        "Reload reference" in the manual has the rules, and lists the edits that are refused.
 
-        - an object, class or function has the definition that its name now refers to, also through an alias or an
-          import;
-        - a bound method, or a partial of one, is the new method of the live object;
-        - a closure, lambda or generator keeps its code, but sees the live objects and the new globals;
-        - a weak reference, dict view or queue refers to the live objects;
-        - a lock, connection or open file is the same object as before.
+        In a running thread or task, ``self`` has the live attributes of the actor, unless its class has a start hook
+        or pickling hooks, which should start such work again. Weak references, dict views and queues refer to the
+        live objects.
 
-        That covers the states, a GenServer's attributes and pending messages, and an actor's timers. In a running
-        thread or task, ``self`` has the live attributes of the actor, unless its class has a start hook or pickling
-        hooks, which should start such work again.
-
-        Objects of dataclasses (with or without slots), attrs classes and pydantic models keep their fields by name,
-        and get the defaults of new fields and private attributes, including those from factories. As with pickle,
-        ``__init__``, ``__post_init__`` and validators do not run on stored values. A removed field's value stays in
-        the object for ``roll_back()``, unless the class has slots. So do a pydantic model's removed private
-        attributes, and its extra values once it no longer has ``extra="allow"``.
-
-        A named tuple also keeps its fields by name, or by position if they are only renamed. Like a class with slots,
-        it loses the value of a removed field, also when ``roll_back()`` removes the field.
-
-        No state causes a refusal if only method bodies have changed, other than those that pickle calls, such as
-        ``__hash__`` or ``__setstate__``. The reload raises ``ReloadFailed`` and changes nothing if:
-
-        - a stored enum member no longer exists;
-        - keys would collide, or could no longer be found;
-        - a new field, also one with ``init=False``, has no default, and ``__setstate__`` does not set it;
-        - a class with slots both loses and gains a field, which may be a rename;
-        - a stored object has an attribute that is not a field, and the new class has no slot for it;
-        - a named tuple both loses and gains a field, and also gets shorter or moves another field;
-        - a class gets other slots or built-in bases, and an object of it cannot be replaced by a copy, for example
-          because a generator refers to it.
-
-        A ``__setstate__`` gets copies of built-in containers, NumPy and pandas objects, and objects of your own
-        classes; what it changes in other objects stays changed if the reload fails.
-
-        It is also refused, unless `accept_edits` names the class, if:
-
-        - a stored class both loses and gains fields, or cannot keep a removed field's values, and no new hook converts
-          its objects;
-        - a plain class no longer mentions a stored attribute, and gains a default on the class;
-        - a stored class, or the actor's, loses its ``__setstate__``, or a rollback returns to an earlier one;
-        - a child with a state would stop while a new one starts;
-        - an actor's class defines ``code_change``, or no longer fits a pending timer;
-        - a class attribute or global that the sandbox has changed gets another definition;
-        - a stored class has no successor, or the code uses a new class instead of it;
-        - the class of a stored key begins to compare or hash by identity;
-        - a generator, or an object written in C, holds a changed enum member or named tuple;
-        - a GenServer's thread or task has a converted part of the state in a variable;
-        - a child from ``start_child`` stayed busy for a second.
-
-        A reload succeeds with a warning, which is also in the ``application_reloaded`` event, if:
-
-        - a stored function or method has no successor, or different ones have one name;
-        - a base or a validator of a class still refers to an earlier definition;
-        - a package that the sandbox uses has changed on disk.
+        A reload succeeds with a warning, which is also in the ``application_reloaded`` event, if a generator, a base
+        class or a validator still uses an earlier definition, or a package that the sandbox uses has changed on disk.
 
         Examples
         --------

@@ -16,7 +16,7 @@ from superlearner.otp.lowlevel import ServerProcess
 from superlearner.pickling.savepoints.partial_undo import attributes_of, restore_changes, would_split
 from superlearner.pickling.savepoints.savepoint import Savepoint
 from superlearner.pickling.savepoints.unpicklable import can_be_saved, repair_attributes, repair_variables
-from superlearner.sandbox.actors.lifecycle_hooks import LifecycleHooks, has_both_hooks, stop_before_undo
+from superlearner.sandbox.actors.lifecycle_hooks import LifecycleHooks, has_both_hooks, stop_before_start
 from superlearner.sandbox.actors.turns.actor_savepoints import ActorSavepoints
 from superlearner.sandbox.actors.turns.turn import InThread, Turn, refusal_for_variable, why_unpicklable
 from superlearner.sandbox.calls.hook_context import START_HOOK
@@ -115,7 +115,7 @@ class ActorTurn(Turn):
 
         is_stopped = has_both_hooks(state)
         if is_stopped:
-            await stop_before_undo(state, in_thread)
+            await stop_before_start(state, in_thread)
         is_restored: bool = await in_thread(partial(self._restore, lambda: before.restore(into=state)))
         if is_stopped or (is_restored and hasattr(type(state), START_HOOK)):
             self._hooks.restart(self._process.state)  # for what the savepoint lacks
