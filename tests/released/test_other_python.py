@@ -98,6 +98,7 @@ ORDER = "@dataclass\nclass Order:\n    amount: int"
 FROZEN = "@dataclass(frozen=True, slots=True)\nclass Order:\n    "
 TUPLE = "class Order(typing.NamedTuple):\n    "
 KIND = "class Kind(enum.Enum):\n    "
+TO_CENTS = "\n    def __setstate__(self, saved): self.amount = saved['amount'] * 100"
 
 
 @pytest.mark.parametrize(
@@ -133,8 +134,18 @@ def test_an_edit_that_a_reload_accepts_is_converted(upgrade, old, value, new, ex
         (KIND + "A = 1", "Kind.A", KIND + "B = 1", "Kind.A, which the new Kind lacks"),
         (FROZEN + "a: int", "{Order(1)}", "class Order:\n    pass", "hashes by identity"),
         (ORDER, "Order(1)", "", r"no unique successor for __main__\.Order.*`class Order: pass`"),
+        (ORDER, "Order(1)", ORDER + "\n    def __post_init__(self): self.notes = []", "attribute notes"),
+        (ORDER, "Order(1)", ORDER + TO_CENTS, "changes amount again"),
     ],
-    ids=["renamed field", "no default", "lost member", "lost equality", "lost class"],
+    ids=[
+        "renamed field",
+        "no default",
+        "lost member",
+        "lost equality",
+        "lost class",
+        "new attribute",
+        "hook",
+    ],
 )
 def test_a_refusal_changes_nothing(upgrade, old, value, new, error):
     stored(upgrade, old, value)

@@ -63,7 +63,9 @@ class ApplicationClasses(RestoredClasses):
             doubts += split_keys(survey, edits.other_constructors())
             doubts += edits.missing_attributes(state)
         # Not an edited hook: its hash also changes with the version of Python.
-        first_hooks = [cls for cls in edits.with_new_hooks() if not (shapes[cls].hook or _is_foreign(cls, owner))]
+        first_hooks = [
+            cls for cls in edits.with_new_hooks() if not (shapes[cls].hook or _is_foreign(cls, owner))
+        ]
         doubts += repeated_conversions(state, first_hooks)
         self.refuse(doubts)
 
