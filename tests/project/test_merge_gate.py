@@ -80,6 +80,9 @@ MODULES = [
 ]
 #: Long variations in those modules may wait for a release. Each is listed under the test that covers its guarantee.
 VARIATIONS = {
+    "test_a_step_survives_its_nodes_the_scheduler_and_a_reopening": [
+        "test_a_thousand_steps_take_effect_once_through_real_kills"
+    ],
     "test_the_books_of_entities_agree_after_simulated_faults": [
         "test_the_books_of_entities_agree_after_real_faults_and_a_new_cluster"
     ],

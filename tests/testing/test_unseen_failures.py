@@ -67,6 +67,7 @@ def _without_a_default_client(monkeypatch):
     monkeypatch.setattr("distributed.client._global_clients", {})
 
 
+@pytest.mark.slow_after(2)
 @pytest.mark.parametrize(
     "scenario",
     [

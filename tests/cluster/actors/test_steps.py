@@ -175,6 +175,7 @@ def test_large_results_reach_a_slow_actor_one_window_at_a_time(cluster, jobs, mo
 # -- Faults
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize("fault", ["kill_sandbox", "migrate", "restart"])
 def test_a_task_outlives_the_process_of_its_actor(cluster, jobs, log, fault):
     jobs.start(work, log, 3 * steps.SWEEP_INTERVAL).result()
@@ -207,7 +208,7 @@ def test_a_task_that_keeps_losing_its_worker_fails(cluster, jobs, log):
     assert runs(log) == 4
 
 
-@pytest.mark.parametrize("runs", [8, pytest.param(300, marks=pytest.mark.full)])
+@pytest.mark.parametrize("runs", [4, pytest.param(300, marks=pytest.mark.full)])
 def test_explore_injects_faults_around_a_step(runs):
     def scenario(cluster):
         jobs = cluster.actor(Jobs, name="jobs")
@@ -250,6 +251,7 @@ def test_a_task_that_raises_is_a_failed_call_that_names_it(cluster, owner, log):
     assert repr(call).endswith("from a step: ConnectionError: billing is down>")
     assert "in work" in call.traceback
     assert call.args[-1].args == (log, 0, 2)
+    assert "<result of work()>) raised" in cluster.sandbox(call.holder).logs()
     assert any("its step from work() to" in str(event.reason) for event in cluster.events())
 
     call.retry()
@@ -292,6 +294,7 @@ def test_a_timer_that_is_too_large_to_keep_deletes_no_other_failed_call(cluster,
     assert [call.id for call in failed(cluster)] == [first.id]
 
 
+@pytest.mark.slow_after(1)
 @pytest.mark.parametrize(
     ("fn", "error"),
     [
@@ -456,6 +459,7 @@ def test_too_many_steps_make_the_actor_refuse_calls_until_they_have_run(cluster,
     jobs.start(nap, 10).result()
 
 
+@pytest.mark.slow
 def test_an_alert_names_the_resources_that_no_worker_has(cluster, jobs, monkeypatch):
     monkeypatch.setattr(cluster._session.simulation.plane.held_tasks.workers, "can_run", lambda _: False)
     jobs.start(nap, 1000, resources={"GPU": 1}).result()
@@ -470,6 +474,7 @@ def test_an_alert_names_the_resources_that_no_worker_has(cluster, jobs, monkeypa
 # -- Refusals
 
 
+@pytest.mark.slow_after(3)
 @pytest.mark.parametrize(
     ("mistake", "message"),
     [

@@ -167,6 +167,53 @@ def test_a_task_that_kills_its_worker_is_given_up(tmp_path):
         assert "4 workers died" in call.error
 
 
+SCRIPT = """
+import dataclasses, sys
+import superlearner as sl
+
+RATE = {rate}
+
+@dataclasses.dataclass
+class Price:
+    cents: int
+
+    def in_euros(self):
+        return self.cents / RATE
+
+def convert(price):
+    return price.in_euros()
+
+class Shop:
+    euros = None
+
+    def start(self):
+        sl.submit(convert, Price(250), then=self.done)
+
+    def done(self, euros):
+        self.euros = euros
+"""
+
+
+@pytest.mark.slow
+def test_a_retry_has_the_fix_although_the_worker_has_run_the_old_code(monkeypatch):
+    def declare(rate):
+        scope = {"__name__": "__main__"}
+        exec(SCRIPT.format(rate=rate), scope)
+        for name in ("RATE", "Price", "convert", "Shop"):
+            monkeypatch.setattr(sys.modules["__main__"], name, scope[name], raising=False)
+        return cluster.actor(scope["Shop"], name="shop", if_exists="reload")
+
+    with sl.Cluster(nodes=1) as cluster:
+        declare(0).start().result(scaled(60))
+        cluster.wait_for_deliveries(scaled(60))
+        [call] = cluster.failed_calls()
+        assert call.error.startswith("ZeroDivisionError")
+        shop = declare(100)
+        call.retry()
+        cluster.wait_for_deliveries(scaled(60))
+        assert (shop.euros, cluster.failed_calls()) == (2.5, [])
+
+
 @pytest.mark.slow
 def test_a_manager_without_dask_keeps_the_step_as_a_failed_call():
     with sl.LocalSandboxManager() as manager:
@@ -178,5 +225,5 @@ def test_a_manager_without_dask_keeps_the_step_as_a_failed_call():
 
 @pytest.mark.full
 @pytest.mark.timeout(900)
-def test_a_thousand_steps_take_effect_once_through_kills(tmp_path):
+def test_a_thousand_steps_take_effect_once_through_real_kills(tmp_path):
     assert run.local(1, tmp_path).broken == []

@@ -7,6 +7,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 
+import dask
+
 import superlearner as sl
 from superlearner.errors import SuperlearnerError
 from superlearner.testing import VirtualCluster
@@ -66,7 +68,8 @@ def simulated(seed, jobs=JOBS):
 
 
 def local(seed, folder, jobs=JOBS):
-    with sl.Cluster(nodes=3, state_dir=folder) as cluster:
+    quiet = dask.config.set({"superlearner.script-output": False})  # some jobs fail on purpose
+    with quiet, sl.Cluster(nodes=3, state_dir=folder) as cluster:
         return play(cluster, seed, jobs, (*KILLS, "kill_scheduler"), seconds=0.02)
 
 
@@ -144,7 +147,7 @@ def audit(cluster, owners, jobs):
         found = Counter(owner.entries)
         if found != expected:
             problems.append(
-                f"owner {index} lacks {list(expected - found)}, and has too {list(found - expected)}"
+                f"owner {index} lacks {list(expected - found)}, and has in excess {list(found - expected)}"
             )
 
     failed = sorted(call.args[0] for call in cluster.failed_calls())

@@ -56,7 +56,7 @@ class FailingCall(NamedTuple):
         """Name it with its arguments, at the beginning of a sentence."""
         text = call_text(self.method, self.arguments)
         if self.past.step:
-            return f"The step from {self.past.step}() to {text}"
+            return f"The step for {text}"
         sender = entities_of(self.arguments).sender or self.sender
         return f"The timer for {text}" if self.past.is_timer else f"The stored call {text} from {sender}"
 

@@ -19,6 +19,7 @@ from superlearner.pickling.classes.variables import unpickling
 from superlearner.pickling.conversion.conversion import Conversion, stored_functions
 from superlearner.sandbox.actors.dask_client import PICKLED_FUTURE
 from superlearner.sandbox.actors.held_actors import held_actors
+from superlearner.sandbox.actors.steps.task import Task
 from superlearner.sandbox.payloads import by_value
 from superlearner.sandbox.payloads.parcel import Payload
 from superlearner.sandbox.payloads.payload import dumps, has_local_code, loads
@@ -192,5 +193,6 @@ def call_text(method: str, arguments: Payload) -> str:
     except Exception:
         return f"{method}(…)"
     entities, kwargs = split_entities(kwargs)
-    parts = [*map(public_repr, args), *(f"{name}={public_repr(value)}" for name, value in kwargs.items())]
+    texts = (repr(value) if type(value) is Task else public_repr(value) for value in args)
+    parts = [*texts, *(f"{name}={public_repr(value)}" for name, value in kwargs.items())]
     return f"{entities.method(method)}({', '.join(parts)})"
