@@ -1,5 +1,7 @@
 """What the dashboard is told about a collection, on a simulated cluster."""
 
+from contextlib import nullcontext
+
 import pytest
 
 pytest.importorskip("anywidget")
@@ -7,8 +9,9 @@ pytest.importorskip("anywidget")
 import superlearner as sl
 from superlearner.testing import VirtualCluster
 from superlearner.views import Dashboard
+from superlearner.views.controls.access import Access
 from superlearner.views.controls.actions import Selection, actions
-from superlearner.views.controls.entities import MAX_KEYS
+from superlearner.views.controls.entities import MAX_KEYS, CollectionDetails
 from superlearner.views.stage.layout import stage, text
 from tests.support.cluster.entities import ANN, DISTANT, SHARDS, Cart
 from tests.support.views.panel_kit import ask
@@ -75,6 +78,26 @@ def test_an_entity_of_another_shard_is_read_called_and_deleted(cluster, dashboar
     assert "There is no entity" in tab(dashboard, entity=DISTANT)["entity"]["unavailable"]
     assert not ask(dashboard, "send", **address, method="add", text="'tea'")["ok"]
     assert not carts.exists(DISTANT)
+
+
+class Reader(Access):
+    def refusal(self, operation):
+        return "You may only read."
+
+
+@pytest.mark.usefixtures("dashboard")  # which keeps the snapshot current
+@pytest.mark.parametrize("access", [Access(), Reader()], ids=["operator", "reader"])
+def test_only_an_operator_sees_the_data_in_an_entity_its_timers_and_its_failed_calls(cluster, carts, access):
+    secrets = ["in the state", "in a timer", "in a failed call", DISTANT]
+    carts[ANN].add("in the state").result()
+    carts[ANN].add_later(60, "in a timer").result()
+    carts[ANN].run(
+        lambda _: sl.call_later(0, sl.collection()[DISTANT].add_if_open, "in a failed call")
+    ).result()
+    cluster.sleep(3)
+    shown = CollectionDetails(cluster, "carts", access, nullcontext).entity(ANN, ["items"])
+    assert len(shown["failed"]["calls"]) == 1
+    assert [one for one in secrets if f"'{one}'" in str(shown)] == ([] if type(access) is Reader else secrets)
 
 
 def test_destroying_a_shard_warns_and_then_is_a_problem(cluster, dashboard):

@@ -7,6 +7,9 @@ import tempfile
 import threading
 import time
 from concurrent.futures import wait
+from copy import deepcopy
+from itertools import product
+from operator import methodcaller
 
 import pytest
 
@@ -418,6 +421,22 @@ def test_an_item_that_is_deleted_while_it_is_recorded_stays_deleted():
     savepoint = Savepoint([jobs], Constants())
     with loading({}):
         assert pickle.loads(pickle.dumps(savepoint, 5)) == [{}]
+
+
+def test_an_undo_puts_back_a_durable_dict_after_any_two_changes():
+    before = {"a": [1], "b": [2], "c": [3]}
+    changes = [
+        *(methodcaller("pop", key, None) for key in before),
+        *(methodcaller("update", {key: [0]}) for key in [*before, "new"]),
+    ]
+    for pair in product(changes, repeat=2):
+        table = sl.DurableDict(deepcopy(before))
+        savepoint = Savepoint([table], Constants())
+        for change in pair:
+            change(table)
+        savepoint.restore()
+        assert (list(table.items()), len(table)) == (list(before.items()), 3), pair
+        assert [table.get(key) for key in [*before, "new"]] == [*before.values(), None], pair
 
 
 # -- Calls that raise

@@ -415,9 +415,17 @@ def test_fsync_needs_a_state_directory():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("scratch", [False, True], ids=["state_dir", "scratch"])
-def test_durable_replies_wait_for_the_disk_unless_the_state_is_deleted_with_the_cluster(tmp_path, scratch):
-    with sl.Cluster(nodes=1, state_dir=None if scratch else tmp_path) as cluster:
+@pytest.mark.parametrize("kind", ["state_dir", "shared", "scratch"])
+def test_durable_replies_wait_for_the_disk_unless_the_state_is_deleted_with_the_cluster(
+    tmp_path, kind, request
+):
+    scratch = kind == "scratch"
+    if kind == "shared":
+        request.getfixturevalue("own_cluster")
+        started = sl.connect(nodes=1)
+    else:
+        started = sl.Cluster(nodes=1, state_dir=None if scratch else tmp_path)
+    with started as cluster:
         shop = cluster.create_sandbox("shop", COUNTER, durable=True)
         with cluster.get_client() as client:
             [path] = client.run(lambda dask_worker: dask_worker.plugins[NODE_PLUGIN].state).values()

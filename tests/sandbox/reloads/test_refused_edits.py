@@ -245,6 +245,14 @@ def test_the_method_of_a_pending_timer_must_stay(cluster, script, kind, edited, 
     declare(edited)
 
 
+@pytest.mark.parametrize("parameters", ["amount, tax", "amount, *, tax", "*, amount", "amount=0, *rest, tax"])
+def test_a_pending_timer_must_fit_the_new_parameters(cluster, script, parameters):
+    bank, reload = open_bank(cluster, script, PLAN)
+    bank.start().result()
+    with pytest.raises(ReloadFailed, match="no longer takes the arguments of 1 pending timer"):
+        reload(PLAN.replace("self, amount)", f"self, {parameters})"))
+
+
 @pytest.mark.slow
 def test_timers_that_an_accepted_edit_has_stranded_prevent_no_later_reload(cluster, script):
     bank, reload = open_bank(cluster, script, PLAN)

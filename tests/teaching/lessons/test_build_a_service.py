@@ -188,3 +188,23 @@ def test_the_books_balance_after_the_repair_and_every_fault(q):
         assert not cluster.sandboxes()
         bands = night.chart.plots[0].bands
         assert len({band.label for band in bands}) == len({band.color for band in bands}) == 5
+
+
+@pytest.mark.parametrize(
+    ("line", "is_needed"),
+    [
+        ("PRICE = int(os.environ.get('PRICE', 5))", True),
+        ("PRICE: int = 5", True),
+        ("TOKEN = 'secret'", False),
+        ("TOKEN = os.environ.get('TOKEN', 'secret')", False),
+        ("TOKEN: str = str(PRICE) + 'secret'", False),
+        ("os.environ['TOKEN'] = 'secret'", False),
+        ("price.token = 'secret'", False),
+        ("price('secret')", False),
+    ],
+)
+def test_only_a_line_that_defines_what_the_project_reads_is_exported(line, is_needed):
+    source = f"import os\nPRICE = 1\ndef price(): return PRICE, os\n{line}"
+    stage = project_module.Stage(1, "the hall", source, is_own=True, defines="price")
+    refusals = [problem for problem in project_module._missing([stage]) if "does not need" in problem]
+    assert len(refusals) == (0 if is_needed else 1)
