@@ -12,7 +12,7 @@ from superlearner.teaching.drill import PATIENCE, Button, Customer, Drill, Goal,
 STATION, HOTEL, YOURS = "station", "hotel", "yours"
 KILL, MIGRATE, KILL_NODE = "Kill the hall", "Migrate the hall", "Kill its node"
 KILL_STATION, KILL_HOTEL = "Kill the station's kiosk", "Kill the hotel's kiosk"
-NO_SEAT = "thanked, no seat"
+VANISHED = "vanished"
 #: Seconds that a cast has to reach the hall.
 DELIVERY = 1.0
 
@@ -71,7 +71,7 @@ async def order_at_hotel(run: Run, order: str) -> Any:
         await asyncio.sleep(pause)
         if await run.box("hall").call("Hall", ("has", order), PATIENCE, idempotent=True):
             return thanks
-    return NO_SEAT
+    return VANISHED
 
 
 def wrong_ticket(reply: Any, earlier: list[Any]) -> str | None:
@@ -141,7 +141,7 @@ def three_outcomes(run: Run) -> str | None:
 
 def cures_the_hotel(run: Run) -> str | None:
     for press in run.pressed(KILL_HOTEL):
-        earlier = [one for one in run.between(lane=HOTEL) if one.came < press.at and one.problem == NO_SEAT]
+        earlier = [one for one in run.between(lane=HOTEL) if one.came < press.at and one.problem == VANISHED]
         was_ill = any(one.came > press.at - 5 for one in earlier)
         if was_ill and sells_again(run, press, HOTEL):
             return f"The hotel sells again, after {len(earlier)} lost orders."
@@ -163,7 +163,7 @@ DRILL = Drill(
     open=open_shop,
     lanes=[
         Lane(STATION, partial(order_at, STATION), rate=1, at="kiosks"),
-        Lane(HOTEL, order_at_hotel, rate=1, problem=lambda reply, _: NO_SEAT * (reply == NO_SEAT), at=""),
+        Lane(HOTEL, order_at_hotel, rate=1, problem=lambda reply, _: VANISHED * (reply == VANISHED), at=""),
         Lane(YOURS, partial(order_at, YOURS), rate=1, problem=wrong_ticket, at="kiosks"),
     ],
     controls=[
@@ -174,7 +174,7 @@ DRILL = Drill(
         Button(KILL_HOTEL, partial(kill_kiosk, HOTEL)),
     ],
     chart="lane",
-    layers=["registry", "epochs"],
+    layers=["epochs"],
     goals=[
         Goal(
             "One kill, three outcomes",

@@ -61,7 +61,8 @@ def load_of(run: Run, node: str) -> float:
 
 
 def loads(run: Run) -> str:
-    return "Load on the printers: " + ", ".join(f"{node} {100 * load_of(run, node):.0f} %" for node in NODES)
+    shares = ", ".join(f"{node} {100 * load_of(run, node):.0f} %" for node in NODES)
+    return f"Load on each node's simulated printer: {shares}"
 
 
 async def buy(hall: str, run: Run, order: str) -> Ticket | str:

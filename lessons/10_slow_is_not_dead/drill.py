@@ -20,7 +20,7 @@ NOTES = 3.0
 SEATS = 1000
 FREEZE_BRIEFLY, FREEZE, THAW = f"Freeze for {STALL} s", "Freeze", "Thaw"
 NEXT, DELIVER = "Next step", "Deliver the late note"
-MISLED = "misled by the board"
+MISLED = "misled"
 
 
 def open_shop(run: Run) -> None:

@@ -48,6 +48,12 @@ class DrillPicture(Board[LiveCluster]):
             state[table] = {key: row for key, row in state[table].items() if key.startswith(self.prefix)}
         if "nodes" not in self._layers and (used := {row["node"] for row in state["sandboxes"].values()}):
             state["nodes"] = {name: row for name, row in state["nodes"].items() if name in used}
+        if "values" not in self._layers:  # untraced sandboxes report them too
+            state["processes"] = {key: _without_value(row) for key, row in state["processes"].items()}
+            state["sandboxes"] = {
+                id: row | {"saved": [_without_value(saved) for saved in row.get("saved", ())]}
+                for id, row in state["sandboxes"].items()
+            }
         glance = state["glance"]
         state |= {
             "at": time.time() if real else snapshot.at,
@@ -57,3 +63,7 @@ class DrillPicture(Board[LiveCluster]):
             "callers": self._callers,
         }
         self.widget.view = PictureView(state=state, real=real, live=True)
+
+
+def _without_value(row: Mapping[str, Any]) -> dict[str, Any]:
+    return {key: value for key, value in row.items() if key not in {"value", "was"}}
