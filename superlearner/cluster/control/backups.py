@@ -91,7 +91,7 @@ class Backups:
         return known | {id: why for id, why in zip(ids, reasons, strict=True) if why}
 
     async def _why_not_saved(self, sandbox: str) -> str | None:
-        patience = setting.get("call-timeout")
+        patience = setting.get("start-timeout")  # as long as loading a large state may take
         try:
             async with asyncio.timeout(patience):
                 stored = await self._checkpoint(sandbox)
