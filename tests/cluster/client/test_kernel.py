@@ -2,6 +2,7 @@
 
 import asyncio
 import queue
+import sys
 import time
 
 import pytest
@@ -205,4 +206,45 @@ async def define_and_call(folder):
         assert await kernel.value(reader) == "'HI EMMA'"
         _, error, _ = await kernel.run("sandbox.call('severr', 1)")
         assert error == ("NoProcess", "There is no process 'severr'. Did you mean 'server'?")
+        await kernel.value("cluster.close()")
+
+
+NEW_SYNTAX = """
+lazy from statistics import mean
+import superlearner as sl
+
+NOTHING = sentinel("NOTHING")
+type Mark = int | NOTHING
+
+class Marks:
+    latest: Mark
+
+    def __init__(self):
+        self.latest = NOTHING
+
+    def look(self, given):
+        return self.latest is given is NOTHING, Marks.__annotations__["latest"] is Mark, mean([1, 3])
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(sys.version_info < (3, 15), reason="needs Python 3.15")
+@pytest.mark.filterwarnings("ignore")
+def test_a_sentinel_and_an_alias_keep_their_identity_when_their_cell_runs_again(tmp_path):
+    run(rerun_new_syntax(tmp_path))
+
+
+async def rerun_new_syntax(folder):
+    async with Kernel(folder) as kernel:
+        await kernel.value(f"{NEW_SYNTAX}\ncluster = sl.Cluster(nodes=1)")
+        for _ in range(2):
+            await kernel.value(
+                f"{NEW_SYNTAX}\nmarks = cluster.actor(Marks, name='marks', if_exists='reload')"
+            )
+            assert await kernel.value("marks.look(NOTHING).result()") == "(True, True, 2)"
+            assert (
+                await kernel.value("marks.latest is NOTHING, len(cluster.sandbox('marks').versions())")
+                == "(True, 1)"
+            )
+            await kernel.value("cluster.sandbox('marks').restart()")
         await kernel.value("cluster.close()")
