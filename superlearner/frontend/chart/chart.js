@@ -238,7 +238,7 @@ class Figure {
     this.isDark = Boolean(this.element.closest("[data-jp-theme-light=false]"));
     this.plot.setv({ background_fill_color: backgroundColor, border_fill_color: backgroundColor });
     this.named.get("cursor")?.setv({ line_color: color });
-    this.named.get("mark_labels")?.setv({ text_color: color });
+    this.named.get("mark_labels")?.setv({ text_color: color, background_fill_color: backgroundColor });
     this.named.get("seat_numbers")?.glyph.setv({ text_color: color });
     for (const model of this.plot.references()) {
       if (model.type === "Title") model.setv({ text_color: color });

@@ -48,12 +48,8 @@ class DrillPicture(Board[LiveCluster]):
             state[table] = {key: row for key, row in state[table].items() if key.startswith(self.prefix)}
         if "nodes" not in self._layers and (used := {row["node"] for row in state["sandboxes"].values()}):
             state["nodes"] = {name: row for name, row in state["nodes"].items() if name in used}
-        if "values" not in self._layers:  # untraced sandboxes report them too
-            state["processes"] = {key: _without_value(row) for key, row in state["processes"].items()}
-            state["sandboxes"] = {
-                id: row | {"saved": [_without_value(saved) for saved in row.get("saved", ())]}
-                for id, row in state["sandboxes"].items()
-            }
+        if "values" not in self._layers:
+            _hide_values(state)
         glance = state["glance"]
         state |= {
             "at": time.time() if real else snapshot.at,
@@ -63,6 +59,23 @@ class DrillPicture(Board[LiveCluster]):
             "callers": self._callers,
         }
         self.widget.view = PictureView(state=state, real=real, live=True)
+
+
+def _hide_values(state: Any) -> None:
+    """Replace the tables with ones without the processes' states: one that is a dict would fill its card."""
+    state["processes"] = {key: _without_value(row) for key, row in state["processes"].items()}
+    state["left"] = {
+        id: row | {"values": [[name, ""] for name, _ in row.get("values", ())]}
+        for id, row in state["left"].items()
+    }
+    sandboxes = state["sandboxes"] = {id: dict(row) for id, row in state["sandboxes"].items()}
+    for row in sandboxes.values():
+        row["saved"] = [_without_value(saved) for saved in row.get("saved", ())]
+        if value := row.get("restored", {}).get("value"):
+            row["restored"] = row["restored"] | {
+                "value": "",
+                "text": row["restored"]["text"].replace(f" {value}", "", 1),
+            }
 
 
 def _without_value(row: Mapping[str, Any]) -> dict[str, Any]:

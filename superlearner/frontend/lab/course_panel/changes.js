@@ -6,9 +6,11 @@ import { IMPORTED } from "../../site/work/controls.js";
 const HANDLING = 3000;
 /** Milliseconds without output after which a command may have finished. */
 const PAUSE = 500;
+/** The classes of the card of a drill's goal that has been reached. */
+const REACHED_GOAL = "sl-goal-card sl-reached";
 
 /**
- * Call `changed` after a cell has run, a widget has handled an input, or work has been imported.
+ * Call `changed` after a cell has run, a widget has handled an input, a goal has been reached, or work has been imported.
  * @param {any} notebooks JupyterLab's notebook tracker.
  * @param {any} NotebookActions
  * @param {() => void} changed
@@ -27,6 +29,8 @@ export function onProgress(notebooks, NotebookActions, changed) {
   for (const type of ["click", "keydown", "change"])
     document.addEventListener(type, onInput, { capture: true });
   const onMessage = (/** @type {any} */ _, /** @type {any} */ { content }) => {
+    // A drill's goal may be reached long after the click. It is saved before its card is updated.
+    if (String(content.data?.state?.value).includes(REACHED_GOAL)) changed();
     if (inputAt === undefined || content.execution_state !== "idle") return;
     if (performance.now() > inputAt + HANDLING) inputAt = undefined;
     changed();
