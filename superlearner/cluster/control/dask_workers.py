@@ -33,10 +33,7 @@ class DaskWorkers:
 
     def can_run(self, resources: Mapping[str, float]) -> bool:
         """Return whether any worker has these resources."""
-        return any(
-            all(worker.resources.get(name, 0) >= amount for name, amount in resources.items())
-            for worker in self._scheduler.workers.values()
-        )
+        return dask_tasks.has_resources(self._scheduler, resources)
 
 
 class _Step:

@@ -182,10 +182,13 @@ TASK_RUNS = Feature(
     ),
     "a replay does not show that a task is lost with its node",
 )
-TASK_SIZES = Feature(
-    "reading the size of a step's result",
-    ("distributed:Scheduler#tasks", "distributed.scheduler:TaskState#nbytes"),
-    "an actor gets the results of all its steps as they arrive, whatever memory they need",
+STEPS = Feature(
+    "reading the results' sizes and the workers' resources for steps",
+    (
+        "distributed:Scheduler#tasks",
+        *names_of("distributed.scheduler:", "TaskState#nbytes WorkerState#resources"),
+    ),
+    "an actor gets all results at once, and no alert reports a step that no worker can run",
 )
 WORKER_MEMORY = Feature(
     "reading a worker's memory limit",
@@ -253,7 +256,7 @@ FEATURES: dict[Role, tuple[Feature, ...]] = {
         STREAM_FLUSH,
         TASK_SUBMITTERS,
         TASK_RUNS,
-        TASK_SIZES,
+        STEPS,
         SPANS,
     ),
     "worker": (WORKER, SIGTERM, WORKER_MEMORY, WORKER_RESOURCES, STREAM_FLUSH, TASK_INPUTS),

@@ -6,7 +6,7 @@ import asyncio
 import threading
 import uuid
 import warnings
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, suppress
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import cloudpickle
 
 from superlearner import setting
-from superlearner.cluster.dask_compat.features import TASK_INPUTS, TASK_RUNS, TASK_SIZES, TASK_SUBMITTERS
+from superlearner.cluster.dask_compat.features import STEPS, TASK_INPUTS, TASK_RUNS, TASK_SUBMITTERS
 from superlearner.cluster.dask_compat.servers import add_handlers
 from superlearner.pickling.classes import cloudpickle_hook
 from superlearner.pickling.classes import copies as class_copies
@@ -77,8 +77,16 @@ def worker_of_run(scheduler: Scheduler, key: Any, run_id: int) -> str | None:
 
 def result_size(scheduler: Scheduler, key: Any) -> int:
     """Return the bytes of a task's result; 0 if it has none."""
-    task = scheduler.tasks.get(key) if TASK_SIZES.available else None
+    task = scheduler.tasks.get(key) if STEPS.available else None
     return 0 if task is None else max(0, int(task.nbytes))
+
+
+def has_resources(scheduler: Scheduler, resources: Mapping[str, float]) -> bool:
+    """Return whether any one worker has these resources."""
+    return not STEPS.available or any(
+        all(worker.resources.get(name, 0) >= amount for name, amount in resources.items())
+        for worker in scheduler.workers.values()
+    )
 
 
 def has_worker(scheduler: Scheduler, address: str) -> bool:
