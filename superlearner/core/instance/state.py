@@ -138,10 +138,11 @@ class InstanceState:
                 host = yield from self._start_host(version, dirty=dirty, strict=asked or candidates.strict)
                 break
             except StartFailed as error:
-                if version is None or isinstance(error, Interrupted) or self.stopping:
-                    raise  # an older version would lose what this one has, though nothing is wrong with it
                 why = in_words(error.reason)
-                if (candidates.strict or UNFIT in why or is_from_other_python(why)) and not asked:
+                needs_program = is_from_other_python(why) and not asked
+                if version is None or isinstance(error, Interrupted) or self.stopping or needs_program:
+                    raise  # an older version would lose what this one has, though nothing is wrong with it
+                if (candidates.strict or UNFIT in why) and not asked:
                     raise type(error)(does_not_load(version.version, error.reason), self.spec.id) from error
                 yield from candidates.refuse(version, error.reason)
                 if asked:

@@ -368,15 +368,16 @@ class DurableDict[K, V](MutableMapping[K, V]):
         records = self._log.records | inline  # the record of an inline item is outdated
         outdated = {index for index, obj in code.items() if isinstance(obj, Layout) and not obj.is_current}
         used: list[int] = []
-        loads = _record_loader.get()
-        are_outdated = not format_number or loads is not pickle.loads
+        loader_for = _record_loaders.get()
         with _setting(_loaded_code, (code, used)):
             for number in sorted(records):
                 record = records[number]
+                loads = loader_for(record) if loader_for and type(record) is bytes else pickle.loads
                 item = loads(record) if type(record) is bytes else record
                 self._items[number] = item
                 self._numbers[item[0]] = number
-                if type(record) is bytes and (are_outdated or not outdated.isdisjoint(used)):
+                is_current = format_number and loads is pickle.loads and outdated.isdisjoint(used)
+                if type(record) is bytes and not is_current:
                     self._touched[number] = None
                 if used:
                     self._code.use(number, tuple(used))
@@ -628,9 +629,9 @@ def loading(contents: Mapping[SegmentId, bytes]) -> Any:
     return _setting(_contents, contents)
 
 
-def loading_records(loads: Callable[[bytes], Any]) -> Any:
-    """Return a context in which `loads` unpickles the stored records, which the next checkpoint then rewrites."""
-    return _setting(_record_loader, loads)
+def loading_records(loader_for: Callable[[bytes], Callable[[bytes], Any]]) -> Any:
+    """Return a context that picks the loader of each record. Unless that is `pickle.loads`, the record is rewritten."""
+    return _setting(_record_loaders, loader_for)
 
 
 def _reduce(mapping: DurableDict[Any, Any]) -> tuple[Any, ...]:
@@ -641,7 +642,7 @@ def _reduce(mapping: DurableDict[Any, Any]) -> tuple[Any, ...]:
 
 _saving: ContextVar[Saving] = ContextVar("saving")
 _contents: ContextVar[Mapping[SegmentId, bytes]] = ContextVar("contents")
-_record_loader: ContextVar[Callable[[bytes], Any]] = ContextVar("record loader", default=pickle.loads)
+_record_loaders: ContextVar[Any] = ContextVar("record loaders", default=None)
 _loaded_code: ContextVar[tuple[Mapping[int, Any], list[int]]] = ContextVar("code")
 _RECORD_REDUCERS: Mapping[type, Any] = ChainMap(
     {DurableDict: DurableDict._reduce_embedded},  # noqa: SLF001

@@ -84,13 +84,16 @@ class Loader(Hooks):
 
     def loads(self, data: bytes, buffers: Any = ()) -> Any:
         """Load a pickle."""
-        with loading_records(self._loads):
-            return self._loads(data, buffers)
+        with loading_records(self._loader_for):
+            return self._loader_for(data)(data, buffers=buffers)
 
-    def _loads(self, data: bytes, buffers: Any = ()) -> Any:
+    def _loader_for(self, data: bytes) -> Callable[..., Any]:
         if self.converted or self.open_definitions or _NEEDS_HOOKS.search(data):
-            return Unpickler(data, self, buffers).load()
-        return pickle.loads(data, buffers=buffers)
+            return self._with_hooks
+        return pickle.loads
+
+    def _with_hooks(self, data: bytes, buffers: Any = ()) -> Any:
+        return Unpickler(data, self, buffers).load()
 
     # -- Hooks
 
@@ -101,7 +104,7 @@ class Loader(Hooks):
             return self._replacements[id(function)](*arguments)
         if _loads_message(function):
             _python, _folders, data, *buffers = arguments
-            return self._loads(data, buffers)
+            return self._with_hooks(data, buffers)
         if isinstance(function, type) and function in self.converted:
             return self.attempt(lambda: self.converted[function].called(function, arguments))
         return self.attempt(lambda: function(*arguments), arguments[0] if _may_set_state(arguments) else None)
