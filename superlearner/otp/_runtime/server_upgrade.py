@@ -1,7 +1,7 @@
 """Gives one suspended server the code of a reload: converts its state, calls `code_change`, and swaps them in."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextvars import Context
 from functools import partial
 from typing import Any
@@ -30,6 +30,7 @@ from superlearner.otp.genserver import GenServer
 from superlearner.otp.messages import Exit, Stop, exit_reason, find_error
 from superlearner.pickling.conversion.conversion import Conversion, ConversionError
 from superlearner.pickling.conversion.doubtful_edits import Doubt, DoubtfulEdits
+from superlearner.pickling.objects.initialisers import initialised_names
 
 #: Stands for a message that does not fit the new classes.
 _UNFIT = object()
@@ -50,6 +51,7 @@ async def convert_state(
             state = _hand_over(old, server, process.state, conversion.convert)
             if process.version.ambiguous and process.version.is_current(cls.version) and not converts(cls):
                 conversion.refuse([_about_ambiguous_version(cls.__name__)])
+            conversion.refuse(_about_new_attributes(old, server))
             return spec, server, state, _noting_ambiguity(process.version.kept_by(cls.version), process, cls)
 
         state = _hand_over(old, server, process.state, partial(conversion.draft, part=process.state))
@@ -59,6 +61,7 @@ async def convert_state(
         if not isinstance(result, Stop):
             attributes, result = conversion.convert((vars(server).copy(), result), _replacing(old, server))
             vars(server).update(attributes)
+            conversion.refuse(_about_new_attributes(old, server))
     except APPLICATION_ERRORS as error:
         raise failure(process.id, error) from cause_of(error)
     try:
@@ -95,6 +98,17 @@ def _about_ambiguous_version(name: str) -> Doubt:
         "If it expects the earlier form, give it a code_change that converts the state back. Give each form its own "
         "version, so that reloads can check this.",
     )
+
+
+def _about_new_attributes(old: GenServer, new: GenServer) -> Iterator[Doubt]:
+    added = initialised_names(type(new), ["init"]) - initialised_names(type(old), ["init"])
+    if missing := sorted(name for name in added if not hasattr(new, name)):
+        name = type(new).__name__
+        yield Doubt(
+            name,
+            f"{name}.init sets the attribute {', '.join(missing)}, which the running server lacks",
+            "Give it a default in the class, or set it in code_change.",
+        )
 
 
 def _noting_ambiguity(new: StateVersion, process: ServerProcess, cls: type[GenServer]) -> StateVersion:

@@ -22,7 +22,7 @@ _NO_FALL_THROUGH = frozenset(
 )
 
 
-def initialised_names(cls: type) -> set[str]:
+def initialised_names(cls: type, constructors: Sequence[str] = ("__init__", *POST_INITS)) -> set[str]:
     """Return the attributes that constructing an object always assigns, except those that its start hook may assign.
 
     >>> class Account:
@@ -34,7 +34,7 @@ def initialised_names(cls: type) -> set[str]:
     {'balance'}
     """
     names = set()
-    for method in ("__init__", *POST_INITS):
+    for method in constructors:
         names |= _Method(cls, cls.__mro__, method).always_assigned()
     return names.difference(*_Method(cls, cls.__mro__, "__actor_start__").assigned)
 

@@ -83,6 +83,29 @@ def test_accepting_a_new_argument_does_not_excuse_its_attribute(cluster, cell):
         cluster.actor(main.Account, "ann", name="it", if_exists="reload", accept_edits=["key"])
 
 
+SERVER = """
+class Till(sl.GenServer):
+    def init(self):
+        # init
+        return 100
+    def handle_call(self, amount, sender, total):
+        return sl.Reply(total - amount, total)
+    # class
+"""
+
+
+@pytest.mark.slow_after(1)
+@pytest.mark.parametrize("remedy", ["fee = 1", "def code_change(self, _, total): self.fee = 1; return total"])
+def test_an_attribute_that_a_servers_init_now_sets_is_refused_too(cluster, cell, remedy):
+    sandbox = cluster.create_sandbox("it", cell(IMPORTS + SERVER).Till)
+    charging = SERVER.replace("# init", "self.fee = 1").replace("- amount", "- amount - self.fee")
+    with pytest.raises(ReloadFailed, match=r"Till.init sets the attribute fee.*default.*code_change"):
+        sandbox.reload(cell(charging).Till)
+    assert sandbox.call("Till", 10) == 90
+    sandbox.reload(cell(with_member(charging, remedy)).Till)
+    assert sandbox.call("Till", 10) == 89
+
+
 class Base:
     def __init__(self):
         self.of_base = 0
