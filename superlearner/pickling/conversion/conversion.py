@@ -108,7 +108,9 @@ class Conversion:
         successors = {cls: self.successors.of_class(cls) or cls for cls in known if reload.updates}
         self._class_data = ClassData(reload, successors | dict(self._servers))
         used = used_by(self._servers)
-        self._key_code = {cls: KeyCode.of(cls) for cls in successors if has_value(cls) and cls.__hash__}
+        self._key_code = {
+            cls: KeyCode.of(cls) for cls in successors if has_value(cls) and cls.__hash__ is not None
+        }
 
         self.on_undo.append(reload.undo)
         reload.apply()

@@ -103,12 +103,12 @@ class Edits:
             if before.initialised is not None
             and (names := {*after.fields, *(after.initialised or ())} - {*before.fields, *before.initialised})
         }
-        missing = defaultdict(set)
+        missing: dict[type, set[str]] = defaultdict(set)
         for obj in Survey(state, Successors()).objects.values() if added else ():
             missing[type(obj)].update(name for name in added.get(type(obj), ()) if _lacks(obj, name))
         for cls in added:
-            if names := sorted(missing[cls]):
-                yield _about_missing(cls.__name__, ", ".join(names))
+            if missing[cls]:
+                yield _about_missing(cls.__name__, ", ".join(sorted(missing[cls])))
 
     def with_new_hooks(self) -> list[type]:
         """Return the new versions of the stored classes whose ``__setstate__`` is new or edited."""
