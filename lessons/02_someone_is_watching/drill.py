@@ -13,7 +13,7 @@ LANES = {"ann": "Ann's hold", "bob": "Bob's hold", "cid": "Cid's ticket"}
 PAYER = "cid"
 YOURS, TAKEN, LEAKED, TWICE = "yours", "taken", "leaked", "given twice"
 ANN, CID, HALL = "Kill Ann", "Kill Cid", "Kill the hall"
-LINK, AGAIN = "Link the sessions to the hall", "Start over"
+LINK, AGAIN = "Link to the hall", "Start over"
 NO_CHECKPOINTS = Checkpoint(every=None)
 
 
@@ -61,6 +61,7 @@ def shop(run: Run) -> Any:
 def open_shop(run: Run) -> None:
     run.start(shop(run), checkpoint=NO_CHECKPOINTS)
     run.facts.update(sessions=set(SEATS), linked=False, rate=1.5)
+    run.say("Each dot is a fan who asks for the seat of Ann, Bob or Cid. So far, all three are taken.")
 
 
 def fans_of(owner: str) -> Lane:
@@ -128,6 +129,13 @@ async def start_over(run: Run) -> str:
     return "Ann and Bob each hold a seat again, and Cid has paid for his. No session is linked to the hall."
 
 
+def who_is_here(run: Run) -> str:
+    sessions = run.facts["sessions"]
+    links = "linked" if run.facts["linked"] else "not linked"
+    here = f"In the shop: {names(sessions)}, {links} to the hall." if sessions else "No session is left."
+    return here if len(sessions) == len(SEATS) else f"{here} “{AGAIN}” brings everyone back."
+
+
 def frees_one_seat(run: Run) -> str | None:
     anns = [press.facts["told"]["ann"] for press in run.pressed(ANN, has_hall_died=False)]
     cids = [press.facts["told"]["cid"] for press in run.pressed(CID, has_hall_died=False)]
@@ -167,6 +175,7 @@ DRILL = Drill(
         Button(AGAIN, start_over),
     ],
     chart="lane",
+    strip=who_is_here,
     layers=["supervisors"],
     goals=[
         Goal(

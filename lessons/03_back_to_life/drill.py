@@ -68,9 +68,8 @@ def till_restarts(run: Run, start: float) -> list[float]:
 
 
 def gauge(run: Run) -> str:
-    return (
-        f"Restarts of the till in the last {MAX_SECONDS} s: {len(till_restarts(run, run.now - MAX_SECONDS))}"
-    )
+    recent = till_restarts(run, run.now - MAX_SECONDS)
+    return f"Restarts of the till by the current supervisor in the last {MAX_SECONDS} s: {len(recent)}"
 
 
 def stops_two_jobs(run: Run) -> str | None:

@@ -80,7 +80,7 @@ def customers_of(part: str, request: str, harm: Callable[[Any, list[Any]], str |
             return str(reply)
         return harm(reply, earlier) if harm else None
 
-    return Lane(part, ask, rate=2.5, problem=problem)
+    return Lane(part, ask, problem=problem)
 
 
 def count_lost(count: int, earlier: list[Any]) -> str | None:
@@ -157,7 +157,7 @@ DRILL = Drill(
         Goal(
             "Two with one kill",
             "Find the one kill that restarts exactly two parts.",
-            "`rest_for_one` spares whatever comes earlier in the list, and visitors has another supervisor.",
+            "Prices comes earlier in the list, and visitors has another supervisor, so both were spared.",
             restarts_two,
             hint="Which part has exactly one other after it? Press **Kill seats**.",
         ),

@@ -12,10 +12,10 @@ from superlearner.otp import GenServer, Reply, child, supervisor
 from superlearner.teaching.content.shop import Hall
 from superlearner.teaching.drill import PATIENCE, Button, Drill, Goal, Lane, Run, sold_twice
 
-CLOSE, OPEN, OPEN_LATE = "Close the bank", "Open the bank", "Open it just after an attempt"
+CLOSE, OPEN, OPEN_LATE = "Close the bank", "Open the bank", "Open after next attempt"
 KILL = "Kill the adapter"
 ATTEMPTS = "attempts"
-CARD, CASH, NEEDLESS, REFUSED = "paid by card", "cash only", "cash, bank open", "refused"
+CARD, CASH, NEEDLESS, REFUSED = "paid by card", "cash only", "cash while open", "refused"
 #: Seconds of an outage that counts as long, and for which attempts are counted before and after a kill.
 LONG = 10
 WINDOW = 3
@@ -65,13 +65,15 @@ def outage(run: Run) -> Outage | None:
 async def watch_bank(run: Run) -> None:
     while True:
         current = outage(run)  # before the call, since an older report says nothing about a newer outage
-        door, attempts = await run.box("bank").call("Bank", "report", PATIENCE)
-        for ago, answer in attempts:
+        door, report = await run.box("bank").call("Bank", "report", PATIENCE)
+        for ago, answer in report:
             if ago < run.now:
                 run.record(ATTEMPTS, answer, "" if answer == "open" else REFUSED, ago=ago)
         if current and door == "open":
             current.opened = run.now
             run.say("The bank is open again. The adapter will find out at its next attempt.")
+        if run.presses and not outage(run) and any(answer == "open" for _, answer in report):
+            run.say("The adapter has connected to the bank.")
         await asyncio.sleep(REPORT)
 
 

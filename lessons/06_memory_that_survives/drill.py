@@ -81,10 +81,14 @@ async def audit(run: Run) -> str:
         return f"Nobody saw an error, but the hall took a retry for a new order. Seat {min(lost)} is on no ticket."
     if errors:
         return "A customer saw an error and went home. This time, the hall had not sold them a seat."
+    if not run.row(HALL).durable:
+        return (
+            "No customer was harmed this time, but only by luck: this hall replies before a sale is stored."
+        )
     if policy == WITH_KEY:
         left = [fault for fault in FAULTS if not survived(run, fault)]
         return "Every order got exactly one seat." + (f" Still to try: {', '.join(left)}." if left else "")
-    return "No customer was harmed this time: no reply was on its way, and every confirmed sale was stored."
+    return "No customer was harmed this time. A kill between two orders is the easy case."
 
 
 def has_lost_reply(run: Run, customer: Customer) -> bool:
@@ -143,7 +147,7 @@ def charges_twice(run: Run) -> str | None:
 
 def sells_exactly_once(run: Run) -> str | None:
     presses = [survived(run, fault) for fault in FAULTS]
-    if all(presses):
+    if all(presses) and run.row(HALL).durable:
         return f"Four faults cost only a wait of up to {max(own[0].facts['wait'] for own in presses):.1f} s."
     return None
 

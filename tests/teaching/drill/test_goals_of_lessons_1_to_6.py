@@ -7,7 +7,7 @@ from superlearner.testing import VirtualCluster
 from tests.support.teaching.drill_kit import panel_of
 
 SAVE, PROCESS, SANDBOX, NODE = "Take a checkpoint", "Kill the process", "Kill the sandbox", "Kill the node"
-LINK = "Link the sessions to the hall"
+LINK = "Link to the hall"
 #: A lesson, the moves, and the measured sentence of each goal that they reach.
 PLAYS = {
     "no checkpoint": ("01", [2, PROCESS, 2, SANDBOX, 2, NODE], {}),
