@@ -6,6 +6,7 @@ import gc
 import os
 import random
 import signal
+import subprocess
 import sys
 import threading
 import time
@@ -306,3 +307,24 @@ def test_pause_leaves_the_collector_on_after_another_thread_resumes(monkeypatch)
     enabled = gc.isenabled()
     gc.enable()
     assert enabled
+
+
+@pytest.mark.slow
+def test_a_cluster_runs_while_a_stand_in_or_a_mock_is_in_the_time_module():
+    """In a process of its own, because a failure corrupts memory."""
+    program = """
+import datetime, time
+from unittest import mock
+from superlearner.testing import VirtualCluster
+from superlearner.testing.virtual.environment import installed
+
+class Calendar:
+    def today(self): return datetime.date.today()
+
+for patched in (installed(), mock.patch("time.gmtime")):
+    with patched, VirtualCluster() as cluster:
+        before = time.time, time.gmtime
+        assert abs(cluster.actor(Calendar).today().result() - datetime.date.today()).days <= 1
+        assert (time.time, time.gmtime) == before
+"""
+    subprocess.run([sys.executable, "-c", program], check=True)

@@ -6,13 +6,16 @@ process. So its clock is replaced by one that gives each thread the time of its 
 
 import datetime as dt
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from functools import partial
-from importlib.util import find_spec
+from functools import cache, partial
+from importlib import import_module
+from importlib.util import find_spec, module_from_spec
 from time import monotonic_ns, time_ns
+from types import BuiltinFunctionType
 
-from superlearner.testing.virtual.environment import SimulatedEnvironment, current
+from superlearner.testing.virtual.environment import SimulatedEnvironment, current, patches_lock
 
 #: Pyodide has no build of it.
 IS_AVAILABLE = find_spec("time_machine") is not None
@@ -41,7 +44,28 @@ def simulated_dates() -> Iterator[None]:
                 _travel.close()
 
 
+@cache
+def _import_extension() -> None:
+    """Import the part of time-machine that is in C, while no stand-in or mock is in `time`.
+
+    It keeps the functions that it finds there, and writes into each as into a C function. That corrupts the memory of
+    any other object.
+    """
+    unpatched = vars(module_from_spec(time.__spec__))
+    built_in = {name: value for name, value in unpatched.items() if type(value) is BuiltinFunctionType}
+    with patches_lock:
+        others = {
+            name: value for name in built_in if type(value := vars(time)[name]) is not BuiltinFunctionType
+        }
+        try:
+            vars(time).update({name: built_in[name] for name in others})
+            import_module("_time_machine")
+        finally:
+            vars(time).update(others)
+
+
 def _start() -> None:
+    _import_extension()
     import time_machine  # only now, since it imports pytest if that is installed
 
     now = time_ns()

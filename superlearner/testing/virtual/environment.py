@@ -423,7 +423,7 @@ _PATCHES = [
 _FIRST_STAND_INS = [patch.stand_in for patch in _FUNCTIONS]
 #: The outermost `installed` block of each thread that has one.
 _blocks: set[object] = set()
-_lock = threading.RLock()
+patches_lock = threading.RLock()
 
 
 @contextmanager
@@ -434,14 +434,14 @@ def installed() -> Iterator[None]:
         return
     block = object()
     try:
-        with _lock:
+        with patches_lock:
             _blocks.add(block)
             patches.apply(_PATCHES)
         current.installed = True
         yield
     finally:
         current.installed = False
-        with _lock:
+        with patches_lock:
             _blocks.discard(block)
             if not _blocks:
                 patches.restore(_PATCHES)
