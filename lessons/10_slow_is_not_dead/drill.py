@@ -150,9 +150,7 @@ async def announce(run: Run, node: str) -> None:
         )
         await asyncio.sleep(began.at + HOLD - 0.5 - run.now)
         if run.pressed(FREEZE)[0] is began and run.faults():
-            run.say(
-                f"A fault of this drill always expires, so {node} thaws and the failover goes on without you."
-            )
+            run.say("The faults of this drill always expire, so the cluster now recovers without you.")
 
 
 async def take_step(run: Run) -> str:

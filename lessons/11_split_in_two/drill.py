@@ -48,6 +48,11 @@ def queue(run: Run) -> str:
     return f"At the kiosk now: {len(run.waiting()) - readers} to buy, {readers} for the programme"
 
 
+def can_cut(run: Run) -> bool:
+    rows = (run.row("hall"), run.row("kiosk"))
+    return not run.faults() and all(row and row.status == "running" for row in rows)
+
+
 async def cut(run: Run, far: list[str]) -> None:
     near = [node.name for node in await run.cluster.nodes() if node.name not in far]
     await run.inject(run.cluster.chaos.partition([["scheduler", *near], far]))
@@ -132,8 +137,8 @@ DRILL = Drill(
         Lane(GROUPS, partial(ask, "buy"), rate=group_rate, problem=wrong_ticket, queue=12, at="kiosk"),
     ],
     controls=[
-        Button(CUT_ONE, cut_one, when=lambda run: not run.faults()),
-        Button(CUT_TWO, cut_two, when=lambda run: not run.faults()),
+        Button(CUT_ONE, cut_one, when=can_cut),
+        Button(CUT_TWO, cut_two, when=can_cut),
         Button(HEAL, heal, when=lambda run: run.faults()),
         Button(SEND, send_group),
     ],
@@ -159,7 +164,7 @@ DRILL = Drill(
             "The programme needs no hall. Can you still make a reader wait over five seconds?",
             "A server handles one call at a time, so waiting in `handle_call` delays everyone.",
             delays_the_programme,
-            hint="While two nodes are cut off, press **Send four buyers**.",
+            hint="While two nodes are cut off, press **Send four buyers**, twice if necessary.",
         ),
     ],
     solution=[[3, CUT_ONE], [HEAL, 3, CUT_TWO], [SEND, 14]],

@@ -194,14 +194,14 @@ DRILL = Drill(
         Goal(
             "Break every part",
             "Crash each of the three parts, or kill its node. Do the books still agree?",
-            "That proves little: a click rarely hits the middle of an order. That is why the check tries each step.",
+            "That proves little, since a click rarely hits the middle of an order. The check tries every step.",
             survives_each_part,
             hint="Choose each **Part** in turn, and press **Crash it** or **Kill its node**.",
         ),
         Goal(
             "Catch half an order",
             "Which part must freeze to leave a customer charged, but without a seat?",
-            "Two services never change at the same instant, so audit only finished orders.",
+            "The services change one after the other, so audit only finished orders.",
             catches_half_an_order,
             hint=f"Retry with the same number, choose **hall**, and press **{FREEZE}**.",
         ),
