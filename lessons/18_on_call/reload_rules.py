@@ -260,7 +260,7 @@ def wrong_reply(error, phase, owners):
         phase = "returning"
     when = WHEN[phase].replace("over", "after a reload over").capitalize()
     if not isinstance(error, WrongReply):
-        return "unsaved" if isinstance(error, UnsavedChange) else phase, Mismatch(
+        return "unsaved" if UnsavedChange.__name__ in str(error) else phase, Mismatch(
             f"{when}, your hall replies to every request.", "a reply", str(Raised.of(error))
         )
     request, right, got = error.args

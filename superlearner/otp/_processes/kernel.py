@@ -156,8 +156,8 @@ class Kernel:
         self.saved_options: dict[tuple[Any, ...], dict[str, Any]] = {}
         #: By path: why a child of a dynamic supervisor was not restored, although it had a saved state.
         self.dropped_children: dict[tuple[Any, ...], Any] = {}
-        #: Whether a handler of a bare class has raised, and the application exits to recover its state.
-        self.bare_handler_raised = False
+        #: Whether the application exits to undo a request: it was refused, or a handler of a bare class has raised.
+        self.blames_request = False
         #: Called with a server whose state is lost because it will restart from `init`.
         self.on_reset: Callable[[Process], None] | None = None
         #: Called with the servers that a reload has stopped although they had a state.

@@ -93,6 +93,8 @@ class ServerProcess(Process):
         self.pickled_version: bytes | None = None
         self._continuation: Any = ABSENT
         self._terminating = False
+        #: Whether it exits so that a restart from the checkpoint undoes a refused call.
+        self._undoes_call = False
         #: The caller of the latest call.
         self._caller: Pid | None = None
         #: Sends the reply of ``Stop(reply=...)``, after `terminate`.
@@ -252,7 +254,7 @@ class ServerProcess(Process):
             self._check_attributes(reason)
         super().die(reason)
 
-        root = self.kernel.root if self._loses_state(reason) else None
+        root = self.kernel.root if self._undoes_call or self._loses_state(reason) else None
         if root is None:
             return
         if self.recovers:
@@ -265,7 +267,7 @@ class ServerProcess(Process):
     @property
     def recovers(self) -> bool:
         """Whether the whole application exits with this server, to be restarted from a checkpoint."""
-        return self.spec.recover or isinstance(self.server, ClassHost)
+        return self.spec.recover or self._undoes_call or isinstance(self.server, ClassHost)
 
     def _loses_state(self, reason: Any) -> bool:
         """Return whether the supervisor responds to this exit with a restart from `init`."""
@@ -413,14 +415,11 @@ class ServerProcess(Process):
             return self._answered(sender, request, began, result)
         assert self._outside is not None
         error = self._outside.refusal("handle_call", changes)
-        if self.recovers:  # the restart from the checkpoint undoes the call, even its changes in place
-            before.put_back()  # or `AttributeCheck` would report a loss
-            self.crash(error, request)
-            return False
-        # A crash would lose the whole state. Nothing is put back, as the state may hold the same objects.
-        error.advice = "The call was handled, and its changes stay."
-        sender.fail(error)
-        return self._answered(sender, request, began, result)
+        before.put_back()  # or `AttributeCheck` would report a loss
+        # Only the checkpoint has the state without the changes in place. A restart from `init` would lose it all.
+        self._undoes_call = self.kernel.blames_request = True
+        self.crash(error, request)
+        return False
 
     def _answered(self, sender: Sender, request: Any, began: float, result: Any) -> bool:
         if sender.arrived and self.kernel.clock() - sender.arrived >= SLOW_CALL:
@@ -519,7 +518,7 @@ class ServerProcess(Process):
             if self.current in _WITHOUT_CALLER and not isinstance(self.server, ClassHost):
                 self.kernel.misuse.log_crash(f"{self.behaviour}.{self.current}", error)
             if isinstance(self.spec, BareChild) and self.recovers and not self._terminating:
-                self.kernel.bare_handler_raised = True
+                self.kernel.blames_request = True
         if self.outcome is None:
             self._start_ended("error", reason)
         else:

@@ -20,10 +20,15 @@ from superlearner.pickling.classes.cloudpickle_compat import extract_code_global
 _LAZY: Any = getattr(types, "LazyImportType", None)
 
 
+def is_lazy(value: Any) -> bool:
+    """Return whether this is the value of a global that is not imported yet."""
+    return type(value) is _LAZY
+
+
 def import_globals(scope: dict[str, Any], names: Iterable[str]) -> None:
     """Import those of these globals that are still lazy. One that fails stays so, and pickling it raises."""
     for name in names:
-        if type(scope.get(name)) is _LAZY:
+        if is_lazy(scope.get(name)):
             with suppress_errors(Exception):
                 scope[name] = scope[name].resolve()
 

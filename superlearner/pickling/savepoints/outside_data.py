@@ -2,7 +2,7 @@
 
 Nothing is pickled or instrumented. A call is seen to assign another value, to change the length of a container or the
 items of a small one, or to advance an `itertools.count`. Filling a None is no change: that is how a connection or a
-model is loaded on first use.
+model is loaded on first use. Nor is the first use of a lazy import.
 """
 
 import itertools
@@ -14,6 +14,7 @@ from typing import Any
 
 from superlearner.errors import UnsavedChange
 from superlearner.pickling.classes.fingerprints import SCALARS
+from superlearner.pickling.classes.lazy_imports import is_lazy
 from superlearner.pickling.objects.durable_dict import DurableDict
 from superlearner.pickling.savepoints.installed_variables import InstalledVariables, Slot
 from superlearner.pickling.savepoints.variables import CONTAINERS, UNBOUND, contents_of, refill
@@ -92,7 +93,7 @@ class Snapshot:
         if now is before:
             return self._differs_inside(before)
         is_equal = type(now) is type(before) and type(now) in SCALARS and now == before
-        return not (is_equal or before is None)
+        return not (is_equal or before is None or is_lazy(before))
 
     def _differs_inside(self, value: Any) -> bool:
         if (count := _beside(value, self._counters, self._counts)) is not None:
@@ -126,11 +127,13 @@ class OutsideData:
         #: The namespaces in which a variable may appear, and their sizes when they were searched.
         self._scopes: list[Any] = []
         self._sizes: list[int] | None = None
+        #: The lazy imports, behind which the search could not look.
+        self._lazy: list[Slot] = []
         self._latest: Snapshot | None = None
 
     def snapshot(self) -> Snapshot | None:
         """Return a snapshot for a call that begins; None if there is nothing to watch."""
-        if self._sizes != list(map(len, self._scopes)):
+        if self._sizes != list(map(len, self._scopes)) or not all(map(is_lazy, map(_value_of, self._lazy))):
             self._search()
         if not self._slots and self._server is None:
             return None
@@ -144,6 +147,7 @@ class OutsideData:
         self._slots = [slot for slot in found.slots if slot.name not in self._transient]
         self._scopes = list(map(vars, found.owners.values()))
         self._sizes = list(map(len, self._scopes))
+        self._lazy = [slot for slot in self._slots if is_lazy(_value_of(slot))]
         self._latest = None
 
     def refusal(self, method: str, changes: Sequence[Slot]) -> UnsavedChange:

@@ -754,7 +754,7 @@ class Host:
                 continue
         self._event_sender.flush()
         # A server that raises without any request would do so after each restart, so that must count.
-        blames_request = self._kernel.bare_handler_raised and self._has_requests
+        blames_request = self._kernel.blames_request and self._has_requests
         self.write(stopping.Ended(reason=_plain_reason(reason), blames_request=blames_request))
         self._finish(0)
 

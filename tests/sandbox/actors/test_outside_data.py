@@ -10,7 +10,7 @@ import pytest
 
 import superlearner as sl
 from superlearner.errors import InvalidSpec, ProcessDied, UnsavedChange
-from superlearner.otp import GenServer, Reply, child
+from superlearner.otp import GenServer, Reply, child, supervisor
 from superlearner.pickling.savepoints.installed_variables import MAX_VARIABLES, InstalledVariables
 from superlearner.pickling.savepoints.outside_data import MAX_ITEMS, OutsideData
 
@@ -159,6 +159,24 @@ def test_a_variable_is_watched_once_it_exists(shop_module):
     assert seen == [[], ["visits"]]
 
 
+@pytest.mark.skipif(sys.version_info < (3, 15), reason="needs lazy imports")
+@pytest.mark.parametrize(
+    ("line", "rows"), [("import late_store", "late_store.ROWS"), ("from late_store import ROWS", "ROWS")]
+)
+def test_a_lazy_import_is_no_change_and_is_then_watched(install, line, rows):
+    source = f"lazy {line}\nclass Shop:\n def add(self, *rows): {rows}.extend(rows)"
+    cls = install("some_shop", source).Shop
+    # Only now, as a module that is imported already would be bound at once.
+    install("late_store", STORE).__file__ = "/editable/late_store.py"
+    outside = OutsideData(cls)
+    seen = []
+    for added in ([], [1]):
+        before = outside.snapshot()
+        cls().add(*added)
+        seen.append([slot.name for slot in before.changes()])
+    assert seen == [[], ["ROWS"]]
+
+
 def test_the_work_for_a_call_is_bounded(install):
     tables = "".join(
         f"    t{number} = list(range({MAX_ITEMS // 2}))\n" for number in range(2 * MAX_VARIABLES)
@@ -279,14 +297,16 @@ def test_a_durable_server_that_changes_self_is_restored_without_that_call(cluste
     assert shop.call(hall.__name__, "connect") == 2
 
 
-@pytest.mark.parametrize("request_id", [None, "order-1"])
-def test_a_server_that_a_crash_would_reset_keeps_its_state(cluster, request_id):
-    shop = cluster.create_sandbox("shop", child(Hall, name="hall"), durable=True)
-    assert shop.call("hall", "buy") == 1
-    with pytest.raises(UnsavedChange, match="its changes stay") as refused:
-        shop.call("hall", "count on self", request_id=request_id)
-    assert not refused.value.definite
-    assert shop.call("hall", "buy") == 3
+@pytest.mark.parametrize("options", [{}, {"restart": "temporary"}, {"recover": True}], ids=str)
+def test_the_retries_of_a_refused_call_buy_nothing_and_lose_nothing(cluster, options):
+    halls = supervisor([child(Hall, id="hall", name="hall", **options), child(Hall, id="bar", name="bar")])
+    # Any exit that counts would end this sandbox.
+    shop = cluster.create_sandbox("shop", halls, durable=True, restart="temporary")
+    assert (shop.call("hall", "buy"), shop.call("bar", "buy")) == (1, 1)
+    for request_id in (None, "order-1"):
+        with pytest.raises(ProcessDied, match=r"changed self\.sold"):
+            shop.call("hall", "count on self", request_id=request_id)
+    assert (shop.call("hall", "buy"), shop.call("bar", "buy")) == (2, 2)
 
 
 def test_the_suggested_line_allows_a_servers_attribute_without_an_alert(cluster):

@@ -171,8 +171,6 @@ class SandboxHandle(HasMode[Mode]):
             Each says whether the request may have taken effect (``definite``).
         NotDurable
             The sandbox has ``durability="reply"``, and the effect could not be stored.
-        UnsavedChange
-            The sandbox is durable, and the handler has changed data outside its state.
         RequestIdTaken
             The id was used for a different request, which may have taken effect; this one was not executed.
         ClassMismatch
