@@ -12,6 +12,7 @@ from typing import Any
 
 from pydantic import BaseModel, ValidationError
 
+from superlearner._util.requester import asking_as
 from superlearner._util.user_code import is_package_file
 from superlearner.arsenal import audit
 from superlearner.arsenal.access import Caller, allows, caller_access
@@ -63,7 +64,8 @@ async def run_operation(
         parameters = audit.redacted(params)
         if operation.dangerous and not confirm:
             raise NotConfirmed(operation.name)  # noqa: TRY301
-        return await execute_validated(operation, cluster, params)
+        with asking_as(caller.name):
+            return await execute_validated(operation, cluster, params)
     except asyncio.CancelledError:
         outcome = "cancelled"
         raise

@@ -5,7 +5,7 @@ leaves for a reader passes through `for_reader`, which puts the second in place 
 releases have no counterpart, so their summaries become empty, and their exit reasons are withheld.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import fields, is_dataclass
 from functools import cache
 from typing import Any, cast
@@ -14,6 +14,7 @@ from superlearner._util.fast_dataclass import changed
 from superlearner.core.durability.shards import without_keys
 from superlearner.core.health.alerts import Alert
 from superlearner.core.history import Event
+from superlearner.core.inspection import Inspection, LastException, last_exception
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.table import Table
 from superlearner.core.snapshot.trees import Tree
@@ -51,6 +52,18 @@ def for_reader[T](data: T) -> T:
     'Database'
     """
     return cast("T", _redacted(data))
+
+
+def public_exception(story: Sequence[Event], inspection: Inspection | None) -> LastException | None:
+    """Return a sandbox's `last_exception` as a reader may see it.
+
+    >>> error = LastException(1.0, "KeyError: 'pin'", "in add, cart.py line 14", "Traceback")
+    >>> public_exception([], Inspection("<a.cart.1>", "cart", "Cart", "actor", error=error))
+    LastException(at=1.0, text='KeyError', where='', traceback='')
+    """
+    crashes = for_reader([event for event in story if event.detail.get("traceback")])
+    found = last_exception(crashes, inspection and inspection.redacted())
+    return found and changed(found, traceback="")
 
 
 def _redacted(data: Any) -> Any:

@@ -7,6 +7,7 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import ConfigDict, model_validator
 
 from superlearner._util.immutable import immutable
+from superlearner.arsenal.access import caller_access, sees_attributes
 from superlearner.arsenal.operation import (
     DURATION,
     AwaitedCluster,
@@ -28,6 +29,8 @@ from superlearner.arsenal.results.listing import (
 )
 from superlearner.arsenal.results.rows import SANDBOX, OneSandbox, SandboxRow
 from superlearner.core.info import ApplicationVersion, CheckpointInfo, Migration, SandboxStatus
+from superlearner.core.inspection import LastException, last_exception
+from superlearner.core.redaction import public_exception
 from superlearner.core.spec import OPEN_FILES, Checkpoint, PlacementStrategy, Resources
 from superlearner.core.supervision.restart import Restart
 from superlearner.errors import (
@@ -37,6 +40,7 @@ from superlearner.errors import (
     NoConnection,
     NoGroup,
     NoPlacement,
+    NoProcess,
     NoQuorum,
     NoSandbox,
     ReloadFailed,
@@ -44,12 +48,15 @@ from superlearner.errors import (
     SandboxExists,
     SandboxFailed,
     StartFailed,
+    SuperlearnerError,
     UnknownNode,
 )
 from superlearner.otp.application import ByPath
 
 #: Valid names of new sandboxes, nodes and groups.
 NAME = r"^[A-Za-z0-9_][A-Za-z0-9_-]*$"
+#: Seconds to wait for a sandbox's latest exception.
+_EXCEPTION_TIMEOUT = 1.0
 
 
 class SandboxResult(Result):
@@ -115,10 +122,37 @@ async def list_sandboxes(cluster: AwaitedCluster, params: SandboxQuery) -> Sandb
     )
 
 
+class SandboxDetails(SandboxResult):
+    """One sandbox, with its latest exception."""
+
+    exception: LastException | None = Field(
+        None, description="The latest exception that its actor has raised, or that has crashed a process."
+    )
+    failure: str | None = Field(
+        None, description="Why the running sandbox could not be asked; `exception` then covers only crashes."
+    )
+
+
 @operation("GET", SANDBOX, access="read", timeout=30.0, errors=[NoSandbox])
-async def get_sandbox(cluster: AwaitedCluster, params: OneSandbox) -> SandboxResult:
-    """Return one sandbox."""
-    return SandboxResult(sandbox=SandboxRow.of(await cluster.sandbox(params.id).info()))
+async def get_sandbox(cluster: AwaitedCluster, params: OneSandbox) -> SandboxDetails:
+    """Return one sandbox, with its latest exception.
+
+    A running sandbox has 1 s to respond. An actor remembers its exception until it restarts or migrates. With `read`
+    access, an actor's exception has only its type, and no exception has a traceback.
+    """
+    sandbox = cluster.sandbox(params.id)
+    info = await sandbox.info()
+    inspection = failure = None
+    try:
+        if info.status == "running":
+            inspection = await sandbox.inspect(timeout=_EXCEPTION_TIMEOUT)
+    except NoProcess:
+        pass  # it has neither an actor nor a GenServer
+    except SuperlearnerError as error:
+        failure = error.what()
+    find = last_exception if sees_attributes(caller_access.get()) else public_exception
+    exception = find(await sandbox.events(), inspection)
+    return SandboxDetails(sandbox=SandboxRow.of(info), exception=exception, failure=failure)
 
 
 class Logs(Result):

@@ -35,6 +35,7 @@ from superlearner.cluster.control.unnamed_actors import UnnamedActors
 from superlearner.cluster.node.agent import LEASE_OP, NODE_LOST_OP, NODE_REJOINED_OP, SETTLED_OP
 from superlearner.cluster.storage.interfaces import Registry
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT, Endpoint
+from superlearner.core.attribution import Attribution
 from superlearner.core.control.events import (
     ApplicationReplaced,
     ControlEvent,
@@ -155,6 +156,7 @@ class ControlDriver(Effects):
         #: The nodes that failed to start, with the reason.
         self.failed: dict[str, str] = {}
         self.versions = ApplicationVersions()
+        self.attribution = Attribution()
         self.holds = Holds()
         self.grants = LeaseGrants(policy.lease, self.send_to_node, self.on_report)
         self.requests: Requests = Requests(self)
@@ -564,7 +566,7 @@ class ControlDriver(Effects):
 
     def record(self, *events: Event) -> None:
         """Append simultaneous events to the log and the journal, publish them, and check them for alerts."""
-        events = tuple(map(self._unused.annotate, events))
+        events = tuple(self.attribution.annotate(self._unused.annotate(event)) for event in events)
         self._recorder.record(*events)
         if not self._stopping:
             for event in events:

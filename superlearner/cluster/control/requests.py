@@ -33,6 +33,7 @@ from superlearner.cluster.control.unnamed_actors import LONG_GRACE, UnnamedActor
 from superlearner.cluster.node.commands import InstanceGone
 from superlearner.cluster.wire.channel import ServedChannel
 from superlearner.cluster.wire.names import node_id
+from superlearner.core.attribution import Attribution
 from superlearner.core.control.events import (
     ControlEvent,
     CreateRequested,
@@ -127,6 +128,7 @@ class ServedPlane(BackupHost, CollectorHost, FaultTarget, Protocol):
 
     actor_collector: ActorCollector
     alert_monitor: AlertMonitor
+    attribution: Attribution
     faults: FaultControl
     held_tasks: HeldTasks
     versions: ApplicationVersions
@@ -405,30 +407,30 @@ class Requests:
         await self._ask("destroy", DestroyRequested, sandbox)
         await self._plane.require_stored(sandbox, "destroyed")
 
-    async def restart(self, sandbox: str, holds: bool = False) -> SandboxInfo:
+    async def restart(self, sandbox: str, holds: bool = False, by: str | None = None) -> SandboxInfo:
         """Restart a sandbox; return once it runs. With `holds`, an actor that is down waits for its declaration."""
         if holds:
             self._plane.hold_timers(sandbox)
-        return self._info(await self._ask("restart", RestartRequested, sandbox))
+        return self._info(await self._ask("restart", RestartRequested, sandbox, by=by))
 
-    async def reset(self, sandbox: str) -> SandboxInfo:
+    async def reset(self, sandbox: str, by: str | None = None) -> SandboxInfo:
         """Discard the state of a sandbox that is down, and start it from scratch."""
         while (record := self._plane.state.sandboxes.get(sandbox)) and record.status == "restarting":
             await self._plane.wait_record_change(record)  # it may be searching a new node for a replica
         before = await self._plane.deliveries.status_of(sandbox)
         # The reset still took effect: another member keeps the group down, or the state cannot be saved.
         with suppress(GroupFailed, CheckpointFailed):
-            await self._ask("reset", ResetRequested, sandbox)
+            await self._ask("reset", ResetRequested, sandbox, by=by)
             await self.checkpoint(sandbox)  # so that the reset outlives the scheduler
         self._plane.deliveries.warn(sandbox, "reset", before)
         return await self.sandbox(sandbox)
 
-    async def move(self, sandbox: str, node: str) -> Migration:
+    async def move(self, sandbox: str, node: str, by: str | None = None) -> Migration:
         """Migrate a sandbox; return once it serves requests on the new node."""
         target = self._plane.state.migration_target(sandbox, node)
         if target is not None:
             await self._plane.expect(target, sandbox)  # before callers have to wait
-        moved: Migration = await self._ask("move", MigrationRequested, sandbox, node)
+        moved: Migration = await self._ask("move", MigrationRequested, sandbox, node, by=by)
         return moved
 
     async def checkpoint(self, sandbox: str) -> dict[str, Any]:
@@ -456,19 +458,20 @@ class Requests:
         newest_first = tuple(one for one in found if one.epoch > discarded)
         return CheckpointListing(newest_first, {**failed, **stored.failed})
 
-    async def restore(self, sandbox: str, epoch: int, seq: int) -> dict[str, Any]:
+    async def restore(self, sandbox: str, epoch: int, seq: int, by: str | None = None) -> dict[str, Any]:
         """Restart a sandbox from one of its checkpoints; return the new checkpoint with the same content."""
         before = await self._plane.deliveries.status_of(sandbox)
-        stored = await self._restore(sandbox, epoch, seq)
+        stored = await self._restore(sandbox, epoch, seq, by)
         await self._plane.deliveries.warn_of_restore(sandbox, before)
         return stored
 
-    async def _restore(self, sandbox: str, epoch: int, seq: int) -> dict[str, Any]:
+    async def _restore(self, sandbox: str, epoch: int, seq: int, by: str | None) -> dict[str, Any]:
         try:
             _, address, current, *_ = await self._owner(sandbox)
         except SandboxFailed:
-            await self._ask("restore", ResetRequested, sandbox, (epoch, seq))
+            await self._ask("restore", ResetRequested, sandbox, (epoch, seq), by=by)
             return await self.checkpoint(sandbox)
+        self._plane.attribution.note_command(sandbox, "restore", by)
         stored: dict[str, Any] = await self._on_instance(address, sandbox, current, "restore", epoch, seq)
         await self._wait_stored(sandbox, current, stored)
         return stored
@@ -489,13 +492,18 @@ class Requests:
         return self._plane.versions.of(self._plane.state.sandboxes[sandbox])
 
     async def roll_back(
-        self, sandbox: str, version: int | None, timeout: float, accepted: Sequence[str] = ()
+        self,
+        sandbox: str,
+        version: int | None,
+        timeout: float,
+        accepted: Sequence[str] = (),
+        by: str | None = None,
     ) -> list[Any]:
         """Reload an earlier version of a sandbox's application; return the host's status and payload."""
         async with self._plane.versions.lock(sandbox):
             await self.sandbox(sandbox)
             application = self._plane.versions.find(self._plane.state.sandboxes[sandbox], version)
-            return await self._reload(sandbox, b"", application, timeout, accepted)
+            return await self._reload(sandbox, b"", application, timeout, accepted, by)
 
     async def reload(
         self,
@@ -505,6 +513,7 @@ class Requests:
         timeout: float,
         replaces: str | None = None,
         accepted: Sequence[str] = (),
+        by: str | None = None,
     ) -> list[Any]:
         """Reload a sandbox's application; return the host's status and payload.
 
@@ -515,10 +524,16 @@ class Requests:
         async with self._plane.versions.lock(sandbox):
             if replaces is not None and replaces != digest(await self.application(sandbox)):
                 raise VersionChanged
-            return await self._reload(sandbox, body, application, timeout, accepted)
+            return await self._reload(sandbox, body, application, timeout, accepted, by)
 
     async def _reload(
-        self, sandbox: str, body: bytes, application: bytes, timeout: float, accepted: Sequence[str]
+        self,
+        sandbox: str,
+        body: bytes,
+        application: bytes,
+        timeout: float,
+        accepted: Sequence[str],
+        by: str | None,
     ) -> list[Any]:
         """Reload, or roll back if `body` is empty. For a known version, the host also gets the versions in between."""
         try:
@@ -527,7 +542,7 @@ class Requests:
             if not needs_reload(error.reason):
                 raise
             try:
-                await self._start_with(sandbox, application, rollback=not body)
+                await self._start_with(sandbox, application, by, rollback=not body)
             finally:
                 if is_from_other_python(error.reason):  # no rollback can run that code
                     self._plane.versions.forget(sandbox)
@@ -535,6 +550,7 @@ class Requests:
         before = self._plane.state.sandboxes[sandbox]
         replaced = before.spec.application
         crossed = self._plane.versions.begin(before, application, rollback=not body)
+        self._plane.attribution.note_command(sandbox, "reload" if body else "rollback", by)
         earlier = b"" if body else self._plane.versions.reply_for(before, application)
         patience = max(_MIN_RELOAD_PATIENCE, setting.get("move-timeout"))
         body = _request_with_options(body, application, crossed, earlier, patience, accepted)
@@ -550,13 +566,13 @@ class Requests:
             await self._plane.require_stored(sandbox, "reloaded")
         return answer
 
-    async def _start_with(self, sandbox: str, application: bytes, *, rollback: bool) -> None:
+    async def _start_with(self, sandbox: str, application: bytes, by: str | None, *, rollback: bool) -> None:
         """Start a failed sandbox from its checkpoint with another application."""
         before = self._plane.state.sandboxes[sandbox]
         self._plane.versions.begin(before, application, rollback=rollback)
         spec = replace(before.spec, application=application)
         try:
-            await self._ask("reload", RespecifyRequested, sandbox, spec)
+            await self._ask("reload", RespecifyRequested, sandbox, spec, by=by)
         except SuperlearnerError as error:
             if isinstance(error, GroupFailed) and error.culprit != sandbox:
                 # It keeps the new code, or two members that both need a reload would block each other.
@@ -573,7 +589,9 @@ class Requests:
         self._plane.versions.add(before, application, unix_time())
         await self._plane.require_stored(sandbox, "reloaded")
 
-    async def respecify(self, sandbox: str, changes: Mapping[str, Any], replaces: str) -> None:
+    async def respecify(
+        self, sandbox: str, changes: Mapping[str, Any], replaces: str, by: str | None = None
+    ) -> None:
         """Restart a sandbox, with its state, after these `changes` to its spec; undo them if it does not start.
 
         Raises `VersionChanged` if `replaces` is not the digest of its application.
@@ -593,7 +611,7 @@ class Requests:
             if spec == before and not is_down:  # another program was faster
                 return
             try:
-                await self._ask("respecify", RespecifyRequested, sandbox, spec)
+                await self._ask("respecify", RespecifyRequested, sandbox, spec, by=by)
             except (SandboxFailed, GroupFailed) as error:
                 with suppress(SuperlearnerError):  # it may have been down before
                     await self._ask("respecify", RespecifyRequested, sandbox, before)
@@ -639,9 +657,9 @@ class Requests:
         made: GroupInfo = await self._ask("create-group", GroupCreateRequested, spec)
         return made
 
-    async def restart_group(self, group: str) -> GroupInfo:
+    async def restart_group(self, group: str, by: str | None = None) -> GroupInfo:
         """Restart all members of a group; return once all run."""
-        restarted: GroupInfo = await self._ask("restart-group", GroupRestartRequested, group)
+        restarted: GroupInfo = await self._ask("restart-group", GroupRestartRequested, group, by=by)
         return restarted
 
     async def destroy_group(self, group: str) -> None:
@@ -796,9 +814,9 @@ class Requests:
         await launcher.remove(node)
         await self._forget_when_down(node)
 
-    async def drain(self, node: str) -> list[str]:
+    async def drain(self, node: str, by: str | None = None) -> list[str]:
         """Migrate all sandboxes off a node, then stop its worker; return once it has exited."""
-        moved = await self._ask("drain", DrainRequested, node)
+        moved = await self._ask("drain", DrainRequested, node, by=by)
         address = self._address(node)
         await self._plane.retire(node, address)
         await self._forget_when_down(node)
@@ -810,7 +828,7 @@ class Requests:
             await self._plane.wait_change()
         self._plane.forget(node)
 
-    async def rebalance(self, *, dry_run: bool) -> list[Suggestion]:
+    async def rebalance(self, *, dry_run: bool, by: str | None = None) -> list[Suggestion]:
         """Return the suggested migrations; unless `dry_run`, execute them and raise the first failure."""
         state = self._plane.state
         usage = sustained_usage(sample for samples in self._plane.samples.values() for sample in samples)
@@ -823,7 +841,7 @@ class Requests:
                 await asyncio.sleep(0)  # this loop also renews the leases
         if not dry_run:
             for suggestion in suggested:
-                await self.move(suggestion.sandbox, suggestion.target)
+                await self.move(suggestion.sandbox, suggestion.target, by)
         return suggested
 
     async def signal_sandbox(self, sandbox: str, number: int) -> int | None:
@@ -905,8 +923,14 @@ class Requests:
         detail = {"route": offer.place}
         self._plane.record(Event(kind, at=self._plane.now(), name=offer.name, reason=reason, detail=detail))
 
-    async def _ask(self, what: str, event: type[ControlEvent], *fields: Any) -> Any:
-        return await self._plane.ask(event(*fields, cause=self._plane.new_cause(what), at=self._plane.now()))
+    async def _ask(self, what: str, event: type[ControlEvent], *fields: Any, by: str | None = None) -> Any:
+        request = event(*fields, cause=self._plane.new_cause(what), at=self._plane.now())
+        if by is not None:
+            migrates = isinstance(request, MigrationRequested | DrainRequested)
+            self._plane.attribution.note_request(
+                request.cause, by, getattr(request, "sandbox", None), migrates=migrates
+            )
+        return await self._plane.ask(request)
 
     async def _on_instance(self, address: str, sandbox: str, epoch: int, method: str, *args: Any) -> Any:
         """Call a method of an instance; raise `NoConnection` if its node is lost."""

@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from superlearner import setting
+from superlearner._util.requester import requester
 from superlearner._util.running_cell import CellLogger
 from superlearner.cluster.client.connection.transport import ClusterTransport
 from superlearner.cluster.local.transport import LocalTransport
@@ -68,7 +69,7 @@ class Promotion:
         if await self._is_there():
             raise MoveFailed(self._sandbox, "the cluster already has a sandbox with that id")
         began = plane.now()
-        self._note("sandbox_moving", record)
+        self._note("sandbox_moving", record, by=requester.get())
         try:
             size: int = (await self._instance(record, "quiesce"))["size"]
         except (CheckpointFailed, InstanceGone) as error:
@@ -89,7 +90,7 @@ class Promotion:
         moved = Migration(
             self._sandbox, record.node or "", made.node or "", made.epoch, phases, bytes=size, pause=pause
         )
-        self._note("sandbox_moved", record, epoch=made.epoch, **moved.as_detail())
+        self._note("sandbox_moved", record, epoch=made.epoch, by=requester.get(), **moved.as_detail())
         return moved
 
     async def leave(self) -> None:

@@ -4,12 +4,14 @@ import asyncio
 from collections.abc import Coroutine
 from typing import Any
 
+from superlearner._util.requester import requester
 from superlearner.cluster.client.connection.offer_handlers import OfferHandler
 from superlearner.cluster.client.connection.transport import ClusterTransport
 from superlearner.cluster.client.output.sandbox_output import SandboxOutput
 from superlearner.cluster.local.node import LocalNode
 from superlearner.cluster.local.plane import LocalPlane
 from superlearner.cluster.wire.channel import ChannelClosed, Response
+from superlearner.core.attribution import ATTRIBUTED_REQUESTS
 from superlearner.core.offers import Offer
 from superlearner.errors import ClusterClosed, StaleEpoch
 from superlearner.sandbox.protocol.statuses import REFUSED, Refusal
@@ -145,6 +147,8 @@ class LocalTransport(ClusterTransport):
         """Send a request to the local control plane."""
         if self._closed:
             raise ClusterClosed("This manager has been closed.")
+        if verb in ATTRIBUTED_REQUESTS:
+            kwargs["by"] = requester.get()
         task = asyncio.ensure_future(self.plane.requests.run(verb, kwargs))
         self._asked.add(task)
         task.add_done_callback(self._asked.discard)

@@ -11,7 +11,7 @@ from superlearner.core.durability.failed_calls import SHOWN_BYTES, PageRequest
 from superlearner.core.history import Event
 from superlearner.core.info import CheckpointInfo, CheckpointListing, NodeInfo, ProcessInfo, SandboxInfo
 from superlearner.core.inspection import Inspection, last_exception, why_here
-from superlearner.core.redaction import for_reader
+from superlearner.core.redaction import for_reader, public_exception
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import SuperlearnerError, UnknownNode
 from superlearner.views.controls.access import Access
@@ -122,8 +122,8 @@ class SandboxDetails:
         else:
             inspection = found.redacted(_listed_value(snapshot, self._id, found.pid)) if refusal else found
             details["process"] = inspection
-        if exception := last_exception(story, inspection):
-            details["exception"] = replace(exception, traceback="") if refusal else exception
+        if exception := (public_exception if refusal else last_exception)(story, inspection):
+            details["exception"] = exception
         try:
             if tab == "Entities" and info.collection is not None:
                 return details | self._entities(info.collection, typed, entity, expand)

@@ -6,6 +6,7 @@ from dataclasses import replace
 from string import Formatter
 from typing import Any, NamedTuple
 
+from superlearner._util.requester import PYTHON_CLIENT
 from superlearner._util.stderr_tail import last_words
 from superlearner.core.health.kept_calls import what_was_kept
 from superlearner.core.health.state_loss import what_was_lost
@@ -88,19 +89,20 @@ SENTENCES: dict[str, Row] = {
     "sandbox_exited/gave_up": (FAILED, "{sandbox} exceeded its restart limit{on}."),
     "restart_scheduled": (RESTARTING, "{sandbox} will restart{in_delay}{why}{restarts_left}."),
     "sandbox_restarting": (RESTARTING, "{sandbox} is restarting{on}{in_epoch}{why}."),
+    "sandbox_restarting/asked": (RESTARTING, "{sandbox} is restarting{on}{in_epoch}{asked}."),
     "sandbox_restarting/quorum": (
         RESTARTING,
         "{sandbox} is restarting{on}{in_epoch} now that quorum is restored.",
     ),
-    "sandbox_restarted": (RESTARTED, "{sandbox} restarted{on}{in_epoch}{origin}{why}."),
+    "sandbox_restarted": (RESTARTED, "{sandbox} restarted{on}{in_epoch}{origin}{why}{asked}."),
     "sandbox_restarted/aged": (
         RESTARTED,
-        "{sandbox} restarted{on}{in_epoch}{origin}, taken {restored_at:ago} earlier{why}.",
+        "{sandbox} restarted{on}{in_epoch}{origin}, taken {restored_at:ago} earlier{why}{asked}.",
         "{who} restarts on {node} (epoch {epoch}) from a checkpoint.",
     ),
     "sandbox_moving": (
         MIGRATING,
-        "{sandbox} is pausing to migrate from {node} to {target}.",
+        "{sandbox} is pausing to migrate from {node} to {target}{asked}.",
         "{who} starts migrating from {node} to {target}.",
     ),
     "sandbox_copying": (MIGRATING, "{sandbox} is paused while {bytes:size} of state is copied to {target}."),
@@ -116,7 +118,8 @@ SENTENCES: dict[str, Row] = {
         WARNING,
         "The migration of {sandbox} to {target} was rolled back{why}; it keeps serving.",
     ),
-    "sandbox_reloaded": (NOTE, "The code of {sandbox} was reloaded."),
+    "sandbox_reloaded": (NOTE, "The code of {sandbox} was reloaded{asked}."),
+    "sandbox_reloaded/rollback": (NOTE, "The code of {sandbox} was rolled back{asked}."),
     "sandbox_lost": (("?", "bad"), "{sandbox} is lost{why}; it will restart when a node can host it."),
     "sandbox_failed": (FAILED, "{sandbox} failed and will not be restarted{why}."),
     "sandbox_stopped": (STOPPED, "{sandbox} stopped and will not be restarted{why}."),
@@ -160,7 +163,7 @@ SENTENCES: dict[str, Row] = {
     "stored_calls_diverged": (WARNING, "{sandbox} may disagree with other actors{why}."),
     "state_at_risk": (WARNING, "The state of {sandbox} is at risk{why}."),
     "state_safe": (NOTE, "The state of {sandbox} is being saved again."),
-    "sandbox_reset": (WARNING, "{sandbox} was reset: its stored state is discarded."),
+    "sandbox_reset": (WARNING, "{sandbox} was reset{asked}: its stored state is discarded."),
     # Groups
     "group_created": (STARTING, "Group {group} was created with strategy {strategy}."),
     "group_restarting": (RESTARTING, "Group {group} is restarting all members{why}: {members}."),
@@ -211,7 +214,7 @@ SENTENCES: dict[str, Row] = {
     ),
     "node_draining": (
         ("▷", "warn"),
-        "Node {node} is draining: its sandboxes migrate and it gets no new ones.",
+        "Node {node} is draining{asked}: its sandboxes migrate and it gets no new ones.",
     ),
     "node_drained": (("■", "good"), "Node {node} is empty and can be retired."),
     "drain_failed": (FAILED, "Node {node} could not be drained{why}."),
@@ -322,6 +325,10 @@ def _variant(event: Event, restart: Event | None) -> str:
             return "gave_up" if detail.get("gave_up") else "shutdown"
         case "sandbox_restarting" if event.reason_code == "no_quorum":
             return "quorum"
+        case "sandbox_restarting" if _asked(event):
+            return "asked"
+        case "sandbox_reloaded" if detail.get("rollback"):
+            return "rollback"
         case "sandbox_restarted" if detail.get("restored") and detail.get("restored_at"):
             return "aged"
         case "group_restarting" if "member" in detail:
@@ -466,6 +473,12 @@ def _exit_reason(event: Event) -> str:
     return f" ({reason(event.reason)}, {whom})"
 
 
+def _asked(event: Event) -> str:
+    """Name the requester, if it has a name."""
+    by = event.detail.get("by", PYTHON_CLIENT)
+    return "" if by == PYTHON_CLIENT else f" at the request of {by}"
+
+
 def _exits(event: Event) -> str:
     by = event.detail.get("by")
     if was_intended(event):
@@ -572,6 +585,7 @@ def _counted(template: str, number: Any, *nouns: str) -> str:
 
 _PHRASES: dict[str, Callable[[Event], str]] = {
     "why": why,
+    "asked": _asked,
     "exit_reason": _exit_reason,
     "exits": _exits,
     "plan": _plan,

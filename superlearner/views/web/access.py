@@ -5,6 +5,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from superlearner._util.requester import asking_as
 from superlearner.arsenal.access import Caller, allows
 from superlearner.arsenal.audit import plain_value
 from superlearner.arsenal.error_responses import known_error
@@ -39,7 +40,8 @@ class CallerAccess(Access):
         try:
             if reason := self.refusal(operation):
                 raise Forbidden(reason)  # noqa: TRY301 - a refusal is recorded like any failure
-            yield call
+            with asking_as(self.caller.name):
+                yield call
         except Exception as error:
             call.outcome = known_error(error, operation, declared.errors).code
             raise

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple, Protocol
 from superlearner import setting
 from superlearner._util.clocks import unix_time
 from superlearner._util.protocol_version import PROTOCOL_VERSION
+from superlearner._util.requester import requester
 from superlearner._util.running_cell import CellLogger
 from superlearner.cluster.client.connection.call_reports import report_retry
 from superlearner.cluster.client.connection.cancelled_calls import is_cancelled, queued_in_client
@@ -40,6 +41,7 @@ from superlearner.cluster.wire.channel import (
     has_control_plane,
 )
 from superlearner.cluster.wire.pool import ChannelPool
+from superlearner.core.attribution import ATTRIBUTED_REQUESTS
 from superlearner.core.durability.stamps import Stamps
 from superlearner.core.history import Event
 from superlearner.core.offers import Offer
@@ -376,6 +378,8 @@ class ClusterTransport:
 
     async def ask(self, verb: str, **kwargs: Any) -> Any:
         """Send a request to the control plane; wait for its restart if it was killed."""
+        if verb in ATTRIBUTED_REQUESTS:
+            kwargs["by"] = requester.get()
         if verb == "create":  # it waits for the cluster's first worker
             with self._long_waits.watch(kwargs["spec"].id):
                 return await self._ask(verb, kwargs)
