@@ -2,4 +2,4 @@
 
 #: Releases are compatible if this is equal. Increase it when a message changes, or a class that is pickled in one.
 #: Releases before 0.2.0 have none.
-PROTOCOL_VERSION = 15
+PROTOCOL_VERSION = 16
