@@ -34,6 +34,7 @@ _OPEN_TIMEOUT = 60.0
 #: Seconds between the first customers of two lanes, so that they do not always arrive together.
 _STAGGER = 0.07
 _OPENING = "Opening the shop…"
+_CLOSING = "Closing the shop…"
 
 
 @immutable
@@ -123,8 +124,8 @@ class Opening:
     def ask_to_stop(self, reason: str) -> None:
         """Begin to close the shop. The first reason is shown."""
         self._reason = self._reason or f"The shop is closed. {reason}".strip()
-        if self.state == "open":
-            self.run.say("Closing the shop…")
+        if self.state in {"opening", "open"}:
+            self.run.say(_CLOSING)
 
     def stop(self, reason: str) -> None:
         """Close the shop, and wait until its faults and sandboxes are gone."""
@@ -167,6 +168,7 @@ class Opening:
                 self.ask_to_stop(_explained(error))
             self.state = "closing"
             self.available = frozenset()
+            self.run.say(_CLOSING)  # the opening or a button may have said something since
             self._changed()
             await self.run._end_tasks()  # noqa: SLF001
             if self.measured is not None:
@@ -290,9 +292,7 @@ class Opening:
                         sentence = evidence if isinstance(evidence, str) else ""
                         self.reached = self.reached | {goal.title: sentence}  # another thread reads it
                     self.problems.pop(goal.title, None)
-                except (
-                    Exception
-                ) as error:  # a condition may not expect the replies of code that has not passed
+                except Exception as error:  # a condition may not expect the replies of wrong code
                     self.problems[goal.title] = one_line(error)
 
         waits: dict[str, list[float]] = {lane.at: [] for lane in drill.lanes}

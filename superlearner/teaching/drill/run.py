@@ -217,12 +217,13 @@ class Run:
         """Remove the faults and the sandboxes."""
         try:
             await self.heal()
-            with suppress(SuperlearnerError):
-                await self.wait_for_nodes()  # without a majority, nothing can be destroyed
-            for info in await self.cluster.sandboxes():
-                if info.id.startswith(self.id("")):
-                    with suppress(NoSandbox):
-                        await self.cluster.destroy_sandbox(info.id)
+            ids = [info.id for info in await self.cluster.sandboxes() if info.id.startswith(self.id(""))]
+            if ids:
+                with suppress(SuperlearnerError):
+                    await self.wait_for_nodes()  # without a majority, nothing can be destroyed
+            for id in ids:
+                with suppress(NoSandbox):
+                    await self.cluster.destroy_sandbox(id)
             await acknowledge_explained(self.cluster)
         finally:
             for id in self._owned:

@@ -155,9 +155,7 @@ def _failed(state: Facts) -> Iterator[Headline]:
             yield _wrong(f"{id} failed and will not be restarted.", advice, id)
         elif sandbox["status"] == "lost":
             advice = "Start another Dask worker." if state.get("external") else "Add a node."
-            if (reach := state.get("reach")) and not can_decide(
-                *reach
-            ):  # one more node may not be a majority
+            if not can_decide(*state.get("reach", (0, 0))):  # one more node may not be a majority
                 advice = "Bring the missing nodes back, or remove those that will not return."
             yield _wrong(f"{id} is waiting for a node that can host it.", advice, id)
 

@@ -126,6 +126,32 @@ def test_closing_spares_other_faults_and_sandboxes(cluster, panel):
         panel.open()
 
 
+def test_a_refusal_to_open_does_not_wait_for_a_node_that_is_cut_off(cluster, panel):
+    cluster.chaos.partition([["scheduler", "alpha", "beta"], ["gamma"]])
+    cluster.sleep(10)
+    began = cluster.time()
+    with pytest.raises(SuperlearnerError, match=r"could not open.*chaos\.heal"):
+        panel.open()
+    assert cluster.time() - began < 1
+
+
+def test_closing_during_the_opening_is_acknowledged_and_invites_nobody(cluster):
+    news = []
+
+    def open_and_close(run):
+        panel._doors.click()
+        news.append(run.news)
+        SHOP.open(run)
+        run.say("Come in.")
+
+    with DrillPanel(replace(SHOP, open=open_and_close), cluster, "test") as panel:
+        cluster.subscribe(lambda _: news.append(panel.run.news), "sandbox_destroyed")
+        with pytest.raises(SuperlearnerError, match="The shop is closed"):
+            panel.open()
+    assert news == ["Closing the shop…"] * 2
+    assert is_clean(cluster)
+
+
 def test_it_closes_when_it_is_out_of_view(cluster, panel):
     panel.open()
     panel.make("Freeze")
