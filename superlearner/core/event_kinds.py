@@ -10,7 +10,7 @@ KINDS = frozenset(
         # The cluster
         *("cluster_started", "cluster_stopped", "run_ended", "journal_failed", "journal_recovered"),
         *("operation_called", "operation_registered", "operation_removed"),
-        *("fault_injected", "fault_reverted", "healed", "step_held", "step_released"),
+        *("fault_injected", "fault_reverted", "fault_revealed", "healed", "step_held", "step_released"),
         *("alert_firing", "alert_acknowledged", "alert_resolved", "alert_not_sent"),
         # Nodes
         *("node_joined", "node_failed", "node_suspected", "node_recovered", "node_fenced", "node_timed_out"),

@@ -1,5 +1,6 @@
 """Fault injection: kills, pauses and link faults. Every fault is real, and is recorded before it takes effect."""
 
+import asyncio
 import copy
 from collections.abc import Callable, Coroutine, Generator, Iterable, Sequence
 from contextlib import nullcontext, suppress
@@ -13,7 +14,9 @@ from superlearner.cluster.client.connection.session import Session
 from superlearner.cluster.client.connection.validation import check_names, split_target
 from superlearner.cluster.client.sandboxes.handle import SandboxHandle
 from superlearner.cluster.client.sandboxes.names import id_in
+from superlearner.core.concealment import ConcealmentRecord
 from superlearner.core.fault_kinds import FAULTS, Step, bind, check_arguments, unavailable, with_seconds
+from superlearner.core.history import Event
 from superlearner.core.info import HeldStep
 from superlearner.core.link_faults import FaultRecord
 from superlearner.core.sandbox_references import SandboxLike
@@ -128,7 +131,9 @@ class Chaos(HasMode[Mode]):
         >>> counter.increment().result()                                        # doctest: +SKIP
         42
         """
-        return self._ask("signal_sandbox", sandbox=id_in(self._session, id), number=int(SIGKILL))
+        return self._ask(
+            "signal_sandbox", sandbox=id_in(self._session, id), number=int(SIGKILL), **self._scope
+        )
 
     @awaitable_if_async
     def kill_node(self, node: str) -> int:
@@ -150,7 +155,7 @@ class Chaos(HasMode[Mode]):
         >>> counter.increment().result()                                        # doctest: +SKIP
         42
         """
-        return self._ask("signal_node", node=node, number=int(SIGKILL))
+        return self._ask("signal_node", node=node, number=int(SIGKILL), **self._scope)
 
     @awaitable_if_async
     def kill_scheduler(self) -> None:
@@ -285,12 +290,64 @@ class Chaos(HasMode[Mode]):
         """Cut the link between two endpoints for `cut_for` seconds, restore it for `open_for`, and repeat."""
         return self._inject("flap", a=a, b=b, cut_for=cut_for, open_for=open_for, one_way=one_way)
 
+    # -- Concealing ----------------------------------------------------------------------------------
+
+    @awaitable_if_async
+    def conceal(self) -> Concealment[Mode]:
+        """Begin a `Concealment`, whose faults stay secret until it ends. A cluster has at most one at a time.
+
+        Examples
+        --------
+        >>> hidden = cluster.chaos.conceal()                                    # doctest: +SKIP
+        >>> fault = hidden.delay("alpha", "beta", 0.5)                          # doctest: +SKIP
+        >>> cluster.chaos.faults()                                              # doctest: +SKIP
+        []
+        >>> [event.kind for event in hidden.end()]                              # doctest: +SKIP
+        ['fault_injected', 'fault_reverted']
+        """
+        return self._session.run(self._conceal())
+
+    @awaitable_if_async
+    def concealment(self) -> Concealment[Mode] | None:
+        """Return the active concealment, whichever client began it, or None. It is active until its nodes are up."""
+        return self._session.run(self._concealment())
+
+    async def _conceal(self) -> Concealment[Mode]:
+        transport = self._session.transport
+        record = await transport.ask_exempt("conceal")
+
+        async def attend() -> None:
+            # No fault can break this connection or hide that it has closed, so it tells whether this client lives.
+            with suppress(SuperlearnerError):  # the control plane has exited
+                await transport.ask_exempt("attend_concealment", concealment=record.id)
+
+        attending = asyncio.create_task(attend(), name="superlearner-concealment")
+
+        async def leave(_cluster_stays: bool) -> None:
+            attending.cancel()
+            await asyncio.gather(attending, return_exceptions=True)
+
+        self._session.before_close.append(leave)
+        return self._concealment_of(record)
+
+    async def _concealment(self) -> Concealment[Mode] | None:
+        record = await self._session.transport.ask_exempt("concealment")
+        return None if record is None else self._concealment_of(record)
+
+    def _concealment_of(self, record: ConcealmentRecord) -> Concealment[Mode]:
+        return Concealment(self._session, record)
+
+    @property
+    def _scope(self) -> dict[str, str]:
+        """The arguments that assign a request to a concealment."""
+        return {}
+
     # -- Ending --------------------------------------------------------------------------------------
 
     @awaitable_if_async
     def heal(self) -> list[str]:
         """Revert all faults, including other clients'; return their ids once none is in effect."""
-        return self._ask("heal")
+        return self._ask("heal", **self._scope)
 
     @awaitable_if_async
     def faults(self) -> list[Fault[Mode]]:
@@ -352,7 +409,10 @@ class Chaos(HasMode[Mode]):
         return Step(seconds, fault, arguments)
 
     async def _faults(self) -> list[Fault[Mode]]:
-        return [Fault(self._session, record) for record in await self._session.transport.ask_exempt("faults")]
+        return [
+            Fault(self._session, record)
+            for record in await self._session.transport.ask_exempt("faults", **self._scope)
+        ]
 
     async def _run(self, steps: list[Step], seed: int) -> list[tuple[float, str, Any]]:
         awaited = copy.copy(self)
@@ -378,7 +438,8 @@ class Chaos(HasMode[Mode]):
 
     async def _injected(self, kind: str, detail: dict[str, Any]) -> Fault[Any]:
         return Fault(
-            self._session, await self._session.transport.ask_exempt("inject", kind=kind, detail=detail)
+            self._session,
+            await self._session.transport.ask_exempt("inject", kind=kind, detail=detail, **self._scope),
         )
 
     async def _kill_scheduler(self) -> None:
@@ -390,3 +451,50 @@ class Chaos(HasMode[Mode]):
     def _ask(self, verb: str, **kwargs: Any) -> Any:
         check_names(kwargs)
         return self._session.run(self._session.transport.ask_exempt(verb, **kwargs))
+
+
+class Concealment(Chaos[Mode]):
+    """Injects faults in secret, with the methods of `Chaos`; returned by `Chaos.conceal`.
+
+    Its faults act normally, and their effects are visible. The faults themselves stay out of the snapshot, the event
+    log, and the `faults` and `heal` of ``cluster.chaos``; this object's own `faults` and `heal` cover only them.
+    It lasts until `end`, or until the client that began it closes or dies. Objects for the same concealment are equal.
+    """
+
+    def __init__(self, session: Session, record: ConcealmentRecord) -> None:
+        self._session = session
+        self._record = record
+
+    def __repr__(self) -> str:
+        return f"<Concealment {self._record.id[:8]}>"
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Concealment) and other._record == self._record
+
+    def __hash__(self) -> int:
+        return hash(self._record.id)
+
+    @awaitable_if_async
+    def end(self) -> list[Event]:
+        """Revert all faults, reveal the concealed ones, and restore the nodes that existed at the start.
+
+        Nodes that were added since are drained, and missing ones are started with their labels. This returns once all
+        are up. A second call, from any client, returns the same events and changes nothing.
+
+        Returns
+        -------
+        list of Event
+            The withheld ``fault_injected`` and ``fault_reverted`` events, oldest first. The log gets one
+            ``fault_revealed`` for each fault instead.
+        """
+        return self._ask("end_concealment", record=self._record)
+
+    async def _kill_scheduler(self) -> None:
+        raise Unsupported(
+            "A concealment does not outlive the scheduler, so it cannot kill it; nothing was done. "
+            "Use cluster.chaos.kill_scheduler()."
+        )
+
+    @property
+    def _scope(self) -> dict[str, str]:
+        return {"concealment": self._record.id}

@@ -18,6 +18,7 @@ from superlearner import setting
 from superlearner.cluster.control.actor_collector import ActorCollector
 from superlearner.cluster.control.alert_monitor import AlertMonitor
 from superlearner.cluster.control.application_versions import ApplicationVersions
+from superlearner.cluster.control.concealment import Concealments
 from superlearner.cluster.control.deliveries import Deliveries
 from superlearner.cluster.control.distances import announce_distances, distance_to_control_plane
 from superlearner.cluster.control.effects import Effects
@@ -158,6 +159,7 @@ class ControlDriver(Effects):
         self.versions = ApplicationVersions()
         self.attribution = Attribution()
         self.holds = Holds()
+        self.concealments = Concealments(self)
         self.grants = LeaseGrants(policy.lease, self.send_to_node, self.on_report)
         self.requests: Requests = Requests(self)
         self.deliveries = Deliveries(self)

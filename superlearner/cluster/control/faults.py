@@ -2,6 +2,9 @@
 
 Each fault is recorded before it acts. It is reverted by id, by `FaultControl.heal`, or after its duration. Rules and
 signals are sent to the nodes over separate connections that are exempt from faults, so healing always works.
+
+A concealed fault acts like any other, but its events are withheld until `FaultControl.reveal`. It is numbered
+separately, and no visible fault is refused because of it or ends it.
 """
 
 import asyncio
@@ -11,11 +14,12 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from superlearner._util.signal_numbers import SIGCONT, SIGSTOP
+from superlearner._util.signal_numbers import SIGCONT, SIGSTOP, signal_name
 from superlearner.cluster.control.link_rules import LinkRulePublisher
 from superlearner.cluster.control.protocols import ClusterView, EventSink, NodeLauncher
 from superlearner.cluster.control.snapshot_publisher import SnapshotPublisher
 from superlearner.cluster.node.commands import InstanceGone, NodeClient
+from superlearner.core.concealment import revelations
 from superlearner.core.fault_kinds import check_arguments
 from superlearner.core.history import Event
 from superlearner.core.holds import Holds
@@ -48,6 +52,7 @@ class ActiveFault:
     """A fault's record and runtime state."""
 
     record: FaultRecord
+    concealed: bool = False
     links: tuple[Link, ...] = ()
     rule: LinkRule = CLEAR
     #: Reverts the fault's effect, apart from its links.
@@ -67,51 +72,87 @@ class FaultControl:
         self._prefix = prefix
         self._active: dict[str, ActiveFault] = {}
         self._ids = itertools.count(1)
+        self._concealed_ids = itertools.count(1)
+        #: The events of concealed faults, oldest first.
+        self._withheld: list[Event] = []
+        self.is_closed = False
         self.rules = LinkRulePublisher(plane, nodes)
 
     # -- Requests ------------------------------------------------------------------------------------
 
-    async def inject(self, kind: str, detail: dict[str, Any]) -> FaultRecord:
+    async def inject(self, kind: str, detail: dict[str, Any], *, concealed: bool = False) -> FaultRecord:
         """Inject a fault; return once it is in effect."""
         check_arguments(kind, detail)
-        return (await self._start(kind, detail)).record
+        if concealed and kind == "hold":
+            raise Unsupported(
+                "A hold cannot be concealed, because the snapshot shows each held step; no fault was injected. "
+                "Use cluster.chaos.hold()."
+            )
+        return (await self._start(kind, detail, concealed=concealed)).record
 
-    async def _start(self, kind: str, detail: dict[str, Any]) -> ActiveFault:
+    async def _start(self, kind: str, detail: dict[str, Any], *, concealed: bool) -> ActiveFault:
         match kind:
             case "pause_node":
-                return await self._pause_node(**detail)
+                return await self._pause_node(**detail, concealed=concealed)
             case "pause_sandbox":
-                return await self._pause_sandbox(**detail)
+                return await self._pause_sandbox(**detail, concealed=concealed)
             case "hold":
                 return self._hold(**detail)
-        return await self._break(kind, detail)
+        return await self._break(kind, detail, concealed=concealed)
 
     async def revert(self, id: str) -> bool:
         """End one fault; return once it has no effect. False if it was not active."""
         active = self._active.pop(id, None)
         if active is None:
             return False
-        self._record("fault_reverted", active.record)
+        self._record("fault_reverted", active)
         await self._undo([active])
         return True
 
-    async def heal(self) -> list[str]:
-        """End all faults and return their ids once none has an effect."""
-        ended = list(self._active.values())
-        ids = [active.record.id for active in ended]
-        self._active.clear()
-        self._show()
-        self._plane.record(
-            Event("healed", at=self._plane.now(), cause=self._plane.new_cause("heal"), detail={"faults": ids})
-        )
+    async def heal(self, *, concealed: bool = False) -> list[str]:
+        """End all visible faults, or all `concealed` ones, and return their ids once none has an effect."""
+        ids = [fault.id for fault in self.active(concealed=concealed)]
+        ended = [self._active.pop(id) for id in ids]
+        if concealed:
+            for active in ended:
+                self._record("fault_reverted", active)
+        else:
+            self._show()
+            cause = self._plane.new_cause("heal")
+            self._plane.record(Event("healed", at=self._plane.now(), cause=cause, detail={"faults": ids}))
         await self._undo(ended)
         return ids
 
-    def active(self) -> list[FaultRecord]:
-        """Return the active faults, oldest first."""
-        return [active.record for active in self._active.values()]
+    def active(self, *, concealed: bool = False) -> list[FaultRecord]:
+        """Return the visible faults that are active, or the `concealed` ones, oldest first."""
+        return [active.record for active in self._active.values() if active.concealed == concealed]
+
+    async def reveal(self) -> list[Event]:
+        """End the concealed faults, and reveal them in the log; return their withheld events."""
+        await self.heal(concealed=True)
+        withheld = self._withheld
+        self._withheld = []
+        if withheld:
+            self._plane.record(*revelations(withheld, self._plane.now()))
+        return withheld
 
     # -- For the control plane -----------------------------------------------------------------------
+
+    def note_signal(
+        self,
+        number: int,
+        *,
+        node: str | None,
+        pid: int | None,
+        sandbox: str | None = None,
+        concealed: bool = False,
+    ) -> None:
+        """Record a signal before it is sent."""
+        detail = {"signal": signal_name(number), "pid": pid}
+        cause = self._concealed_id("chaos") if concealed else self._plane.new_cause("chaos")
+        now = self._plane.now()
+        event = Event("fault_injected", at=now, sandbox=sandbox, node=node, cause=cause, detail=detail)
+        self._log(event, concealed=concealed)
 
     async def signal_node(self, node: str, number: int) -> None:
         """Send a signal to a node's worker process: from outside if there is a launcher, else by the node itself.
@@ -149,16 +190,18 @@ class FaultControl:
 
     async def close(self) -> None:
         """End all faults, so that everything can be stopped."""
+        self.is_closed = True
+        await self.reveal()
         if self._active:
             await self.heal()
         await self.rules.close()
 
     # -- Links ---------------------------------------------------------------------------------------
 
-    async def _break(self, kind: str, detail: dict[str, Any]) -> ActiveFault:
+    async def _break(self, kind: str, detail: dict[str, Any], *, concealed: bool) -> ActiveFault:
         links, rule = link_fault(kind, detail, sorted(self._plane.known_nodes))
         self.rules.check_breakable()
-        active = self._begin(kind, {**detail, "links": [list(link) for link in links]})
+        active = self._begin(kind, {**detail, "links": [list(link) for link in links]}, concealed=concealed)
         active.links = links
         active.rule = rule
         named = await self._publish()
@@ -191,7 +234,7 @@ class FaultControl:
     # -- Pauses --------------------------------------------------------------------------------------
 
     async def _pause_node(
-        self, node: str, seconds: float | None = None, *, sandboxes: bool = False
+        self, node: str, seconds: float | None = None, *, sandboxes: bool = False, concealed: bool
     ) -> ActiveFault:
         known = self._plane.known_nodes.get(node)
         if known is None or not known.is_up:
@@ -201,19 +244,24 @@ class FaultControl:
                 "A paused node can only be resumed from outside, and superlearner did not start this cluster's nodes; "
                 "nothing was paused. To pause nodes, use a cluster started by superlearner.Cluster()."
             )
-        for active in self._active.values():
-            if active.record.kind == "pause_node" and active.record.detail["node"] == node:
+        for other in self._pauses("pause_node", known.pid):
+            if other.concealed == concealed:
                 raise InvalidSpec(
-                    f"The node {node!r} is already paused by {active.record.id}; nothing was done."
+                    f"The node {node!r} is already paused by {other.record.id}; nothing was done."
                 )
         detail = {"node": node, "seconds": seconds, "pid": known.pid}
-        active = self._begin("pause_node", detail | {"sandboxes": True} if sandboxes else detail)
+        active = self._begin(
+            "pause_node", detail | {"sandboxes": True} if sandboxes else detail, concealed=concealed
+        )
         launcher = self._plane.launcher
         if sandboxes:
             pids = [one.pid for one in self._plane.state.sandboxes.values() if one.node == node and one.pid]
             active.thaw = launcher.freeze_hosts(node, pids)
 
         async def resume() -> None:
+            if others := self._pauses("pause_node", known.pid):
+                _thaw_with(others[0], active.thaw)
+                return
             active.thaw()
             launcher.signal(node, SIGCONT)
             await self._publish(waking=node)  # the node may have missed rules while it was frozen
@@ -223,16 +271,20 @@ class FaultControl:
         self._end_after(active, seconds)
         return active
 
-    async def _pause_sandbox(self, sandbox: str, seconds: float | None = None) -> ActiveFault:
+    async def _pause_sandbox(
+        self, sandbox: str, seconds: float | None = None, *, concealed: bool
+    ) -> ActiveFault:
         found = self._plane.state.sandboxes.get(sandbox)
         if found is None or found.address is None or found.node is None:
             raise NoSandbox(sandbox)
         address = found.address
         epoch = found.epoch
         detail = {"sandbox": sandbox, "seconds": seconds, "pid": found.pid}
-        active = self._begin("pause_sandbox", detail, node=found.node)
+        active = self._begin("pause_sandbox", detail, node=found.node, concealed=concealed)
 
         async def resume() -> None:
+            if any(other.concealed != concealed for other in self._pauses("pause_sandbox", detail["pid"])):
+                return
             with suppress(NoConnection):  # the sandbox has exited
                 await self.signal_sandbox(address, sandbox, epoch, SIGCONT)
 
@@ -244,6 +296,14 @@ class FaultControl:
             raise
         self._end_after(active, seconds)
         return active
+
+    def _pauses(self, kind: str, pid: object) -> list[ActiveFault]:
+        """Return the pauses of a process. A visible and a concealed one may overlap; the last to end resumes it."""
+        return [
+            one
+            for one in self._active.values()
+            if one.record.kind == kind and one.record.detail["pid"] == pid
+        ]
 
     # -- Holds ---------------------------------------------------------------------------------------
 
@@ -276,25 +336,36 @@ class FaultControl:
 
         active.task = self.rules.spawn(end())
 
-    def _begin(self, kind: str, detail: dict[str, Any], *, node: str | None = None) -> ActiveFault:
+    def _begin(
+        self, kind: str, detail: dict[str, Any], *, node: str | None = None, concealed: bool = False
+    ) -> ActiveFault:
         """Record a fault before it takes effect."""
-        record = FaultRecord(f"{self._prefix}{kind}-{next(self._ids)}", kind, detail, self._plane.now())
-        active = self._active[record.id] = ActiveFault(record)
-        self._record("fault_injected", record, node)
+        id = self._concealed_id(kind) if concealed else f"{self._prefix}{kind}-{next(self._ids)}"
+        active = self._active[id] = ActiveFault(FaultRecord(id, kind, detail, self._plane.now()), concealed)
+        self._record("fault_injected", active, node)
         return active
+
+    def _concealed_id(self, kind: str) -> str:
+        return f"concealed-{kind}-{next(self._concealed_ids)}"
 
     def _show(self) -> None:
         """Show the active faults in the snapshot; the next event carries the change."""
         self._plane.snapshots.faults = tuple(self.active())
 
-    def _record(self, kind: str, fault: FaultRecord, node: str | None = None) -> None:
+    def _record(self, kind: str, active: ActiveFault, node: str | None = None) -> None:
         self._show()
+        fault = active.record
         node = node or fault.detail.get("node")
         sandbox = fault.detail.get("sandbox")
         detail = {"fault": fault.kind, "id": fault.id, **fault.detail}
-        self._plane.record(
-            Event(kind, at=self._plane.now(), sandbox=sandbox, node=node, cause=fault.id, detail=detail)
-        )
+        event = Event(kind, at=self._plane.now(), sandbox=sandbox, node=node, cause=fault.id, detail=detail)
+        self._log(event, concealed=active.concealed)
+
+    def _log(self, event: Event, *, concealed: bool) -> None:
+        if concealed:
+            self._withheld.append(event)
+        else:
+            self._plane.record(event)
 
     async def _undo(self, ended: list[ActiveFault]) -> None:
         """Revert faults; this completes even if the caller is cancelled."""
@@ -307,6 +378,17 @@ class FaultControl:
             work.append(self.rules.spawn(self._publish()))
         if work:
             await asyncio.wait(work)
+
+
+def _thaw_with(active: ActiveFault, thaw: Callable[[], None]) -> None:
+    """Have a pause also resume the sandboxes that another one has frozen."""
+    own = active.thaw
+
+    def both() -> None:
+        own()
+        thaw()
+
+    active.thaw = both
 
 
 def _cancel(active: ActiveFault) -> None:

@@ -20,11 +20,12 @@ from superlearner._util.clocks import unix_time
 from superlearner._util.fast_dataclass import changed
 from superlearner._util.os_compat.signals import send_signal
 from superlearner._util.protocol_version import PROTOCOL_VERSION
-from superlearner._util.signal_numbers import SIGKILL, signal_name
+from superlearner._util.signal_numbers import SIGKILL
 from superlearner.cluster.control.actor_collector import ActorCollector, CollectorHost
 from superlearner.cluster.control.alert_monitor import AlertMonitor
 from superlearner.cluster.control.application_versions import ApplicationVersions
 from superlearner.cluster.control.backups import BackupHost, Backups
+from superlearner.cluster.control.concealment import Concealments
 from superlearner.cluster.control.faults import FaultControl, FaultTarget
 from superlearner.cluster.control.held_tasks import HeldTasks
 from superlearner.cluster.control.offer_registry import OfferRegistry
@@ -34,6 +35,7 @@ from superlearner.cluster.node.commands import InstanceGone
 from superlearner.cluster.wire.channel import ServedChannel
 from superlearner.cluster.wire.names import node_id
 from superlearner.core.attribution import Attribution
+from superlearner.core.concealment import ConcealmentRecord
 from superlearner.core.control.events import (
     ControlEvent,
     CreateRequested,
@@ -129,6 +131,7 @@ class ServedPlane(BackupHost, CollectorHost, FaultTarget, Protocol):
     actor_collector: ActorCollector
     alert_monitor: AlertMonitor
     attribution: Attribution
+    concealments: Concealments
     faults: FaultControl
     held_tasks: HeldTasks
     versions: ApplicationVersions
@@ -267,6 +270,9 @@ class Requests:
                 return await self.keep(client=channel, **kwargs)
             case "sandboxes":
                 return await self._list(**kwargs)
+            case "add_node" | "remove_node" | "drain":
+                with self._plane.concealments.restoration.changing():
+                    return await getattr(self, verb)(**kwargs)
         return await getattr(self, verb)(**kwargs)
 
     async def _respond(
@@ -844,22 +850,26 @@ class Requests:
                 await self.move(suggestion.sandbox, suggestion.target, by)
         return suggested
 
-    async def signal_sandbox(self, sandbox: str, number: int) -> int | None:
+    async def signal_sandbox(self, sandbox: str, number: int, concealment: str | None = None) -> int | None:
         """Send a signal to a sandbox's OS process; after SIGKILL, return once its instance has detected the exit."""
+        concealed = self._plane.concealments.require(concealment)
         record = self._plane.state.sandboxes.get(sandbox)
         if record is None:
             raise NoSandbox(sandbox)
         if record.address is None or record.pid is None:
             raise SandboxDown(sandbox, record.status)
-        self._note_fault(number, sandbox=sandbox, node=record.node, pid=record.pid)
+        self._plane.faults.note_signal(
+            number, sandbox=sandbox, node=record.node, pid=record.pid, concealed=concealed
+        )
         await self._plane.faults.signal_sandbox(record.address, sandbox, record.epoch, number)
         return record.pid
 
-    async def signal_node(self, node: str, number: int) -> int:
+    async def signal_node(self, node: str, number: int, concealment: str | None = None) -> int:
         """Send a signal to a node's worker process; after SIGKILL, return once the loss is detected."""
+        concealed = self._plane.concealments.require(concealment)
         self._address(node)
         pid = self._plane.known_nodes[node].pid
-        self._note_fault(number, node=node, pid=pid)
+        self._plane.faults.note_signal(number, node=node, pid=pid, concealed=concealed)
         await self._plane.faults.signal_node(node, number)
         while number == SIGKILL and not self._plane.faults.rules.hides(node):
             known = self._plane.known_nodes.get(node)  # None: exited and forgotten
@@ -876,13 +886,14 @@ class Requests:
                 "nothing was done. To kill a scheduler, use a cluster started by superlearner.Cluster()."
             )
         pid = os.getpid()
-        self._note_fault(number, node=None, pid=pid)
+        self._plane.faults.note_signal(number, node=None, pid=pid)
         send_signal(pid, number)
         return pid
 
-    async def inject(self, kind: str, detail: dict[str, Any]) -> FaultRecord:
+    async def inject(self, kind: str, detail: dict[str, Any], concealment: str | None = None) -> FaultRecord:
         """Inject a fault; return once it is in effect."""
-        return await self._plane.faults.inject(kind, detail)
+        concealed = self._plane.concealments.require(concealment)
+        return await self._plane.faults.inject(kind, detail, concealed=concealed)
 
     async def next_step(self, sandbox: str) -> HeldStep | None:
         """Release the held step of a sandbox, and return it."""
@@ -896,13 +907,29 @@ class Requests:
         """End one fault; return once it has no effect."""
         return await self._plane.faults.revert(id)
 
-    async def heal(self) -> list[str]:
-        """End all faults."""
-        return await self._plane.faults.heal()
+    async def heal(self, concealment: str | None = None) -> list[str]:
+        """End all visible faults, or those of a concealment."""
+        return await self._plane.faults.heal(concealed=self._plane.concealments.require(concealment))
 
-    async def faults(self) -> list[FaultRecord]:
-        """Return the active faults, oldest first."""
-        return self._plane.faults.active()
+    async def faults(self, concealment: str | None = None) -> list[FaultRecord]:
+        """Return the visible faults that are active, or those of a concealment, oldest first."""
+        return self._plane.faults.active(concealed=self._plane.concealments.require(concealment))
+
+    async def conceal(self) -> ConcealmentRecord:
+        """Begin a concealment."""
+        return self._plane.concealments.begin()
+
+    async def attend_concealment(self, concealment: str) -> None:
+        """Return when a concealment is over; it ends if this client disconnects first."""
+        await self._plane.concealments.attend(concealment)
+
+    async def concealment(self) -> ConcealmentRecord | None:
+        """Return the active concealment."""
+        return self._plane.concealments.active
+
+    async def end_concealment(self, record: ConcealmentRecord) -> list[Event]:
+        """End a concealment; return its withheld events once its nodes are restored."""
+        return await self._plane.concealments.end(record)
 
     # -- Helpers -----------------------------------------------------------------------------------
 
@@ -978,17 +1005,6 @@ class Requests:
             if arrived(record):
                 return
             await self._plane.wait_record_change(record)
-
-    def _note_fault(
-        self, number: int, *, node: str | None, pid: int | None, sandbox: str | None = None
-    ) -> None:
-        """Record a fault before it takes effect."""
-        detail = {"signal": signal_name(number), "pid": pid}
-        cause = self._plane.new_cause("chaos")
-        now = self._plane.now()
-        self._plane.record(
-            Event("fault_injected", at=now, sandbox=sandbox, node=node, cause=cause, detail=detail)
-        )
 
     def _launcher(self) -> NodeLauncher:
         if self._plane.launcher is None:

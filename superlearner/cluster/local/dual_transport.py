@@ -183,7 +183,7 @@ class DualTransport:
     async def ask_exempt(self, verb: str, **kwargs: Any) -> Any:
         """Send a request to the control plane that it concerns, or to both, exempt from faults."""
         remote = await self._transports.cluster()
-        if verb in {"heal", "faults"}:
+        if verb in {"heal", "faults"} and "concealment" not in kwargs:
             sides = [self._local] if remote is None else [self._local, remote]
             return [each for side in sides for each in await side.ask_exempt(verb)]
         sandbox = kwargs.get("sandbox") or kwargs.get("detail", {}).get("sandbox")

@@ -35,6 +35,7 @@ UNSUPPORTED = {
     "drain": f"{_ONE_NODE}its sandboxes have nowhere else to go; nothing was changed.{_WITH_A_CLUSTER}",
     "add_node": f"{_ONE_NODE}no node can be added.{_WITH_A_CLUSTER}",
     "remove_node": f"{_ONE_NODE}it stops when you call close(); nothing was removed.",
+    "conceal": f"{_ONE_NODE}a concealment needs a cluster; nothing was concealed. Use Cluster(nodes=3).",
     "signal_scheduler": f"{_ONE_NODE}there is no scheduler; nothing was done.",
     "signal_node": f"{_ONE_NODE}killing or pausing it would kill or pause your own program; nothing was done.",
 }
@@ -150,11 +151,11 @@ class LocalRequests(Requests):
             raise SandboxExists(spec.id)
         return await super().create(spec, checkpoint)
 
-    async def inject(self, kind: str, detail: dict[str, Any]) -> FaultRecord:
+    async def inject(self, kind: str, detail: dict[str, Any], concealment: str | None = None) -> FaultRecord:
         """Inject a fault; pausing the only node would freeze this process, so that is refused."""
         if kind == "pause_node":
             raise Unsupported(UNSUPPORTED["signal_node"])
-        return await super().inject(kind, detail)
+        return await super().inject(kind, detail, concealment)
 
     async def run(self, verb: str, kwargs: dict[str, Any]) -> Any:
         """Handle a request; raise `Unsupported` if it needs more than one node, or a cluster."""

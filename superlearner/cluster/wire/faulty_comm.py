@@ -73,7 +73,7 @@ class FaultyTCP(tcp.TCP):
             return
         for queue in self._endpoint.queues(self._peer, shapes_incoming=True):
             if not queue.passes_at_once and not await queue.wait_passed():
-                raise CommClosedError(f"in {self}: dropped by an injected fault while connecting")
+                raise CommClosedError(f"in {self}: the network broke the connection while connecting")
 
     def _identify_peer(self, handshake: Any) -> None:
         """Set the queues of this connection, now that the peer's name is known."""
@@ -124,7 +124,7 @@ class FaultyTCP(tcp.TCP):
         assert self._outgoing is not None
         if not self._outgoing.push(size, partial(self._send, chunks)):
             self.abort()
-            raise CommClosedError(f"in {self}: dropped by an injected fault")
+            raise CommClosedError(f"in {self}: the network broke the connection")
 
     def _send(self, chunks: list[memoryview]) -> None:
         if self.stream is not None:

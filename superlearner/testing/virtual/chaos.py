@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING, Any, cast
 
 from superlearner._util.call_mode import Mode
 from superlearner._util.durations import Duration
-from superlearner.cluster.client.chaos import Chaos, Fault
+from superlearner.cluster.client.chaos import Chaos, Concealment, Fault
 from superlearner.cluster.control.faults import ActiveFault, FaultControl
 from superlearner.testing.virtual.message_faults import COPIES, MessageRule
 
 if TYPE_CHECKING:
     from superlearner.cluster.client.connection.session import Session
+    from superlearner.core.concealment import ConcealmentRecord
     from superlearner.testing.virtual.event_loop import VirtualLoop
     from superlearner.testing.virtual.world import World
 
@@ -57,6 +58,17 @@ class VirtualChaos(Chaos[Mode]):
         """Block the scheduler, as a large graph does. Sandboxes are suspended while their leases are expired."""
         return self._inject("block_scheduler", seconds=seconds)
 
+    def _concealment_of(self, record: ConcealmentRecord) -> Concealment[Mode]:
+        return VirtualConcealment(self._session, record, self._world)
+
+
+class VirtualConcealment(Concealment[Mode], VirtualChaos[Mode]):
+    """A concealment on a `VirtualCluster`, with the faults that only a simulation has."""
+
+    def __init__(self, session: Session, record: ConcealmentRecord, world: World) -> None:
+        VirtualChaos.__init__(self, session, world)
+        self._record = record
+
 
 class VirtualFaults(FaultControl):
     """The control plane's faults, with those that only a simulation can inject."""
@@ -66,11 +78,11 @@ class VirtualFaults(FaultControl):
         self._world = world
         self._launcher = plane.launcher
 
-    async def _start(self, kind: str, detail: dict[str, Any]) -> ActiveFault:
+    async def _start(self, kind: str, detail: dict[str, Any], *, concealed: bool) -> ActiveFault:
         if kind in ("block_node", "block_scheduler"):
-            return self._block(kind, detail)
+            return self._block(kind, detail, concealed=concealed)
         if kind not in COPIES:
-            return await super()._start(kind, detail)
+            return await super()._start(kind, detail, concealed=concealed)
         source = detail["source"]
         target = detail["target"]
         rules = self._world.message_rules
@@ -80,18 +92,18 @@ class VirtualFaults(FaultControl):
         async def undo() -> None:
             rules.remove(rule)
 
-        active = self._begin(kind, detail)
+        active = self._begin(kind, detail, concealed=concealed)
         active.undo = undo
         rules.append(rule)
         return active
 
-    def _block(self, kind: str, detail: dict[str, Any]) -> ActiveFault:
+    def _block(self, kind: str, detail: dict[str, Any], *, concealed: bool) -> ActiveFault:
         seconds = detail["seconds"]
         node = detail.get("node")
         time = self._world.time
         if kind == "block_node" and node not in self._plane.state.nodes:
             raise self._plane.not_up(str(node))
-        active = self._begin(kind, detail)
+        active = self._begin(kind, detail, concealed=concealed)
         if node is None:
             scheduler = cast("VirtualLoop", asyncio.get_running_loop()).process
             time.post(time.now + _SOON, scheduler.freeze)

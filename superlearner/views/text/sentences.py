@@ -244,6 +244,7 @@ SENTENCES: dict[str, Row] = {
     "fault_reverted/sandbox": (OK, "{sandbox} is no longer frozen."),
     "fault_reverted/hold": (OK, "{sandbox} is no longer held."),
     "fault_reverted/node": (OK, "Node {node} is no longer frozen."),
+    "fault_revealed": (NOTE, "A concealed fault was injected {injected_at:ago} ago: {fault}."),
     "step_held": (HELD, "{sandbox} is held; the next step is to {step}{on}."),
     "step_released": (MIGRATING, "{sandbox} takes the next step: {step}{on}."),
     "healed": (OK, "Cluster healed: {faults:fault} reverted."),

@@ -232,7 +232,7 @@ def test_slow_link_limits_bandwidth(pair):
 def test_a_lost_message_breaks_its_connection(pair):
     async def work(here, there):
         pair.rules({FORTH: LinkRule(drop=1.0)})
-        with pytest.raises(CommClosedError, match="dropped by an injected fault"):
+        with pytest.raises(CommClosedError, match="the network broke the connection"):
             await here.write("lost")
         assert here.closed()
         with pytest.raises(CommClosedError):
