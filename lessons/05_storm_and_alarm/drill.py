@@ -127,6 +127,13 @@ def waits(times: list[float]) -> list[float]:
     return [later - earlier for earlier, later in pairwise(times)]
 
 
+def retry_waits(run: Run, one: Outage) -> list[float]:
+    """Return the waits before the adapter's retries in an outage. Its first attempt after a kill is no retry."""
+    kills = [press.at for press in run.pressed(KILL) if one.closed < press.at < one.opened]
+    lives = pairwise(sorted([one.closed, *kills, one.opened]))
+    return [wait for life in lives for wait in waits(attempts(run, *life))]
+
+
 def gauge(run: Run) -> str:
     if not (current := outage(run)):
         return "The bank is open."
@@ -138,16 +145,17 @@ def rides_it_out(run: Run) -> str | None:
     for one in run.facts["outages"]:
         end = min(one.opened, run.now)
         sales, tries = run.between(one.closed, end, "hall"), attempts(run, one.closed, end)
-        has_backed_off = max(waits(tries), default=0) > 1
-        if end - one.closed >= LONG and has_backed_off and sales and not any(sale.problem for sale in sales):
+        has_sold = sales and not any(sale.problem for sale in sales)
+        if end - one.closed >= LONG and has_sold and max(retry_waits(run, one), default=0) > 1:
             return f"The hall sold {len(sales)} seats, and the bank got only {len(tries)} attempts."
     return None
 
 
 def forgets_the_backoff(run: Run) -> str | None:
     for press in run.pressed(KILL):
-        if press.facts and press.facts["after"] >= press.facts["before"] + 2:
-            return f"Attempts in {WINDOW} s rose from {press.facts['before']} to {press.facts['after']}."
+        before, after = press.facts.get("before", 0), press.facts.get("after", 0)
+        if after >= max(before + 2, 2 * before):  # a steady storm varies a little, too
+            return f"Attempts in {WINDOW} s rose from {before} to {after}."
     return None
 
 
@@ -155,7 +163,8 @@ def comes_back_late(run: Run) -> str | None:
     for one in run.facts["outages"]:
         later = [customer for customer in run.between(lane="cards") if customer.came > one.opened]
         back = next((customer for customer in later if customer.reply != NEEDLESS), None)
-        if back and back.reply == CARD and back is not later[0] and back.came - one.opened >= 2:
+        is_late = back and back.reply == CARD and back is not later[0] and back.came - one.opened >= 2
+        if back and is_late and retry_waits(run, one):
             return f"Cards came back {back.came - one.opened:.0f} s after the bank."
     return None
 

@@ -2,6 +2,8 @@
 
 import pytest
 
+from superlearner.teaching.authoring.selftest import cases
+from superlearner.teaching.definition.exercise_script import run_source
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.testing import VirtualCluster
 from tests.support.teaching.drill_kit import panel_of
@@ -35,3 +37,17 @@ def test_moves_reach_only_the_goals_that_they_bring_about(play, tmp_path):
         panel.make(*moves, 1)
         assert panel.is_open
         assert panel.reached == expected
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("mistake", ["never-again", "no-growth"])
+def test_adapter_without_a_backoff_reaches_no_goal_that_explains_one(mistake, tmp_path):
+    lesson = find_lesson("05")
+    (case,) = (one for one in cases(lesson) if one.name == mistake)
+    adapter = run_source(case.source, "<a mistake>")["PatientCards"]
+    kill = "Kill the adapter"
+    with VirtualCluster() as cluster, panel_of(lesson.name, cluster, tmp_path, adapter) as panel:
+        panel.open()
+        panel.make(2, "Close the bank", 17, kill, 2, kill, 2, kill, "Open the bank", 4, kill, 1)
+        assert panel.is_open
+        assert not panel.reached
