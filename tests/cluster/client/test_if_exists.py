@@ -350,6 +350,67 @@ def test_literals_inside_an_argument_are_compared(cluster, cell):
         declare(0.2)
 
 
+ARGUMENTS = """
+import numpy, pandas, pydantic, uuid
+
+class Settings(pydantic.BaseModel):
+    mode: int
+
+class Config:
+    def __init__(self, mode):
+        self.own = self
+        self.mode = mode
+
+class Cached(Config):
+    def __getstate__(self):
+        return {"mode": None}
+
+class Gateway: ...
+class FakeGateway: ...
+
+class Shop:
+    def __init__(self, payments): ...
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "argument",
+    [
+        "Config(N)",
+        "[Gateway, FakeGateway][N]()",
+        "Settings(mode=N)",
+        "uuid.UUID(int=N)",
+        "numpy.array([N, numpy.nan])",
+        "numpy.float64(N)",
+        "pandas.DataFrame({'mode': [N], 'other': [object()]})",
+        "cluster.actor(Gateway, name=f'payments-{N}', get_if_exists=True)",
+        "cluster.actors(Shop, name='payments', shards=1, if_exists='reload')[N]",
+    ],
+)
+def test_objects_arrays_and_proxies_are_compared(cluster, cell, argument):
+    def declare(number, **options):
+        main = cell(source=ARGUMENTS)
+        payments = eval(argument, {**vars(main), "cluster": cluster, "N": number})
+        cluster.actor(main.Shop, payments, name="bank", if_exists="reload", **options)
+
+    declare(0)
+    declare(0)
+    with pytest.raises(sl.errors.ReloadFailed, match="argument payments"):
+        declare(1)
+    declare(1, accept_edits=["payments"])
+    declare(1)
+    assert reloads(cluster) == 1
+
+
+@pytest.mark.slow
+def test_what_an_argument_leaves_out_of_its_pickle_is_no_difference(cluster, cell):
+    for _ in range(2):
+        main = cell(source=ARGUMENTS)
+        cluster.actor(main.Shop, main.Cached(1), name="bank", if_exists="reload")
+    assert reloads(cluster) == 0
+
+
 TRAINER = """
 import argparse, dataclasses
 

@@ -4,7 +4,10 @@ import argparse
 import datetime as dt
 import decimal
 import enum
+import fractions
 import inspect
+import sys
+import uuid
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import MISSING, dataclass, field, fields, is_dataclass, replace
 from pathlib import PurePath
@@ -18,12 +21,16 @@ from superlearner.core.spec import SandboxSpec
 from superlearner.otp import GenServer
 from superlearner.otp.application import ByPath
 from superlearner.otp.supervisor import is_subclass
+from superlearner.pickling.classes.fingerprints import is_library_code
 from superlearner.pickling.classes.program_edits import CodeComparison
+from superlearner.pickling.conversion.pinning import Contents, has_hooks
+from superlearner.pickling.objects.model_upgrade import field_names
+from superlearner.pickling.objects.references import is_value_class
 from superlearner.sandbox.actors.server import setup_of
 
 _SCALARS = frozenset({bool, bytes, complex, float, int, str, NoneType})
 #: Objects that are written like literals, and are compared by value.
-_VALUES = (PurePath, dt.date, dt.timedelta, decimal.Decimal, range)
+_VALUES = (PurePath, dt.date, dt.time, dt.timedelta, decimal.Decimal, fractions.Fraction, range, uuid.UUID)
 _NAMESPACES = (argparse.Namespace, SimpleNamespace)
 _ABSENT = inspect.Parameter.empty
 
@@ -185,32 +192,78 @@ def _is_same_function(old: Any, new: Any) -> bool:
 def _is_other_literal(old: Any, new: Any) -> bool:
     """Return whether two arguments certainly differ."""
     try:
-        return _differ(old, new)
-    except RecursionError:  # it contains itself
+        return _differ(old, new, set())
+    except RecursionError:  # a container contains itself
         return False
 
 
-def _differ(old: Any, new: Any) -> bool:
+def _differ(old: Any, new: Any, seen: set[tuple[int, int]]) -> bool:
+    """Compare two values; `seen` has the ids of the pairs of objects that need no second visit."""
     if old is new:
         return False
+    if type(old) in _SCALARS:  # first, since a container may have millions
+        return bool(_literal(old) != _literal(new))
     if _both(FunctionType, old, new) and "<" in new.__qualname__:  # a reload does not update a lambda
         return not CodeComparison.has_same_body(old, new)
     if _both(_NAMESPACES, old, new):
-        return _differ(vars(old), vars(new))
+        return _differ(vars(old), vars(new), seen)
     if _both((list, tuple), old, new):
-        return len(old) != len(new) or any(map(_differ, old, new, strict=False))
+        return len(old) != len(new) or any(
+            _differ(one, other, seen) for one, other in zip(old, new, strict=True)
+        )
     if _both(dict, old, new):
         before = {_literal(key): value for key, value in old.items()}
         after = {_literal(key): value for key, value in new.items()}
-        return before.keys() != after.keys() or any(_differ(before[key], after[key]) for key in after)
+        return before.keys() != after.keys() or any(_differ(before[key], after[key], seen) for key in after)
     if is_dataclass(type(old)) and is_dataclass(type(new)):
         # A reload gives a stored object the default of a new field.
         stored = {each.name: getattr(old, each.name, each.default) for each in fields(new) if each.init}
         return any(
-            value is not MISSING and _differ(value, getattr(new, name, value))
+            value is not MISSING and _differ(value, getattr(new, name, value), seen)
             for name, value in stored.items()
         )
+    if _both(_imported("numpy", "ndarray"), old, new):
+        return _arrays_differ(old, new, seen)
+    if _both(_imported("pandas", "DataFrame", "Series"), old, new):
+        if old.equals(new):  # fast, but it compares the objects in a column with ==
+            return False
+        stored_table, table = ([part.to_numpy() for part in (one, *one.axes)] for one in (old, new))
+        return _differ(stored_table, table, seen)
+    if _is_record(type(old)) and _is_record(type(new)):
+        return _records_differ(old, new, seen)
     return bool(_literal(old) != _literal(new))
+
+
+def _imported(module: str, *names: str) -> tuple[type, ...]:
+    """Return some classes of a library; none if it is not imported, since no argument can then be of them."""
+    found = (getattr(sys.modules.get(module), name, None) for name in names)
+    return tuple(filter(None, found))
+
+
+def _arrays_differ(old: Any, new: Any, seen: set[tuple[int, int]]) -> bool:
+    if (old.shape, old.dtype) != (new.shape, new.dtype):
+        return True
+    if old.dtype.kind not in "biufcmMSU":  # the bytes of objects and records have addresses or padding
+        return _differ(old.tolist(), new.tolist(), seen)
+    return bool(old.tobytes() != new.tobytes())
+
+
+def _is_record(kind: type) -> bool:
+    """Return whether a class is a model, or a class of the user's whose objects are pickled as they are."""
+    if issubclass(kind, (type, enum.Enum, tuple, set, frozenset, *_VALUES)):
+        return False
+    return bool(field_names(kind)) or not (is_library_code(kind) or has_hooks(kind))
+
+
+def _records_differ(old: Any, new: Any, seen: set[tuple[int, int]]) -> bool:
+    """Compare the classes' names, and the attributes that both objects have: others come from an edit of the code."""
+    if (id(old), id(new)) in seen:
+        return False
+    seen.add((id(old), id(new)))
+    before, after = (found.attributes | found.slots for found in map(Contents.of, (old, new)))
+    names = before.keys() & after.keys() & {*(field_names(type(new)) or after)}
+    is_other_class = type(old).__name__ != type(new).__name__
+    return is_other_class or any(_differ(before[name], after[name], seen) for name in names)
 
 
 def _both(kinds: type | tuple[type, ...], old: Any, new: Any) -> bool:
@@ -222,6 +275,10 @@ def _literal(value: Any) -> Any:
     kind = type(value)
     if value is _ABSENT or kind in _SCALARS or issubclass(kind, _VALUES):
         return value if value == value else "NaN"  # noqa: PLR0124
+    if issubclass(kind, _imported("numpy", "number", "bool_", "str_")):
+        return _literal(item) if type(item := value.item()) in _SCALARS else ...
+    if is_value_class(kind):
+        return hash(value)  # unlike a proxy's ==, this ignores the cluster, whose address may change
     if issubclass(kind, enum.Enum):
         return value.name
     if issubclass(kind, type | FunctionType):
