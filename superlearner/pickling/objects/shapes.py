@@ -32,7 +32,7 @@ class Shape(NamedTuple):
     constructor: tuple[str, ...] | None = None
     #: Of a class without fields in a checkpoint: its defaults, and the attributes that its methods assign.
     attributes: tuple[tuple[str, ...], tuple[str, ...]] | None = None
-    #: The attributes that each new object gets; None in the checkpoints of releases up to 0.12.
+    #: The attributes that each new object gets; None in the checkpoints of releases before 0.12.
     initialised: tuple[str, ...] | None = None
 
     @classmethod

@@ -26,11 +26,13 @@ from superlearner.core.snapshot.saved_values import INCOMPLETE
 from superlearner.core.spec import Resources
 from superlearner.core.supervision.restart import is_normal
 from superlearner.errors import NotSerializable, StartFailed, SuperlearnerError, in_words
+from superlearner.errors.phrases import UNFIT
 from superlearner.errors.sandboxes import is_from_other_python
 from superlearner.otp import Runtime, as_application
 from superlearner.otp.application import in_durable_sandbox
 from superlearner.otp.lowlevel import Kernel, Process, blocking_at, public_reason
 from superlearner.otp.messages import add_explainer, normalize_reason, one_line
+from superlearner.pickling.conversion.missing_classes import remedy_for_missing
 from superlearner.pickling.objects.async_locks import track_holds
 from superlearner.sandbox.actors.class_mismatches import ClassMismatches
 from superlearner.sandbox.actors.cluster_gateway import ClusterGateway
@@ -601,6 +603,7 @@ class Host:
         )
         once_calls = OnceCalls(memory, encoder.encode)
         try:
+            _refuse_missing_class(self._application.exception(), config.restore)
             application, pickled = self._application.result()
             restore = _restored(config.restore)
             contents = {id: _segment(id, one) for id, one in self._segments.items()}
@@ -771,6 +774,18 @@ def _restored(checkpoint: bytes | starting.CheckpointFile | None) -> Any:
     if isinstance(checkpoint, starting.CheckpointFile):
         return read_snapshot(checkpoint.path, checkpoint.checksum)
     return None if checkpoint is None else loads_snapshot(checkpoint)
+
+
+def _refuse_missing_class(
+    error: BaseException | None, checkpoint: bytes | starting.CheckpointFile | None
+) -> None:
+    """Raise with the alias to add, if an application does not load since its package has moved or renamed a class."""
+    cause = error.__cause__ if isinstance(error, NotSerializable) else None
+    if checkpoint is not None and isinstance(cause, ImportError | AttributeError):
+        snapshot = _restored(checkpoint)
+        stored = snapshot.get("shapes", ()) if isinstance(snapshot, dict) else ()
+        if (remedy := remedy_for_missing(cause, stored)) is not None:
+            raise StartFailed(f"{UNFIT}: {one_line(cause)}. {remedy}")
 
 
 def _segment(id: SegmentId, content: bytes | str) -> bytes:

@@ -148,6 +148,26 @@ def test_the_rollback_of_a_moved_class_names_its_alias(cluster, install, monkeyp
     assert bank.deposit(1).result() == 101
 
 
+@pytest.mark.slow_after(1)
+@pytest.mark.parametrize("durable", [True, False])
+def test_the_rollback_of_an_actors_own_class_names_its_alias(cluster, install, monkeypatch, durable):
+    def install_module(source):
+        monkeypatch.setitem(sys.modules, "shop.models", module := ModuleType("shop.models"))
+        exec(source, vars(module))
+        return module
+
+    install("")
+    bank = cluster.actor(install_module(SHOP).Bank, name="bank", durable=durable)
+    bank.deposit(100).result()
+    cluster.sandbox("bank").checkpoint()
+    del sys.modules["shop.models"]
+    install(SHOP)
+    fails_to_restore(cluster, "`from shop import Bank` in the module shop.models. The checkpoint is kept")
+    install_module("from shop import Account, Bank")
+    cluster.sandbox("bank").restart()
+    assert bank.deposit(1).result() == 101
+
+
 @pytest.mark.slow
 @each_folder
 def test_a_removed_method_of_a_timer_is_refused_until_it_has_an_alias(cluster, install):
