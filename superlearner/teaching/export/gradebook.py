@@ -3,7 +3,7 @@
 import csv
 import io
 import re
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path, PurePath
 
@@ -56,15 +56,12 @@ def group(files: Mapping[str, Sequence[Row]], *, by_folder: bool = False) -> lis
 
     An id alone is not enough: students share it if they share a computer. A file without an id is one learner.
     """
-    names = {file: _name_of(file).casefold() for file in files}
-    uses = Counter(name for name, _ in {(names[file], row.learner) for file in files for row in files[file]})
+    owners = _owners(files)
     grouped: dict[tuple[str, ...], dict[str, list[Row]]] = {}
     for file, rows in files.items():
         folder = str(PurePath(file).parent)
-        # A name that comes with several ids may be the assignment's, as in ann/lab.csv and cy/lab.csv.
-        owner = (names[file], folder if uses[names[file]] > 1 else "")
         for row in rows:
-            key = (folder,) if by_folder else (row.learner or file, *owner)
+            key = (folder,) if by_folder else (row.learner or file, *owners[file])
             grouped.setdefault(key, {}).setdefault(file, []).append(row)
     learners = []
     for parts in grouped.values():
@@ -72,6 +69,26 @@ def group(files: Mapping[str, Sequence[Row]], *, by_folder: bool = False) -> lis
         ids = tuple(dict.fromkeys(row.learner for row in rows if row.learner))
         learners.append(Learner(tuple(parts), ids, merge(rows)))
     return learners
+
+
+def _owners(files: Mapping[str, Sequence[Row]]) -> dict[str, tuple[str, ...]]:
+    """Return each file's name, and also its folder or its path if that name may be the assignment's."""
+    places = {file: (_name_of(file).casefold(), str(PurePath(file).parent)) for file in files}
+    ids: dict[tuple[str | None, str | None], set[str]] = defaultdict(set)
+    for file, (name, folder) in places.items():
+        for key in ((name, folder), (name, None), (None, folder)):
+            ids[key].update(row.learner for row in files[file])
+
+    owners: dict[str, tuple[str, ...]] = {}
+    for file, (name, folder) in places.items():
+        is_own_name = name == _SUFFIX.sub("", PurePath(file).stem).casefold()
+        if len(ids[name, folder]) > 1:
+            owners[file] = (name, file)  # such as lab.csv and lab (1).csv
+        elif len(ids[name, None]) > 1 or (is_own_name and len(ids[None, folder]) == 1):
+            owners[file] = (name, folder)  # such as ann/lab.csv and cy/lab.csv
+        else:
+            owners[file] = (name,)
+    return owners
 
 
 def attribution_warnings(learners: Sequence[Learner], *, names: bool) -> list[str]:
@@ -85,7 +102,7 @@ def attribution_warnings(learners: Sequence[Learner], *, names: bool) -> list[st
         "Files from one computer or account count separately (--by-folder merges each folder)": sorted(
             " = ".join(sorted(found)) for found in owners.values() if len(found) > 1
         ),
-        "Files with the same name but other learner ids or folders count separately (--by-folder merges each folder)": [
+        "Some files with the same name count separately, to be safe (--by-folder merges each folder)": [
             name for name, count in uses.items() if count > 1
         ],
     }

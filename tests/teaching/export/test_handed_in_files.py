@@ -177,8 +177,25 @@ def test_two_students_at_one_computer_are_not_merged(name):
     assert "from one computer or account count separately" in attribution_warnings(learners, names=False)[0]
 
 
+@pytest.mark.parametrize(
+    "names",
+    [
+        ("ann/lab.csv", "cy/lab.csv", "dan/other.csv"),
+        ("all/lab.csv", "all/lab (1).csv", "all/lab (2).csv"),
+        ("all/progress.csv", "all/progress (1).csv", "all/progress (2).csv"),
+    ],
+    ids=str,
+)
+def test_a_file_name_that_may_be_anybodys_merges_nothing(names):
+    rows = [rows_of("id-shared", passed=True), rows_of("id-shared"), rows_of("id-own")]
+    learners = group(dict(zip(names, rows, strict=True)))
+    assert [learner.rows[LESSON, "hall"].done for learner in learners] == [True, False, False]
+
+
 def test_a_learners_files_are_merged_by_their_name_or_on_request_by_their_folder():
-    assert len(group(dict.fromkeys(["first/ann.csv", "second/Ann (1).csv"], rows_of("id-own")))) == 1
+    weeks = dict.fromkeys(["first/ann.csv", "second/Ann (1).csv"], rows_of("id-own"))
+    weeks |= dict.fromkeys(["first/ben.csv", "second/ben.csv"], rows_of("id-other"))
+    assert len(group(weeks)) == 2
     files = dict.fromkeys(["ann/first.csv", "ann/second.csv"], rows_of("id-own"))
     assert attribution_warnings(group(files), names=True)[0].endswith("first = second.")
     merged = group(files, by_folder=True)
