@@ -48,22 +48,26 @@ def total(grades: Sequence[Grade], points: Mapping[str, float]) -> float:
 def gradescope(
     grades: Sequence[Grade], points: Mapping[str, float], notes: Sequence[str] = ()
 ) -> dict[str, Any]:
-    """Return Gradescope's results."""
-    tests = [
-        {
-            "name": one.title,
-            "score": earned(one, points),
-            "max_score": points[one.id],
-            "status": "passed" if one.outcome == "passed" else "failed",
-            "output": one.feedback,
-        }
-        for one in grades
-    ]
+    """Return Gradescope's results. It requires a total, which therefore says if an exercise was not judged."""
+    if doubts := dict.fromkeys(one.doubt for one in grades if not one.judged):
+        notes = [*doubts, "This score is not final. Fix that and upload again, or tell your teacher.", *notes]
     return {
         "score": total(grades, points),
         "output": "\n".join([summary(grades), *notes]),
         "output_format": "text",  # by default, the names of files would be read as HTML
-        "tests": tests,
+        "tests": [_gradescope_test(one, points) for one in grades],
+    }
+
+
+def _gradescope_test(one: Grade, points: Mapping[str, float]) -> dict[str, Any]:
+    if not one.judged:
+        return {"name": f"{one.title} (not judged)", "output": one.feedback}
+    return {
+        "name": one.title,
+        "score": earned(one, points),
+        "max_score": points[one.id],
+        "status": "passed" if one.outcome == "passed" else "failed",
+        "output": one.feedback,
     }
 
 

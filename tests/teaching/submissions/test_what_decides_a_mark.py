@@ -234,6 +234,16 @@ def test_every_report_gives_points_only_for_a_pass(ann, outcome):
     assert rows == [(0.1, 0.1, "passed"), (0, 4.25, "failed"), (0.2, 0.2, "passed")]
 
 
+def test_gradescope_gets_no_score_for_an_exercise_that_was_not_judged(ann):
+    doubt = "Not judged: the solution imports steps."
+    mark = mark_with(replace(PASSED, outcome="crashed", judged=False, doubt=doubt), ann)
+    results = reports.gradescope(mark.grades, SCHEME.points)
+    assert [one.get("score") for one in results["tests"]] == [0.1, None, 0.2]
+    assert "status" not in results["tests"][1]
+    assert doubt in results["output"]
+    assert "not final" in results["output"]
+
+
 def test_full_marks_are_exact_and_need_no_review(ann):
     late = replace(ann, student=Student("Ann", late=True), notes=("Two files.",))
     mark = mark_with(replace(PASSED, equals_worked=True), late)
