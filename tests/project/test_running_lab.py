@@ -9,6 +9,7 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from itertools import takewhile
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import psutil
 import pytest
@@ -168,6 +169,22 @@ def test_the_first_ctrl_c_keeps_a_state_that_cannot_be_saved_and_the_second_stop
 
             create_unsaved(cluster, "till")
             assert "till" in refusal(process), "the user has not accepted this loss yet"
+        process.send_signal(signal.SIGINT)
+        assert process.wait(scaled(60)) == 0
+    assert find_connection() is None
+
+
+@pytest.mark.full
+@pytest.mark.timeout(300)
+def test_shut_down_in_the_menu_keeps_a_state_that_cannot_be_saved_until_ctrl_c(folder):
+    with lab_command(folder, "--no-browser", "--nodes=1") as (process, url):
+        address = urlsplit(url)
+        shut_down = f"http://{address.netloc}/api/shutdown?{address.query}"
+        with sl.connect() as cluster:
+            create_unsaved(cluster, "shop")
+            urllib.request.urlopen(shut_down, data=b"", timeout=scaled(60)).close()
+            assert "shop" in "".join(takewhile(lambda line: "press Ctrl-C now" not in line, process.stdout))
+            assert cluster.sandbox("shop").call("Orders", "rice", timeout=scaled(60)) == 1
         process.send_signal(signal.SIGINT)
         assert process.wait(scaled(60)) == 0
     assert find_connection() is None
