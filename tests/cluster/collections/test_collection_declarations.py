@@ -313,14 +313,14 @@ def test_a_failed_reload_names_the_versions_and_is_finished_by_declaring_again(c
     carts[ANN].add("tea").result()
     carts[DISTANT].add("poison").result()
     with pytest.raises(ReloadFailed, match="poisoned") as raised:
-        cluster.actors(Counted, name="carts", if_exists="reload")
+        cluster.actors(Counted, name="carts", if_exists="reload", accept_edits=[Counted])
     assert "carts-0-of-2: version 2, as declared\n  carts-1-of-2: version 1, failed" in str(raised.value)
     assert "as before" not in str(raised.value)
     assert not raised.value.definite
     assert carts[ANN].conversions == 1
 
     carts[DISTANT].run(lambda self: self.items.clear()).result()
-    carts = cluster.actors(Counted, name="carts", if_exists="reload")
+    carts = cluster.actors(Counted, name="carts", if_exists="reload", accept_edits=[Counted])
     assert (carts[ANN].conversions, carts[DISTANT].conversions) == (1, 1)
 
 
