@@ -63,6 +63,7 @@ def give_aways(shared: Iterable[Lesson], originals: Iterable[Lesson]) -> Iterato
         secrets = list(_secrets(unpublished[lesson.name])) if lesson.name in unpublished else []
         for name, path in files_in(lesson.folder).items():
             text = _text_of(path)
+            literal = path.read_text("utf-8-sig", errors="replace").replace("'", '"')
             for what, parts in secrets:
                 if all(_bare(part) in text for part in parts):
                     raise InvalidLesson(
@@ -70,7 +71,11 @@ def give_aways(shared: Iterable[Lesson], originals: Iterable[Lesson]) -> Iterato
                         "lesson.md, you can also put it between <!-- BEGIN SOLUTION --> and <!-- END SOLUTION -->."
                     )
             for (owner, id), lines in wanted.items():
-                found = sum(_bare(line) in text for line in lines)
+                # Without its layout, a short line such as `return "a"` would be found in `return await`.
+                found = sum(
+                    _bare(line) in text if len(line) >= _TELLING else line.replace("'", '"') in literal
+                    for line in lines
+                )
                 if found == len(lines) or found >= max(2, len(lines) / 2):
                     yield (
                         f"Warning: {lesson.name}/{name} gives away the exercise {id!r} of {owner}: "

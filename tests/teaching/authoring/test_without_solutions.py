@@ -520,6 +520,13 @@ def test_a_file_that_gives_an_answer_away_is_named(own):
     assert "50_replicas/draft.txt gives away the exercise 'replica'" in said
 
 
+@pytest.mark.parametrize(("line", "is_named"), [("return await buy()", False), ("return 'a'", True)])
+def test_a_short_solution_is_not_found_inside_a_word(own, line, is_named):
+    (own.folder / "drill.py").write_text(f"async def visit():\n    {line}\n")
+    warnings = give_aways([own], [COURSE["design_review"]])
+    assert any("drill.py gives away the exercise 'votes'" in one for one in warnings) == is_named
+
+
 @pytest.mark.slow
 def test_a_copy_without_solutions_is_not_checked_as_if_it_had_them(own, tmp_path):
     copy = without_solutions(own, tmp_path / "copies")
