@@ -328,3 +328,29 @@ for patched in (installed(), mock.patch("time.gmtime")):
         assert (time.time, time.gmtime) == before
 """
     subprocess.run([sys.executable, "-c", program], check=True)
+
+
+@pytest.mark.slow
+def test_dates_move_during_and_after_a_first_cluster_beside_mocks_in_the_datetime_module():
+    """In a process of its own, as above."""
+    program = """
+import datetime as dt, time
+from unittest import mock
+import distributed  # it cannot be imported beside these mocks
+from superlearner.testing import VirtualCluster
+
+class Calendar:
+    def by_time(self): return time.localtime().tm_year
+    def by_datetime(self): return min(dt.date.today().year, dt.datetime.now().year)
+
+def check(year):
+    with VirtualCluster(nodes=1) as cluster:
+        cluster.skip("400 days")
+        assert getattr(cluster.actor(Calendar), year)().result() > time.localtime().tm_year
+
+with mock.patch("datetime.date") as fake_date, mock.patch("datetime.datetime") as fake_datetime:
+    check("by_time")
+    assert (dt.date, dt.datetime) == (fake_date, fake_datetime)
+check("by_datetime")
+"""
+    subprocess.run([sys.executable, "-c", program], check=True)

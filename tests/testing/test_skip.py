@@ -201,12 +201,20 @@ def test_a_timer_for_each_midnight_runs_once_a_day_as_datetime_follows(cluster):
     assert (today, parts) == (dt.date.fromtimestamp(seconds), time.gmtime(seconds))  # noqa: DTZ012
 
 
-def test_the_test_and_other_threads_keep_the_real_date(cluster):
+def test_an_actors_thread_has_its_date_and_other_threads_keep_the_real_one(cluster):
     quota = cluster.actor(Quota)
-    cluster.skip("3 days")
     now = time.time()
-    assert quota.clock_of_thread().result() == pytest.approx(now, abs=60)
-    assert quota.clocks().result()[1] == pytest.approx(now + 3 * DAY, abs=60)
+    cluster.skip("3 days")
+    assert quota.clock_of_thread().result() == pytest.approx(now + 3 * DAY, abs=60)
+    with dates.simulated_dates():
+        assert Quota.clock_of_thread(None) == pytest.approx(now, abs=60)
+
+
+def test_it_refuses_if_the_library_no_longer_reads_our_clock(cluster, monkeypatch):
+    monkeypatch.setattr("time_machine.Traveller.time_ns", property(lambda _: lambda: 10**18))
+    assert cluster.actor(Diary).read().result() == []
+    with pytest.raises(Unsupported, match="no time has passed"):
+        cluster.skip("1 day")
 
 
 def test_it_refuses_where_datetime_cannot_be_moved(cluster, monkeypatch):

@@ -14,6 +14,18 @@ def use_dask():
     return get_client().submit(abs, -1).result()
 
 
+def use_worker():
+    from distributed import get_worker
+
+    return get_worker().name
+
+
+def use_default_client():
+    from distributed import default_client
+
+    return default_client().ncores()
+
+
 class Coordinator:
     value = None
 
@@ -32,8 +44,11 @@ class Coordinator:
     async def by_callback(self):
         asyncio.get_running_loop().call_soon(use_dask)
 
-    def by_step(self):
-        sl.submit(use_dask, then=self.done)
+    def by_step(self, fn=use_dask):
+        sl.submit(fn, then=self.done)
+
+    def look_up(self, what):
+        raise ValueError(f"No {what} found in Paris")
 
     def done(self, value):
         self.value = value
@@ -76,6 +91,8 @@ def _without_a_default_client(monkeypatch):
         pytest.param(scenario_of(lambda actor: actor.by_timer("start"), durable=False), id="dropped timer"),
         pytest.param(scenario_of(lambda actor: actor.by_stored_call(actor)), id="stored call"),
         pytest.param(scenario_of(lambda actor: actor.by_step()), id="task"),
+        pytest.param(scenario_of(lambda actor: actor.by_step(use_worker)), id="worker"),
+        pytest.param(scenario_of(lambda actor: actor.by_step(use_default_client)), id="default client"),
         pytest.param(scenario_of(lambda actor: actor.by_callback()), id="callback"),
         pytest.param(lambda cluster: cluster.actor(Coordinator).start().exception(), id="ignored error"),
         pytest.param(crashing_server, id="server"),
@@ -84,6 +101,16 @@ def _without_a_default_client(monkeypatch):
 def test_code_that_needs_a_dask_client_gets_no_verdict(scenario):
     report = explore(scenario, runs=3)
     assert (report.outcome, "sl.submit()" in report.note) == ("unsupported", True)
+
+
+def test_an_error_of_the_application_is_not_mistaken_for_dasks():
+    def scenario(cluster):
+        coordinator = cluster.actor(Coordinator)
+        with cluster.chaos.explored():
+            for what in ("clients", "worker"):
+                assert isinstance(coordinator.look_up(what).exception(), ValueError)
+
+    assert explore(scenario, runs=2).outcome == "passed"
 
 
 FAILED = "\n  In coordinator, its timer for fail() failed: KeyError: 'tea'"

@@ -426,7 +426,7 @@ class VirtualCluster(Manager[Mode]):
         ------
         Unsupported
             A method or a task would sleep for over an hour, and wake within `duration`; only some of it has passed. Or
-            this is a browser, where ``datetime.now`` cannot be moved; no time has passed.
+            ``datetime.now`` cannot be moved, as in a browser or under freezegun; no time has passed.
 
         Examples
         --------
@@ -449,10 +449,10 @@ class VirtualCluster(Manager[Mode]):
             raise InvalidSpec(f"duration={duration!r} must be finite and 0 or more; no time has passed.")
         session = cast("VirtualSession", self._session)
         _ = session.transport  # raises unless the session is open
-        if not dates.IS_AVAILABLE:
+        if not dates.can_be_moved():
             raise session.world.refuse(
-                "skip() needs the package time-machine to move datetime.now(); no time has passed. Install it; in a "
-                "browser, which has no build of it, use cluster.sleep()."
+                "skip() cannot move datetime.now() here; no time has passed. It needs time-machine 3.6, which a "
+                "browser lacks, and no other tool may be setting the date. Otherwise, use cluster.sleep()."
             )
         work = skipping.skip(session.world, session.simulation.plane, seconds)
         return cast("VirtualRunner", session.runner).run(work, seconds + _LONGEST)

@@ -125,6 +125,9 @@ class ActorTurn:
         #: The actor's context and environment; None after the turn.
         self._actor: tuple[Context, Environment | None] | None = (copy_context(), current.environment)
         self._lock = threading.RLock()
+        #: The actor's date minus the real monotonic clock, until the turn ends. Its threads really sleep, so their
+        #: date must keep running.
+        self.date_offset: float | None = None
 
     def __call__(self, work: Callable[[], Any], late: Callable[[], Any] | None = None) -> Any:
         """Call `work` as the actor. After the turn, call `late` instead, or refuse."""
@@ -147,6 +150,7 @@ class ActorTurn:
         """End the turn: the simulation moves on, and is not thread-safe."""
         with self._lock:
             self._actor = None
+            self.date_offset = None
 
 
 # -- Stand-ins

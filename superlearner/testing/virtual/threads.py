@@ -8,6 +8,7 @@ import sys
 import threading
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
+from time import monotonic as wall_clock
 from typing import TYPE_CHECKING, Any
 
 from superlearner._util.cpython_compat.stdlib import pool_threads
@@ -53,7 +54,9 @@ class SimulatedThreads:
     def _share_turn(self, threads: Iterable[threading.Thread]) -> None:
         if timers_here() is None:
             return
-        self._turn = self._turn or ActorTurn()
+        if self._turn is None:
+            self._turn = ActorTurn()
+            self._turn.date_offset = self._loop.unix_time() - wall_clock()
         for thread in threads:
             simulated_threads[thread] = self._turn
 

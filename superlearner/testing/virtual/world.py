@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import atexit
 import itertools
+import re
 import threading
 import time
 from collections.abc import Callable
@@ -31,8 +32,13 @@ if TYPE_CHECKING:
 _FIRST_PID = 5_000_001
 #: Unix time at the start of a repeatable world: midnight UTC, 1 January 2026.
 _FIXED_START = 1_767_225_600.0
-#: What Dask's ``get_client``, ``default_client`` and ``get_worker`` raise without a cluster.
-_NO_DASK = ("No global client found", "No clients found", "No worker found")
+#: What Dask's ``get_client``, ``default_client`` and ``get_worker`` raise without a cluster: whole messages, or their
+#: whole first lines, since an application's own errors may have the same words.
+_NO_DASK = re.compile(
+    r"No global client found and no address provided|No clients found\nStart a client"
+    r"|ValueError: No (clients|worker) found$",
+    re.MULTILINE,
+)
 
 
 class Watcher(Protocol):
@@ -122,7 +128,7 @@ class World:
 
     def note_error(self, text: str) -> None:
         """Look whether an error means that the code needs Dask. The error itself may reach no caller."""
-        if any(message in text for message in _NO_DASK):
+        if _NO_DASK.search(text):
             self.refuse(
                 "The simulation cannot run Dask tasks that are submitted to a client. In a durable actor, use "
                 "sl.submit(); or test this on a real Cluster."
