@@ -161,6 +161,11 @@ def is_from_other_python(reason: Any) -> bool:
     return isinstance(reason, str) and (OTHER_BYTECODE in reason or OTHER_PYTHON in reason)
 
 
+def is_refused_conversion(reason: Any) -> bool:
+    """Return whether an exit reason says that another Python's checkpoint was not converted."""
+    return isinstance(reason, str) and OTHER_PYTHON in reason
+
+
 def sandbox_failure(id: str, reason: Any) -> SandboxFailed:
     """Return the error for a request to a sandbox that failed with this reason."""
     error = StateLost if is_state_lost(reason) else SandboxFailed

@@ -95,8 +95,8 @@ def serve(state_dir: str) -> None:
 
     assert Path(sl.__file__).is_relative_to(os.environ["PYTHONPATH"]), sl.__file__
     warnings.filterwarnings("ignore", "Durable sandbox")
-    # Releases before 0.13 warn instead, and do not accept False.
-    temporary = False if tuple(map(int, sl.__version__.split(".")[:2])) >= (0, 13) else None
+    # Releases before 0.12.0 warn instead, and do not accept False.
+    temporary = False if tuple(map(int, sl.__version__.split(".")[:2])) >= (0, 12) else None
     loopback = {"host": "127.0.0.1", "dashboard_address": "127.0.0.1:0"}
     with (
         LocalCluster(n_workers=3, threads_per_worker=1, silence_logs=logging.CRITICAL, **loopback) as dask,

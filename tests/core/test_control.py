@@ -526,6 +526,12 @@ def test_restarts_back_off_until_sandbox_fails():
     assert isinstance(sim.values["again"], SandboxFailed)
 
 
+def test_a_refused_conversion_is_not_tried_again():
+    sim = running("alpha", "beta")
+    sim.tell(InstanceExited("shop", 1, "another Python has stored it, and it does not load", **WHY))
+    assert shop(sim).status == "failed"
+
+
 def test_a_restart_that_cannot_start_is_tried_elsewhere_and_then_anywhere():
     sim = running("alpha", "beta")
     sim.lose("alpha")

@@ -56,6 +56,49 @@ def test_calls_raise_and_say_how_to_continue(upgrade):
     assert loaded(upgrade, "").got == 7
 
 
+def test_a_declaration_without_if_exists_is_not_told_to_delete_the_state(upgrade):
+    stored(upgrade, "", 7)
+    with pytest.raises(sl.errors.SandboxExists, match='if_exists="reload"') as refused:
+        upgrade.after(BOX, "cluster.actor(Box, name='it')")
+    assert "replace" not in str(refused.value)
+
+
+def test_a_refused_start_is_not_repeated(upgrade):
+    stored(upgrade, ORDER, "Order(1)")
+    loaded(upgrade, ORDER)
+    failures = upgrade.cluster.events(kind="start_failed")
+    assert len({event.epoch for event in failures if "__main__:Order" in str(event.reason)}) == 1
+
+
+def test_a_slow_conversion_has_more_time_and_never_starts_afresh(upgrade):
+    script = """
+        import asyncio
+        class Till(GenServer):
+            version = {}
+            def init(self):
+                return 0
+            async def code_change(self, old, total):
+                await asyncio.sleep({})
+                return total
+            def handle_call(self, amount, sender, total):
+                return Reply(total + amount, total + amount)
+        till = cluster.create_sandbox("it", Till, checkpoint=sl.Checkpoint(every=5), if_exists="reload")
+        got = till.call("Till", 5)
+    """
+    upgrade.before(script.format(1, 0))
+    with pytest.raises(ReloadFailed, match="timed out after 300 s"):
+        upgrade.after(script.format(2, 400))
+    assert upgrade.after(script.format(2, 200)).got == 10
+
+
+def test_another_class_does_not_get_the_state_by_accident(upgrade):
+    stored(upgrade, "", 7)
+    other = "class Other:\n    def get(self): return self.value"
+    with pytest.raises(sl.errors.InvalidSpec, match=r"class Box, but .* no method call\(\)"):
+        upgrade.after(other, "declare(Other)")
+    assert upgrade.after(BOX.replace("Box", "Crate"), "got = declare(Crate).get().result()").got == 7
+
+
 def test_the_code_of_the_first_release_is_refused_although_it_has_no_mark():
     spec, *_ = pickle.loads(read_newest(RELEASES[0] / "state/cluster/sandboxes/shop/spec"))
     with pytest.raises(NotSerializable, match=r"Python 3\.11"):
@@ -76,6 +119,18 @@ def test_a_checkpoint_of_the_other_python_can_still_be_restored(upgrade):
     loaded(upgrade, "")
     sandbox.restore(earlier.epoch, earlier.seq)
     assert upgrade.cluster.actor("it").get().result() == 7
+
+
+def test_after_another_reload_such_a_checkpoint_is_refused_if_it_lacks_a_class(upgrade):
+    upgrade.before(BOX, ORDER, "declare(Box, checkpoint=sl.Checkpoint(keep=19)).put(Order(7)).result()")
+    sandbox = upgrade.cluster.sandbox("it")
+    earlier, *_ = sandbox.checkpoints().found
+    loaded(upgrade, ORDER)
+    upgrade.after(BOX, ORDER, "declare(Box).put(1).result()")
+    upgrade.after(BOX + "    def more(self): ...", "declare(Box)")
+    with pytest.raises(sl.errors.CheckpointFailed, match="another Python has stored it"):
+        sandbox.restore(earlier.epoch, earlier.seq)
+    assert upgrade.cluster.actor("it").get().result() == 1
 
 
 def test_a_lesson_removes_what_lessons_have_left_without_a_message(upgrade):

@@ -18,6 +18,7 @@ from superlearner.pickling.savepoints.savepoint import Savepoint
 from superlearner.sandbox.actors.steps.task import Task
 from superlearner.sandbox.calls.actor_messages import Invoke
 from superlearner.sandbox.calls.deduplication import OnceSender
+from superlearner.sandbox.payloads import payload
 from superlearner.testing import VirtualCluster
 from tests.support.released.record import record_state
 from tests.support.released.stored import running
@@ -40,6 +41,8 @@ WRITTEN = {
     "otp._state.layouts",
     "otp.genserver",
     "otp.messages",
+    "pickling.classes.named_objects",
+    "pickling.classes.type_parameters",
     "pickling.objects.array_views",
     "pickling.objects.dict_savepoint",
     "pickling.objects.locks",
@@ -68,6 +71,8 @@ def rarely_stored() -> bytes:
     kept.append(Task("abs", (-1,), abs, "abs-1", 0, 0.0, {}))
     weights = np.zeros(2)
     kept += [weights, weights[:1]]
+    type Amount = int
+    kept.append(payload.dumps(Amount))
     return dumps([savepoint, *kept, Invoke("pay", b"", 0)])
 
 

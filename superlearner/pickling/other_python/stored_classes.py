@@ -7,6 +7,7 @@ from functools import cached_property
 from types import FunctionType
 from typing import Any, NamedTuple
 
+from superlearner._util.code_parts import unwrap_method
 from superlearner._util.cpython_compat.stdlib import DATACLASS_FIELDS
 from superlearner.pickling.classes import identity
 from superlearner.pickling.classes.class_state import is_code
@@ -52,6 +53,7 @@ class StoredClass:
         #: Its own attributes, which arrive after the class itself.
         self.attributes: dict[str, Any] | None = None
         self._stand_ins: dict[str, Any] = {}
+        self._upgrades: dict[type, Upgrade] = {}
 
     @property
     def name(self) -> str:
@@ -107,6 +109,13 @@ class StoredClass:
     def placeholder(self) -> type:
         """Return an empty class that can take its objects."""
         return self._discarded(self._built_in_base, {})
+
+    def stub(self) -> type:
+        """Return a class whose methods have only the names of the stored ones."""
+        names = (
+            name for name, value in self._namespace.items() if isinstance(unwrap_method(value), FunctionType)
+        )
+        return self._discarded((), {name: lambda _: None for name in names if not name.startswith("__")})
 
     def empty_definition(self) -> str:
         """Return the source of such a class."""
@@ -231,7 +240,9 @@ class StoredClass:
         if isinstance(obj, tuple):
             return False
         if is_model(self._outline) or is_model(cls):
-            Upgrade(self._outline, cls).set_state(obj, [state])
+            if cls not in self._upgrades:
+                self._upgrades[cls] = Upgrade(self._outline, cls)
+            self._upgrades[cls].set_state(obj, [state])
         elif is_empty(cls) and "__getstate__" in self._namespace and not hasattr(cls, "__setstate__"):
             vars(obj).update(state if type(state) is dict else {"state": state})
         else:

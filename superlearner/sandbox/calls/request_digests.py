@@ -51,7 +51,7 @@ def request_digest(target: Any, request: Any, received: Payload) -> bytes:
 
 
 def inherited(digest: bytes) -> bytes:
-    """Mark a digest that release 0.12.0 or earlier has computed under another Python.
+    """Mark a digest that release 0.11.0 or earlier has computed under another Python.
 
     It covers the bytecode of the classes in a request, so a request with code is then recognised by its id alone.
     """
@@ -67,7 +67,7 @@ def is_same_request(stored: bytes, target: Any, request: Any, received: Payload)
     digest = request_digest(target, request, received)
     if stored[:_HALF] == digest[:_HALF] or stored[_HALF:] == digest[_HALF:]:
         return True
-    if stored[:_HALF] == _hash(content_hash((target, request)))[:_HALF]:  # 0.6.0 to 0.12.0
+    if stored[:_HALF] == _hash(content_hash((target, request)))[:_HALF]:  # 0.6.0 to 0.11.0
         return True
     return stored in map(_hash, _legacy_contents(target, request, received))
 

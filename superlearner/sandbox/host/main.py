@@ -610,6 +610,8 @@ class Host:
             self._segments = {}
             by_name = None if restore is None else takeover(restore, contents, pickled)
             if by_name is not None:
+                self.write(starting.Converting(is_declared=by_name.is_declared))
+                await asyncio.sleep(0)  # sends the frame before the conversion blocks the loop
                 restore = by_name.renewed(restore)
             if restore is not None:
                 restore["contents"] = contents

@@ -50,7 +50,7 @@ class Takeover(ApplicationClasses):
 
     def __init__(self, handover: Handover | None) -> None:
         super().__init__({})
-        self._is_declared = handover is not None
+        self.is_declared = handover is not None
         self._handover = handover or Handover({})
         self._code = ApplicationCode(self._handover.definitions)
         self._by_name = ByName(self._code, _dumps_message, searched=self._handover.definitions)
@@ -128,7 +128,7 @@ class Takeover(ApplicationClasses):
         snapshot["states"] = dict.fromkeys(snapshot["states"])
 
     def _about_children(self, kernel: Kernel, snapshot: dict[str, Any]) -> Iterator[Doubt]:
-        for path in kernel.saved_states if self._is_declared else ():
+        for path in kernel.saved_states if self.is_declared else ():
             if snapshot["states"][path] != snapshots.dumps(None):
                 risk = f"the application has no child {path_name(path)!r}, whose state would be dropped"
                 yield Doubt(str(path[-1]).rpartition(".")[2], risk, "Keep the ids of the children.")

@@ -20,7 +20,9 @@ from superlearner.core.instance.decisions import HostCheckpoint, Interrupted, St
 from superlearner.core.instance.waiting_calls import Work
 from superlearner.core.node_reports import OutboxReport
 from superlearner.core.spec import SandboxSpec
-from superlearner.errors import CheckpointFailed, StaleEpoch, StartFailed
+from superlearner.errors import CheckpointFailed, StaleEpoch, StartFailed, in_words
+from superlearner.errors.phrases import OTHER_PYTHON
+from superlearner.errors.sandboxes import is_refused_conversion
 from superlearner.sandbox.instance.durable_replies import DurableRequestQueue
 from superlearner.sandbox.instance.host_gate import HostGate
 from superlearner.sandbox.instance.inspections import Inspections
@@ -52,6 +54,8 @@ _DRAIN_TIMEOUT = 5.0
 _LINGER_TIMEOUT = 2.0
 #: A timeout that is noticed this many seconds late means that the worker was blocked.
 _LATE_IF_BLOCKED = 1.0
+#: Multiplies the start timeout for another Python's checkpoint, whose unpickler is that much slower.
+_CONVERSION_FACTOR = 10
 
 
 class HostCallbacks(Protocol):
@@ -127,6 +131,8 @@ class HostConnection:
         self._opened = asyncio.Event()
         self._drained: asyncio.Future[None] = loop.create_future()
         self._ready: asyncio.Future[StartedHost | StartFailed] = loop.create_future()
+        #: None unless it restores a checkpoint of another Python.
+        self._conversion: starting.Converting | None = None
         self._saves: dict[int, asyncio.Future[tuple[HostCheckpoint, CheckpointVersion]]] = {}
         self._next_save = 0
         #: The host's last response to `FindOwnWork`.
@@ -230,6 +236,9 @@ class HostConnection:
         Raises `StartFailed` if it fails or times out, leaving nothing of the host; `Interrupted` if it was killed.
         """
         await self._wait(timeout, self._ready, self.ended)
+        if self._conversion is not None:
+            await self._wait(timeout * (_CONVERSION_FACTOR - 1), self._ready, self.ended)
+            timeout *= _CONVERSION_FACTOR
         if (
             self._ready.done()
             and isinstance(host := self._ready.result(), StartedHost)
@@ -242,13 +251,21 @@ class HostConnection:
         await self.kill()
         if self._ready.done() and isinstance(error := self._ready.result(), StartFailed):
             # A new error: the original's traceback would keep this object and the checkpoint alive until a collection.
-            raise StartFailed(error.reason)
+            raise StartFailed(self._as_refusal(error.reason))
         reason = await self.ended
         if has_timed_out:
-            raise StartTimedOut(reason)
+            raise StartTimedOut(self._as_refusal(reason))
         if self._cause is None and self._process.exited.result().code in _EXTERNAL_EXITS:
             raise Interrupted(reason)
-        raise StartFailed(reason if self._cause is not None else self._with_last_words(reason))
+        raise StartFailed(
+            self._as_refusal(reason if self._cause is not None else self._with_last_words(reason))
+        )
+
+    def _as_refusal(self, reason: Any) -> Any:
+        """Mark the failure of a declared conversion, so that the sandbox waits rather than skips its checkpoint."""
+        if self._conversion is None or not self._conversion.is_declared or is_refused_conversion(reason):
+            return reason
+        return f"{OTHER_PYTHON}, and {in_words(reason)}"
 
     async def _wait(self, timeout: float, *futures: asyncio.Future[Any]) -> None:
         """Wait for one of the futures; restart the timeout if the host was suspended or the worker was blocked."""
@@ -506,6 +523,8 @@ class HostConnection:
         match frame:
             case starting.Loaded():
                 pass  # only `ForkServer.prepare` waits for it
+            case starting.Converting():
+                self._conversion = frame
             case starting.Ready():
                 self.inspections = Inspections(self._process, self.write)
                 self._requests.statistics.note_queue(self._requests.statistics.mark())

@@ -30,7 +30,7 @@ from superlearner.sandbox.payloads.parcel import LARGE, Deferred
 
 __name__ = stored_as("sandbox.pickling.by_value")
 
-#: In place of a snapshot's ``python``. Releases up to 0.12.0 have recorded it only for a script's code.
+#: In place of a snapshot's ``python``. Releases up to 0.11.0 have recorded it only for a script's code.
 LEGACY_PYTHON = "python_of_code"
 #: Separates an application from its `Handover`. It is stored, so it must not change.
 _HANDOVER = b"\nsuperlearner handover\n"

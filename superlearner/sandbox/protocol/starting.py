@@ -108,6 +108,14 @@ class Start(Frame):
 
 
 @immutable_kw_only
+class Converting(Frame):
+    """The checkpoint comes from another version of Python."""
+
+    #: Whether its program has declared the sandbox again.
+    is_declared: bool
+
+
+@immutable_kw_only
 class Ready(Frame):
     """The application runs. The fields are those of `StartedHost`."""
 
@@ -129,4 +137,4 @@ class Own(Frame):
 
 
 ToHost: TypeAlias = SetEnvironment | Load | RestoreSegment | Start | Own
-ToNode: TypeAlias = Loaded | Ready | Failed
+ToNode: TypeAlias = Loaded | Converting | Ready | Failed

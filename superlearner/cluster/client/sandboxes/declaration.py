@@ -17,7 +17,12 @@ from superlearner.cluster.client.sandboxes.handle import SandboxHandle
 from superlearner.cluster.client.sandboxes.hanging_calls import Hanging, HangingCalls
 from superlearner.cluster.client.sandboxes.new_options import NewOptions, needs_upgrade
 from superlearner.cluster.client.sandboxes.options import IfExists
-from superlearner.cluster.client.sandboxes.other_python import Resumption, loaded_by_name, waits_for_code
+from superlearner.cluster.client.sandboxes.other_python import (
+    Resumption,
+    StoredApplication,
+    loaded_by_name,
+    waits_for_code,
+)
 from superlearner.cluster.client.sandboxes.reload_request import next_version
 from superlearner.core.control.version_history import VersionChanged, digest
 from superlearner.core.durability.shards import COLLECTION, ShardId
@@ -32,7 +37,7 @@ from superlearner.errors import (
     SuperlearnerError,
     no_such_node,
 )
-from superlearner.errors.sandboxes import needs_reload
+from superlearner.errors.sandboxes import DECLARE_AGAIN, is_from_other_python, needs_reload
 from superlearner.pickling.classes.program_edits import CodeComparison, StoredCode, edited_names
 from superlearner.sandbox.actors.server import ActorClass, setup_of, with_setup
 from superlearner.sandbox.payloads import imported_code, payload
@@ -76,7 +81,14 @@ class Declaration:
                     "another name."
                 )
                 raise
-            if self.if_exists is None or error.id != self.spec.id:  # ``__init__`` may create other sandboxes
+            if error.id != self.spec.id:  # ``__init__`` may create other sandboxes
+                raise
+            if self.if_exists is None:
+                with suppress(SuperlearnerError):
+                    if is_from_other_python(
+                        (yield self.session.transport.ask("sandbox", sandbox=error.id)).reason
+                    ):
+                        error.advice = f"Another version of Python has stored it. {DECLARE_AGAIN}"
                 raise
         else:
             self._note_application(self.spec.application)
@@ -251,6 +263,8 @@ class Declaration:
         found = self._compare(stored, old)
         self._check_arguments(found.arguments)
         if (yield waits_for_code(self.session, id)):
+            if old is None and (declared := setup_of(self.application)):
+                _check_successor(id, StoredApplication(stored.application).actor_class(), declared.factory)
             return None if (yield from self._resume()) else set()  # once it runs, it is compared as usual
         options = NewOptions.of(stored, old, self.spec, self.application, found.options - {"node"})
         actor = setup_of(self.application)

@@ -60,6 +60,13 @@ class StoredApplication:
         stored = (self._loader.classes | self._loader.missing_classes).get(cls)
         return None if stored is None else stored.id.name
 
+    def actor_class(self) -> Any:
+        """Return the class of its actor, or a stub if this program lacks that; None if it is no actor."""
+        if (setup := setup_of(self.value)) is None:
+            return None
+        missing = self._loader.missing_classes.get(setup.factory)
+        return setup.factory if missing is None else missing.stub()
+
 
 def loaded_by_name(data: bytes) -> Any:
     """Return another Python's application for a comparison; None unless this program has all that it refers to."""
