@@ -56,8 +56,8 @@ class Opened(NamedTuple):
 STORED = [path for release in RELEASES for path in (release / "state", release / "bucket") if path.exists()]
 #: What this version stores under another Python. The cluster is killed while that is being converted.
 MOVED = Path("other python/moved")
-#: What the standard CI run opens: every state directory, and the newest bucket.
-STANDARD = [*(release / "state" for release in RELEASES), RELEASES[-1] / "bucket"]
+#: What the standard CI run opens: the oldest, a middle and the newest state directory, and the newest bucket.
+STANDARD = [*(RELEASES[index] / "state" for index in (0, 5, -1)), RELEASES[-1] / "bucket"]
 
 
 @pytest.fixture(
