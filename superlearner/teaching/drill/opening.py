@@ -11,14 +11,14 @@ from typing import Any, Literal
 
 from superlearner._util.immutable import immutable
 from superlearner.cluster.client.output import sandbox_output
-from superlearner.errors import SuperlearnerError, Unsupported
+from superlearner.errors import SuperlearnerError
 from superlearner.otp.messages import one_line
 from superlearner.teaching.drill.chart import NOTICEABLE, customers_plot, tally
 from superlearner.teaching.drill.declaration import Button, Drill, Lane, Steps
 from superlearner.teaching.drill.evidence import ERROR, WENT_HOME, Customer, Press
 from superlearner.teaching.drill.run import Run
 from superlearner.teaching.housekeeping.background_runs import DRILLS, REPLACED, RUNNING
-from superlearner.teaching.housekeeping.forgotten_faults import forgotten_faults
+from superlearner.teaching.housekeeping.forgotten_faults import NIGHT, forgotten_faults, refusal
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.views.charts.plot import Mark, Plot
 from superlearner.views.live.payloads import HEARTBEAT_TIMEOUT
@@ -68,6 +68,8 @@ class Opening:
         self.reached: dict[str, str] = {}
         self.problems: dict[str, str] = {}
         self.marks: list[Mark] = []
+        #: Whether a night of the pager keeps it from opening.
+        self.meets_night = False
         self._clicks: deque[Button] = deque()
         self._seen = 0.0
         self._reason = ""
@@ -142,9 +144,8 @@ class Opening:
         for stop in self._earlier:
             stop(REPLACED)
         if faults := forgotten_faults(cluster):
-            raise Unsupported(
-                f"End the cluster's faults with cluster.chaos.heal() first: {'; '.join(faults)}"
-            )
+            self.meets_night = faults == NIGHT
+            raise refusal(faults)
         other_nodes = restore_nodes(cluster)
         self._cleanup.enter_context(sandbox_output.hidden_by_prefix(run.prefix))
         self._cleanup.callback(cluster.live_snapshot.watch(lambda: None))  # for `Run.row`

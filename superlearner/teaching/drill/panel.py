@@ -19,6 +19,7 @@ from superlearner.teaching.drill.picture import DrillPicture
 from superlearner.teaching.drill.run import Run
 from superlearner.teaching.drill.subject import Subject
 from superlearner.teaching.ui.goal_text import as_html
+from superlearner.teaching.ui.night_button import NightButton
 from superlearner.views.charts.chart import Chart
 from superlearner.views.charts.plot import Plot
 from superlearner.views.live.base import close_widget
@@ -62,6 +63,7 @@ class DrillPanel(Panel):
 
         self._doors = ipywidgets.Button().add_class("sl-doors").add_class("sl-once")
         self._doors.on_click(lambda _: self._on_doors())
+        self._night = NightButton(cluster, self._on_night_ended)
         #: The buttons and the menus, by label.
         self.controls = {one.label: self._control(one) for one in drill.controls}
         self._origin = ipywidgets.HTML().add_class("sl-origin")
@@ -80,7 +82,7 @@ class DrillPanel(Panel):
             ipywidgets.HTML(f"<style>{asset('drill.css')}</style>").add_class("sl-style"),
             self._origin,
             ipywidgets.HBox(self._cards).add_class("sl-goals"),
-            row(self._doors, *self.controls.values()),
+            row(self._doors, self._night.widget, *self.controls.values()),
             *([self._strip] if drill.strip else []),
             self._status,
             ipywidgets.GridBox([left, self.chart]) if self._has_stage else self.chart,
@@ -242,6 +244,12 @@ class DrillPanel(Panel):
             opening.click(button)
         self._live.draw()
 
+    def _on_night_ended(self, outcome: str) -> None:
+        if self._opening is not None:
+            self._opening.meets_night = False
+        self._say(outcome)
+        self._live.draw()
+
     def _on_choice(self, choice: Choice, change: Any) -> None:
         if self._opening is not None:
             self._opening.choose(choice.label, change["new"])
@@ -278,6 +286,7 @@ class DrillPanel(Panel):
         self._origin.value = escape(self._origin_text())
         self._doors.description = _OPEN if is_closed else _CLOSE
         set_class(self._doors, "sl-next", is_closed)
+        self._night.draw(is_offered=opening is not None and opening.meets_night)
         for label, widget in self.controls.items():
             if isinstance(widget, ipywidgets.Button):  # a disabled one would lose the keyboard focus
                 set_class(widget, "sl-unavailable", opening is None or label not in opening.available)

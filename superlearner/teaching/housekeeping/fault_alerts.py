@@ -24,7 +24,11 @@ async def acknowledge_explained(cluster: Any) -> None:
         alerts = await cluster.alerts("firing")
         if any(alert.rule == "flapping" for alert in alerts):
             most = setting.get("alerts.flapping-most")
-            for id in explained(alerts, await cluster.events(kind="fault_injected"), most):
+            faults = [
+                *await cluster.events(kind="fault_injected"),
+                *await cluster.events(kind="fault_revealed"),
+            ]
+            for id in explained(alerts, faults, most):
                 await cluster.acknowledge_alert(id, "the lesson", "These faults were injected on purpose.")
 
 

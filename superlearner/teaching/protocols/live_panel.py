@@ -10,6 +10,7 @@ import ipywidgets
 from IPython.display import display
 
 from superlearner.teaching.definition.check import Verdict
+from superlearner.teaching.housekeeping.pager_night import is_night
 from superlearner.teaching.protocols.clip_viewer import ClipViewer
 from superlearner.teaching.protocols.goal_bar import GoalBar
 from superlearner.teaching.protocols.goals import GoalList
@@ -17,6 +18,7 @@ from superlearner.teaching.protocols.hand_run import HandRun
 from superlearner.teaching.protocols.live_run import LiveRun
 from superlearner.teaching.ui.feedback import Shown, folded_html
 from superlearner.teaching.ui.goal_text import all_goals
+from superlearner.teaching.ui.night_button import NightButton
 from superlearner.testing.network.deployment.watched import MemberFault
 from superlearner.views import threads
 from superlearner.views.charts.chart import Chart
@@ -83,6 +85,7 @@ class LivePanel(Panel):
 
         self._main = _button("Start", self._press_main).add_class("sl-once")
         self._main.button_style = "primary"
+        self._night = NightButton(subject.cluster, self._on_night_ended)
         self._requests = row().add_class("sl-controls")
         self._sending = ipywidgets.Checkbox(description="Keep sending", indent=False)
         self._sending.observe(lambda change: self._do(partial(_keep_sending, wanted=change.new)), "value")
@@ -96,7 +99,7 @@ class LivePanel(Panel):
         self._scene = ipywidgets.Box([self._members, self._picture]).add_class("sl-scene")
         self.chart = Chart(height=135)
         self._goal = GoalBar(subject.goals)
-        controls = row(self._main, *self._watch.controls, self._sending, self._status)
+        controls = row(self._main, self._night.widget, *self._watch.controls, self._sending, self._status)
         rows = [
             self._goal.widget,
             controls,
@@ -157,8 +160,13 @@ class LivePanel(Panel):
                 self._redraw()
 
     def _begin(self) -> LiveRun:
+        self._night.draw(is_offered=is_night(self._subject.cluster))
         self._run = self._subject.start()
         return self._run
+
+    def _on_night_ended(self, outcome: str) -> None:
+        self._night.draw(is_offered=False)
+        self._verdict.value = escape(outcome)
 
     def _on_end(self, run: LiveRun | None, verdict: Verdict) -> None:
         shown = self._subject.conclude(run, verdict, "Your run")

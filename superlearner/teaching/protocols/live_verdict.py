@@ -17,7 +17,7 @@ from statistics import median_low
 from superlearner.errors import StartFailed, SuperlearnerError
 from superlearner.otp.messages import one_line
 from superlearner.teaching.definition.check import Verdict
-from superlearner.teaching.housekeeping.forgotten_faults import forgotten_faults
+from superlearner.teaching.housekeeping.forgotten_faults import NIGHT, forgotten_faults
 from superlearner.teaching.protocols.finale_evidence import MachineLoad, evidence
 from superlearner.teaching.protocols.live_run import FAULTS, LiveRun, Stopped
 from superlearner.testing.histories import check_history, report_of
@@ -185,7 +185,10 @@ def _verdict(run: LiveRun, about: str, held: str, failure: Exception | None) -> 
 def _hindrance(run: LiveRun) -> str:
     """Say what, apart from their code, may have kept the members from recovering."""
     try:
-        if faults := forgotten_faults(run.cluster):
+        faults = forgotten_faults(run.cluster)
+        if faults == NIGHT:
+            return "But a night of the pager is running on this cluster."
+        if faults:
             return f"But the cluster has other faults: {'; '.join(faults)}"
     except SuperlearnerError as error:
         return f"But the cluster is out of reach: {error.what()}"

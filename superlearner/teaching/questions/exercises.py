@@ -21,7 +21,8 @@ from superlearner.teaching.grading.schedules import describe_steps, play, repeat
 from superlearner.teaching.grading.starter_classes import is_starter_class
 from superlearner.teaching.grading.thorough import THOROUGH_FACTOR, effort
 from superlearner.teaching.housekeeping.background_runs import close_drills
-from superlearner.teaching.housekeeping.forgotten_faults import forgotten_faults
+from superlearner.teaching.housekeeping.forgotten_faults import NIGHT, forgotten_faults
+from superlearner.teaching.housekeeping.pager_night import is_night
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.teaching.questions import challenges, my_code, results
 from superlearner.teaching.questions.context import LessonContext, NoQuestion
@@ -49,6 +50,8 @@ def check(
     with interruptible():
         if exercise.script:
             seen = _run(context, exercise, given, cluster)
+        elif cluster is not None and is_night(cluster):
+            seen = Observation(forgotten_faults=NIGHT)
         else:
             seen = with_recorded_events(
                 cluster, sandbox, seen, lambda seen: read_evidence(exercise, seen) is not None

@@ -15,7 +15,7 @@ from superlearner.teaching.definition.course import FINALE_NEEDS_REAL
 from superlearner.teaching.definition.exercise_script import worked_solution
 from superlearner.teaching.definition.goal import Goal, as_goals
 from superlearner.teaching.housekeeping.background_runs import REPLACED, stop_all
-from superlearner.teaching.housekeeping.forgotten_faults import forgotten_faults
+from superlearner.teaching.housekeeping.forgotten_faults import forgotten_faults, refusal
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.teaching.protocols.filming import Camera
 from superlearner.teaching.protocols.finale import TITLE, Finale, play_script
@@ -104,9 +104,7 @@ class LessonProtocol:
     def start(self) -> LiveRun:
         """Start a run by hand."""
         if faults := forgotten_faults(self.cluster):
-            raise Unsupported(
-                f"End the cluster's faults with cluster.chaos.heal() first: {'; '.join(faults)}"
-            )
+            raise refusal(faults)
         restore_nodes(self.cluster)
         run = self.launch(self.goals.adapt(self.plan()))
         run.on_loop(lambda: run.live.spawn(self.goals.watch(run)))

@@ -67,6 +67,8 @@ class BoxOffice:
         self.plan: tuple[Fault, int] | None = None
         #: Why the last show was abandoned.
         self.problem = ""
+        #: Whether a night of the pager keeps the hall closed.
+        self.meets_night = False
         self._presses: deque[Button] = deque()
         self._watched_at = cluster.time()
         self._next_arrival = 0.0
@@ -99,7 +101,8 @@ class BoxOffice:
 
     async def start(self) -> None:
         """Create the hall, and wait for presses in the background."""
-        await self._create_hall()
+        if await self._may_open():
+            await self._create_hall()
         self._task = asyncio.create_task(self._run())
 
     async def stop(self) -> None:
@@ -122,14 +125,20 @@ class BoxOffice:
 
     async def _step(self) -> None:
         while self._presses:
-            await self._handle(self._presses.popleft())
+            if await self._may_open():
+                await self._handle(self._presses.popleft())
+            else:
+                self._presses.clear()
+                await self._close_hall()
             self._changed()
         if self._cluster.time() >= self._heal_at:
             await self._heal()
         is_watched = self._cluster.time() - self._watched_at < audience.TIMEOUT
         if not self.has_hall:
-            if is_watched and not self.show.is_over and not self.problem:
-                await self._create_hall()
+            if is_watched and not (self.show.is_over or self.problem or self.meets_night):
+                if await self._may_open():
+                    await self._create_hall()
+                self._changed()
             return
         if not is_watched:
             await self._close_hall()
@@ -144,6 +153,10 @@ class BoxOffice:
             await self._sell()
         elif self.show.waiting:
             self._changed()  # their waiting times still grow
+
+    async def _may_open(self) -> bool:
+        self.meets_night = await self._cluster.chaos.concealment() is not None
+        return not self.meets_night
 
     async def _handle(self, button: Button) -> None:
         show = self.show

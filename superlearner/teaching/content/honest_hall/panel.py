@@ -11,8 +11,10 @@ from superlearner.errors import SuperlearnerError
 from superlearner.teaching.content.honest_hall import words
 from superlearner.teaching.content.honest_hall.box_office import RATE, BoxOffice, Button
 from superlearner.teaching.content.honest_hall.show import SEATS, Fault
+from superlearner.teaching.housekeeping.pager_night import is_night
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.teaching.learner.this_notebook import own_sandbox
+from superlearner.teaching.ui.night_button import NightButton
 from superlearner.views.charts.chart import Chart
 from superlearner.views.charts.hall_plots import SeatPlot, WaitPlot
 from superlearner.views.live.board import refuse_async
@@ -51,6 +53,7 @@ class HonestHall(Panel):
         self._pictured = 0
 
         self._doors = self._button("doors", "").add_class("sl-doors")
+        self._night = NightButton(cluster, self._on_night_ended)
         self._faults = [self._button(fault, label) for fault, label in _FAULTS.items()]
         self._savings = {saving: self._button(saving, saving) for saving in words.ROWS}
         self._caption = ipywidgets.HTML().add_class("sl-caption")
@@ -65,7 +68,8 @@ class HonestHall(Panel):
             chart.on_msg(lambda *_: self._office.watched())
         stage = ipywidgets.VBox([self._picture.widget]).add_class("sl-cluster")
         controls = row(
-            row(self._doors, *self._faults), row(ipywidgets.Label("The hall saves"), *self._savings.values())
+            row(self._doors, self._night.widget, *self._faults),
+            row(ipywidgets.Label("The hall saves"), *self._savings.values()),
         )
         parts = [self._caption, self._link, stage, self.chart, self._results, self._waits]
         rows = [
@@ -77,7 +81,8 @@ class HonestHall(Panel):
         super().__init__(f"Keep the hall honest ({origin(cluster.real)} cluster)", rows)
         self.widget.add_class("sl-tour")
         try:
-            restore_nodes(cluster)
+            if not is_night(cluster):
+                restore_nodes(cluster)
             cluster.run(self._office.start())
         except BaseException:
             self.close()
@@ -119,6 +124,7 @@ class HonestHall(Panel):
         show = office.show
         self._doors.description = words.doors_label(office)
         set_class(self._doors, "sl-next", not office.is_selling)
+        self._night.draw(is_offered=office.meets_night)
         for button in self._faults:  # a disabled button would lose the keyboard focus
             set_class(button, "sl-unavailable", office.is_recovering)
         for saving, button in self._savings.items():
@@ -173,6 +179,10 @@ class HonestHall(Panel):
     def _footnote(self) -> str:
         is_needed = any(words.result(show).endswith("*") for show in self._office.results.values())
         return words.SHARED_DISK if is_needed else ""
+
+    def _on_night_ended(self, _outcome: str) -> None:
+        self._office.meets_night = False  # it looks again, and reopens the hall
+        self._office.watched()
 
     def _on_error(self, error: BaseException) -> None:
         self._office.problem = explain(error)

@@ -4,6 +4,7 @@ from typing import NamedTuple, get_args
 
 from superlearner.teaching.content.honest_hall.box_office import BoxOffice
 from superlearner.teaching.content.honest_hall.show import Fault, Saving, Show, Strike
+from superlearner.teaching.housekeeping.pager_night import HOW_TO_END, NIGHT_IS_RUNNING
 from superlearner.views.text.numbers import count, seconds
 
 COLUMNS: dict[Fault, str] = {"process": "Process killed", "node": "Node killed", "network": "Node cut off"}
@@ -42,6 +43,8 @@ def caption(office: BoxOffice) -> Caption:
     plan = office.plan
     if not office.running:
         return Caption("The hall is closed.", "Run this cell again to open it.")
+    if office.meets_night:
+        return Caption("The hall is closed.", f"{NIGHT_IS_RUNNING} {HOW_TO_END}")
     if office.problem:
         return Caption("This round was abandoned.", office.problem)
     if show.strike is not None and show.is_over:
