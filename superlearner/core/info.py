@@ -10,6 +10,7 @@ from superlearner._util.terminal_text import printable
 from superlearner.core.childspec import Strategy
 from superlearner.core.health.alerts import Alert, by_cause
 from superlearner.core.health.findings import Finding
+from superlearner.core.health.links import LinkInfo
 from superlearner.core.reason_codes import PlacementCode, ReasonCode
 
 SandboxStatus = Literal[
@@ -310,6 +311,8 @@ class NodeInfo:
     joined_at: float = 0.0
     #: A stable name for the reason, if it has one.
     reason_code: ReasonCode | None = field(default=None, repr=False)
+    #: The links from and to it that have recently carried traffic. A history has none.
+    links: tuple[LinkInfo, ...] = field(default=(), repr=False)
 
     @property
     def reachable(self) -> bool:

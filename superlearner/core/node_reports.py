@@ -10,6 +10,7 @@ from superlearner._util.immutable import immutable_kw_only
 from superlearner.core.control.instructions import StartInstance
 from superlearner.core.health.deadlocks import Waits
 from superlearner.core.health.deliveries import OutboxStatus
+from superlearner.core.health.links import Reading
 from superlearner.core.reason_codes import SandboxDownCode
 from superlearner.core.scheduling.lease import RenewerHeartbeat
 from superlearner.core.snapshot.saved_values import Saved
@@ -308,6 +309,8 @@ class SampleReport:
     waits: Mapping[str, Waits]
     #: One for each running sandbox with durable replies.
     outboxes: tuple[OutboxReport, ...]
+    #: By address: the other nodes with which it has had traffic.
+    links: Mapping[str, Reading]
 
 
 @immutable_kw_only

@@ -62,6 +62,12 @@ class ConnectionEnd:
         if twice and not isinstance(self._delays, float) and self._delays.random() < self.network.doubling:
             self._enqueue(message)
 
+    def send_aside(self, message: Any) -> None:
+        """Send a message with the least delay. It draws no random number, so all others arrive as they would have."""
+        if not self.closed:
+            self._in_transit.append(message)
+            self._arrive_after(_DELAY[0])
+
     def hold(self, seconds: float) -> None:
         """Delay all further messages until at least `seconds` from now."""
         self._last = max(self._last, self.network.virtual_time.now + seconds)
@@ -80,8 +86,12 @@ class ConnectionEnd:
             is_slow = delays.random() < _SLOW_SHARE
             if is_slow and network.doubling > 0:  # only while there are faults
                 delay += delays.uniform(0.0, _SLOW_DELAY)
-        self._last = max(self._last, network.virtual_time.now + delay)
-        network.virtual_time.post(self._last, self._arrive)
+        self._arrive_after(delay)
+
+    def _arrive_after(self, delay: float) -> None:
+        time = self.network.virtual_time
+        self._last = max(self._last, time.now + delay)
+        time.post(self._last, self._arrive)
 
     def _arrive(self) -> None:
         if self.network.is_cut(self.process.name, self.other.process.name):

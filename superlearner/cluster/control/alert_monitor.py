@@ -264,7 +264,11 @@ class AlertMonitor:
         """Compute health scores from the newest samples."""
         samples = self._plane.samples
         limits = self._plane.thresholds
-        nodes = [node_score(node, list(samples.get(node.name, ())), limits) for node in self.nodes()]
+        links = self._plane.snapshots.snapshot.links_by_node()
+        nodes = [
+            node_score(node, list(samples.get(node.name, ())), limits, links.get(node.name, ()))
+            for node in self.nodes()
+        ]
         sandboxes = [sandbox_score(one, self._samples_of(one), limits) for one in self.sandboxes()]
         return cluster_score(nodes, sandboxes, quorum=can_decide(*self._plane.state.reach), disk=self.disk())
 

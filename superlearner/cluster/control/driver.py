@@ -76,6 +76,7 @@ from superlearner.core.durability.separation import OTHER_HOST
 from superlearner.core.durability.shards import COLLECTION
 from superlearner.core.durability.unused_sandboxes import UnusedSandboxes
 from superlearner.core.health.latency import CallDurations
+from superlearner.core.health.links import LinkHealth, Reading
 from superlearner.core.health.thresholds import Thresholds
 from superlearner.core.history import Event, EventLog, is_routine
 from superlearner.core.holds import Holds, step_event
@@ -158,6 +159,7 @@ class ControlDriver(Effects):
         self.failed: dict[str, str] = {}
         self.versions = ApplicationVersions()
         self.attribution = Attribution()
+        self._links = LinkHealth(float(setting.get("telemetry.interval")))
         self.holds = Holds()
         self.concealments = Concealments(self)
         self.grants = LeaseGrants(policy.lease, self.send_to_node, self.on_report)
@@ -325,6 +327,7 @@ class ControlDriver(Effects):
         self._drop_orphans(ready.address, ready.replicas)
         self._end_predecessors(ready)
         self.failed.pop(node, None)
+        self._links.forget(node)
         known = self.known_nodes[node] = KnownNode(ready, joined_at=now, is_watched=self.watch(ready))
         self.samples.setdefault(node, deque(maxlen=setting.get("telemetry.samples")))
         self._announce_rejoined(ready.address)
@@ -452,7 +455,16 @@ class ControlDriver(Effects):
         self._recorder.measure(node, sample)
         self.publish("cluster_metrics", sample)
         self.alert_monitor.on_sample()
-        self._push_rows(self.snapshots.measure(node, sample))
+        self._links.note_sample(node, sample["delay"], now)
+        self.note_links(node, report.links)
+        self._push_rows(self.snapshots.measure(node, sample, self._links.judge(node, now)))
+
+    def note_links(self, source: str, readings: Mapping[str, Reading]) -> None:
+        """Record what a node or a client has measured on its links, by the address of the other end."""
+        if readings:
+            nodes = self.state.nodes.values()
+            named = {node.name: readings[node.address] for node in nodes if node.address in readings}
+            self._links.note_readings(source, named, self.snapshots.faults, self.now())
 
     def inventory(self) -> dict[str, Any]:
         """Return everything held here for sandboxes; all values are empty once all are destroyed."""
@@ -705,5 +717,6 @@ class ControlDriver(Effects):
         if not self._is_up(node):
             self.known_nodes.pop(node, None)
             self.samples.pop(node, None)
+            self._links.forget(node)
             self.snapshots.note_node(node)
             self.handle(NodeForgotten(node, cause=self.new_cause("forget"), at=self.now()))

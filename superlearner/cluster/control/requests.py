@@ -58,6 +58,7 @@ from superlearner.core.durability.steps import Claim, TaskOrder, TaskOutcome
 from superlearner.core.health.alerts import Alert
 from superlearner.core.health.bottlenecks import Bottlenecks
 from superlearner.core.health.deliveries import Sweep
+from superlearner.core.health.links import Reading
 from superlearner.core.health.scores import ClusterScore
 from superlearner.core.history import Event
 from superlearner.core.info import (
@@ -72,7 +73,7 @@ from superlearner.core.info import (
     PlacementRow,
     SandboxInfo,
 )
-from superlearner.core.link_faults import SCHEDULER, FaultRecord
+from superlearner.core.link_faults import CLIENT, SCHEDULER, FaultRecord
 from superlearner.core.message_reports import MessageReport, TaskReport
 from superlearner.core.offers import Offer
 from superlearner.core.scheduling.rebalance import Suggestion, planning
@@ -153,6 +154,9 @@ class ServedPlane(BackupHost, CollectorHost, FaultTarget, Protocol):
     def inventory(self) -> dict[str, Any]:
         """Return everything held for sandboxes."""
 
+    def note_links(self, source: str, readings: Mapping[str, Reading]) -> None:
+        """Record what a node or a client has measured on its links, by the address of the other end."""
+
     def forget(self, node: str) -> None:
         """Remove a node permanently."""
 
@@ -226,6 +230,8 @@ class Requests:
                 self._subscribers[channel] = None if kinds is None else frozenset(kinds)
                 self._announce_era(channel)
                 channel.answer(id, OK, payload.dumps(None))
+            elif verb == "unreachable":
+                self._plane.note_links(CLIENT, {address: Reading(*fields) for address, *fields in body[0]})
             elif verb == "carried_out":
                 self._offers.respond(channel, *body)
             elif verb in REQUESTS or verb == "offer":

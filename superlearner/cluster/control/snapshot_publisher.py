@@ -10,12 +10,14 @@ from superlearner.core.control.records import SandboxRecord
 from superlearner.core.health.alert_rules import UnsavedStates
 from superlearner.core.health.alerts import Alert
 from superlearner.core.health.findings import CallHealth
+from superlearner.core.health.links import LinkInfo
 from superlearner.core.health.scores import ClusterScore
 from superlearner.core.health.thresholds import Thresholds
 from superlearner.core.history import Event, is_routine
 from superlearner.core.holds import Holds
 from superlearner.core.info import CheckpointInfo, LeaseInfo, NodeInfo, NodeStatus, SandboxInfo
 from superlearner.core.link_faults import FaultRecord, frozen
+from superlearner.core.plain_data import to_plain
 from superlearner.core.snapshot import trees
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.recent_history import RecentHistory
@@ -184,14 +186,15 @@ class SnapshotPublisher:
 
     # -- Without events --------------------------------------------------------------------------------
 
-    def measure(self, node: str, sample: Mapping[str, Any]) -> Rows:
+    def measure(self, node: str, sample: Mapping[str, Any], links: Sequence[LinkInfo] = ()) -> Rows:
         """Apply a node's sample, and return it with the rows that have changed since the last sample or event."""
         for gone in self._call_health.keys() - self._plane.state.nodes.keys():
             del self._call_health[gone]
         findings = self._call_health.setdefault(node, CallHealth()).judge(sample)
-        rows = replace(
-            self._changes(), measured={node: {**sample, **self._heard(node), "findings": findings}}
-        )
+        measured = {**sample, **self._heard(node), "findings": findings}
+        if links:
+            measured["links"] = to_plain(links)
+        rows = replace(self._changes(), measured={node: measured})
         self._stale = _RowKeys()
         self._unrecorded.add(rows.nodes, rows.sandboxes, rows.groups)
         return self._fold(rows)

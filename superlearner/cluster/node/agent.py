@@ -29,6 +29,7 @@ from superlearner.cluster.node.precautions import Precautions
 from superlearner.cluster.node.replicator import Replicator
 from superlearner.cluster.node.sandbox_actor import SandboxActor
 from superlearner.cluster.wire.channel import CHANNEL_OP, NODE_OP, PEER_OP
+from superlearner.cluster.wire.link_meter import LinkMeter
 from superlearner.cluster.wire.processes import machine_id
 from superlearner.cluster.wire.reports import pack_report
 from superlearner.cluster.wire.tls import keep_errors_apart_in
@@ -36,6 +37,7 @@ from superlearner.cluster.wire.unix_socket import NearbyListener
 from superlearner.core.control.instructions import StartInstance
 from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion
 from superlearner.core.durability.replies import Replication
+from superlearner.core.health.links import Reading, slowest
 from superlearner.core.node_reports import (
     EventsReport,
     InstanceStartedReport,
@@ -169,13 +171,14 @@ class NodeAgent(Node):
             self.shared_lease.close()
             raise
 
-        locator = partial(
-            ClusterLocator,
-            self.node,
-            self.address,
-            worker.scheduler.address,
-            servers.connection_args(worker),
-        )
+        self._link_meters = [LinkMeter(self._peers.client)]
+
+        def locator(on_push: Callable[[Any], None]) -> ClusterLocator:
+            arguments = servers.connection_args(worker)
+            made = ClusterLocator(self.node, self.address, worker.scheduler.address, arguments, on_push)
+            self._link_meters.append(made.meter)
+            return made
+
         self.message_router = MessageRouter(
             self.find, lambda: self.lease.holds, locator, self.lease.defer, self.backlog, self.undelivered
         )
@@ -278,6 +281,10 @@ class NodeAgent(Node):
         """Also pre-open the channels for its checkpoints."""
         opening = [self._peers.client.get(address) for address in peers if address not in self._peers.lost]
         await asyncio.gather(super().expect(spec, peers), *opening)
+
+    def read_links(self) -> dict[str, Reading]:
+        """Return the round trips of the channels for replicas and for messages between sandboxes."""
+        return slowest(reading for meter in self._link_meters for reading in meter.read())
 
     def on_lease(self, verb: str, number: int) -> None:
         """Handle the control plane's reply to a lease request."""

@@ -12,6 +12,7 @@ from weakref import WeakSet
 
 from superlearner.cluster.client.connection.transport import ClusterTransport, InstanceAddress
 from superlearner.cluster.wire.channel import PEER_OP, Channel, ChannelClosed
+from superlearner.cluster.wire.link_meter import LinkMeter
 from superlearner.cluster.wire.pool import ChannelPool
 from superlearner.core.durability.stamps import Stamps
 from superlearner.core.durability.steps import TaskOutcome
@@ -51,6 +52,7 @@ class ClusterLocator:
         self._node = node
         self._own = own
         pool = _PeerPool(own, connection_args, on_push)
+        self.meter = LinkMeter(pool)
         self._transport = _NodeTransport(
             control, connection_args, pool, kinds=LOCATION_EVENTS, persistent=True
         )

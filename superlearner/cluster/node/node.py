@@ -22,6 +22,7 @@ from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT, Endpoint
 from superlearner.core.control.instructions import StartInstance
 from superlearner.core.durability.checkpoints import CheckpointVersion, TornCheckpoint
 from superlearner.core.health.latency import CallDurations
+from superlearner.core.health.links import Reading
 from superlearner.core.history import Event
 from superlearner.core.instance.decisions import Interrupted, StartTimedOut
 from superlearner.core.node_reports import (
@@ -364,6 +365,10 @@ class Node(NodeServices):
         event = Event(kind, at=unix_time(), sandbox=sandbox, node=self.node, reason=reason, detail=detail)
         self.report(EventsReport(events=[event.as_dict()]))
 
+    def read_links(self) -> dict[str, Reading]:
+        """Return the round trips to the other nodes with which it has had traffic, by address."""
+        return {}
+
     def meter(self) -> Measure:
         """Return a function that samples this node's processes."""
         from superlearner.cluster.node.telemetry import NodeMeter
@@ -399,6 +404,7 @@ class Node(NodeServices):
             durations=self.durations.take(),
             waits=waits,
             outboxes=tuple(outboxes),
+            links=self.read_links(),
         )
 
 

@@ -12,6 +12,8 @@ of a direct write and the throughput of batching, without a timer.
 A server announces its shutdown (`ServedChannels.leave`), like HTTP/2's GOAWAY. The client acknowledges that after its
 last request, so each of its requests has either been read or never sent. The server then repeats the notice, and the
 second acknowledgement shows that its refusals have arrived.
+
+A server echoes a probe as soon as it reads it, like HTTP/2's PING; see `superlearner.cluster.wire.link_meter`.
 """
 
 from __future__ import annotations
@@ -56,6 +58,11 @@ NODE_PLUGIN = "superlearner-node"
 _LEAVING = "leaving"
 _GOODBYE = ("goodbye", 0, None, 0, None, b"", None)
 _CONFIRMED = {"confirmed": 1}
+#: A probe and its echo. Each travels in a batch of its own.
+PROBE = ("probe", 0)
+ECHO = (0, "echo")
+#: The verbs that a channel handles itself.
+_OWN_VERBS = frozenset({_GOODBYE[0], PROBE[0]})
 #: Maximum seconds that a server waits for clients to confirm: they may be frozen.
 _LEAVE_TIMEOUT = 1.0
 
@@ -120,6 +127,17 @@ class Writer:
         self._queue.append(message)
         if self._turn.take():
             self._flush()
+
+    def send_ahead(self, message: Any) -> None:
+        """Send a small message in a batch of its own, which may overtake queued messages."""
+        if self._write is None:
+            self._ready.append([message])
+            self._start_writing()
+            return
+        try:
+            self._write([message])
+        except OSError as error:
+            self._fail(error)
 
     def _flush(self) -> None:
         if not self._queue:
@@ -267,6 +285,9 @@ class Channel:
         self.leaving = False
         #: Shared timers, by timeout in seconds.
         self._limits: dict[float, _Timeouts] = {}
+        #: Called before each message until it is set to None, which it should do to keep calls cheap.
+        self.on_use: Callable[[], None] | None = None
+        self._on_echo: Callable[[], None] | None = None
 
     @classmethod
     async def open(
@@ -307,7 +328,15 @@ class Channel:
         """Send a message without a response."""
         if self.closed:
             raise NotSent
+        if self.on_use is not None:
+            self.on_use()
         self._writer.send((verb, 0, *fields))
+
+    def probe(self, on_echo: Callable[[], None]) -> None:
+        """Send a probe, unless the channel is closed; only one may be in flight."""
+        if not self.closed:
+            self._on_echo = on_echo
+            self._writer.send_ahead(PROBE)
 
     async def request(
         self, verb: str, *fields: Any, deadline: float | None = None, limit: float | None = None
@@ -349,6 +378,8 @@ class Channel:
 
     def submit(self, waiter: Waiter, verb: str, *fields: Any) -> None:
         """Send a request without a timeout on an open channel; `waiter` gets the response as soon as it is read."""
+        if self.on_use is not None:
+            self.on_use()
         self._ids += 1
         self._pending[self._ids] = waiter
         self._writer.send((verb, self._ids, *fields))
@@ -356,6 +387,8 @@ class Channel:
     def _send_request(self, verb: str, fields: tuple[Any, ...]) -> tuple[int, asyncio.Future[Response]]:
         if self.closed:
             raise NotSent
+        if self.on_use is not None:
+            self.on_use()
         self._ids += 1
         future: asyncio.Future[Response] = self._loop.create_future()
         self._pending[self._ids] = future
@@ -386,6 +419,10 @@ class Channel:
             elif message[1] == _LEAVING:
                 self.closed = self.leaving = True
                 self._writer.send(_GOODBYE)
+            elif self._on_echo is not None and message[1] == ECHO[1]:
+                on_echo = self._on_echo
+                self._on_echo = None  # first, since it may send the next probe
+                on_echo()
             elif self._on_push is not None:
                 self._on_push(message[1])
 
@@ -404,6 +441,7 @@ class Channel:
         """Close the comm and fail the requests in flight; idempotent."""
         self.closed = True
         self.leaving = False
+        self.on_use = self._on_echo = None
         self.comm.abort()
         self._writer.cancel()
         pending = self._pending
@@ -481,8 +519,10 @@ class ServedChannel:
 
         def receive(messages: Sequence[Any]) -> None:
             for message in messages:
-                if message[0] != _GOODBYE[0]:
+                if message[0] not in _OWN_VERBS:
                     handle(message)
+                elif message[0] == PROBE[0]:
+                    self._writer.send_ahead(ECHO)
                 elif self._has_goodbye:
                     self._ended.set()
                 else:

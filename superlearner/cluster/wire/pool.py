@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from superlearner import setting
@@ -29,6 +30,9 @@ class ChannelPool:
         self._opening: dict[str, asyncio.Task[Channel]] = {}
         #: Channels that were open at the last request, for a cheap lookup.
         self._open: dict[str, Channel] = {}
+        #: The addresses that were used since `take_used`, and a function that is told when one is added.
+        self._used: set[str] = set()
+        self.on_use: Callable[[], None] | None = None
 
     def ready(self, address: str) -> Channel | None:
         """Return the channel to `address` if it is open."""
@@ -41,12 +45,33 @@ class ChannelPool:
 
     async def wait_open(self, address: str, opening: asyncio.Task[Channel]) -> Channel:
         """Wait for an `opening` channel; raise OSError if it fails or `abandon` cancels it."""
+        self._note_use(address)
         # Not `await opening`: cancelling this caller must not cancel the shared task.
         await asyncio.wait((opening,))
         if opening.cancelled():  # by `abandon`: the caller itself was not cancelled
             raise ConnectionError(f"the node at {address} is gone")
         channel = self._open[address] = opening.result()
+        self._note_use(address)  # again: `take_used` could not watch a channel that was not open yet
         return channel
+
+    def is_opening(self, address: str) -> bool:
+        """Return whether the channel to `address` is being opened."""
+        return address in self._opening and not self._opening[address].done()
+
+    def take_used(self) -> set[str]:
+        """Return the addresses whose channels were wanted, or have sent a message, since the last call."""
+        used = self._used
+        self._used = set()
+        for address in used & self._open.keys():
+            self._open[address].on_use = partial(self._note_use, address)
+        return used
+
+    def _note_use(self, address: str) -> None:
+        self._used.add(address)
+        if address in self._open:
+            self._open[address].on_use = None
+        if self.on_use is not None:
+            self.on_use()
 
     def prepare(self, address: str) -> None:
         """Pre-open the channel to `address` while the pool is small, to speed up failover."""
@@ -69,6 +94,7 @@ class ChannelPool:
 
         A node that is shutting down still responds, and closes the channel itself.
         """
+        self._used.discard(address)
         channel = self._open.pop(address, None)
         if channel is not None and channel.leaving:
             return

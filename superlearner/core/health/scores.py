@@ -11,6 +11,7 @@ from itertools import islice
 from typing import Any
 
 from superlearner._util.immutable import immutable
+from superlearner.core.health import links as link_rules
 from superlearner.core.health.alert_rules import DiskFacts, NodeFacts, SandboxFacts
 from superlearner.core.health.thresholds import DISK_LOW_BELOW, Thresholds
 
@@ -19,6 +20,8 @@ CPU_SAMPLES = 5
 #: The best score, and the score of a metric that has reached its limit.
 _BEST_SCORE = 100
 _AT_LIMIT = 50
+#: The seconds of a link's round trip at which it scores 0.
+_USELESS_LINK = 10.0
 Sample = Mapping[str, Any]
 
 
@@ -91,8 +94,10 @@ def steady(samples: Sequence[Sample], metric: str) -> float | None:
     return None if len(known) < CPU_SAMPLES else float(sorted(known)[CPU_SAMPLES // 2])
 
 
-def node_score(node: NodeFacts, samples: Sequence[Sample], limits: Thresholds) -> Score:
-    """Score a node.
+def node_score(
+    node: NodeFacts, samples: Sequence[Sample], limits: Thresholds, links: Sequence[link_rules.LinkInfo] = ()
+) -> Score:
+    """Score a node; of its `links`, only those that are not healthy count.
 
     >>> node_score(NodeFacts("beta", reachable=False), [], Thresholds()).advice
     ('Node beta is unreachable: check its machine, or restart it.',)
@@ -121,7 +126,21 @@ def node_score(node: NodeFacts, samples: Sequence[Sample], limits: Thresholds) -
         checks.append(check("memory limit", node.limit, 1.0, 2.0))
     if node.suspected:  # silent for half of its lease
         checks.append(check("silence", value=0.5, limit=0.5, full=1.0))
-    return _scored(f"Node {node.name}", node.name, checks)
+    scored = _scored(f"Node {node.name}", node.name, checks)
+    return _with_links(scored, [link for link in links if link.status != "healthy"])
+
+
+def _with_links(scored: Score, bad: Sequence[link_rules.LinkInfo]) -> Score:
+    if not bad:
+        return scored
+    worst = max(link.seconds for link in bad)
+    score = points(worst, link_rules.SLOW, _USELESS_LINK)
+    return Score(
+        scored.name,
+        score if scored.score is None else min(score, scored.score),
+        (*scored.checks, Check("round trip", worst, link_rules.SLOW, _USELESS_LINK, score)),
+        (*scored.advice, *dict.fromkeys(map(link_rules.advice, bad))),
+    )
 
 
 def sandbox_score(sandbox: SandboxFacts, samples: Sequence[Sample], limits: Thresholds) -> Score:
@@ -202,7 +221,8 @@ def cluster_score(
     """
     nodes = tuple(nodes)
     sandboxes = tuple(sandboxes)
-    advice = tuple(text for one in (*nodes, *sandboxes) for text in one.advice)
+    # Both ends of a link give the same advice.
+    advice = tuple(dict.fromkeys(text for one in (*nodes, *sandboxes) for text in one.advice))
     room = _BEST_SCORE if disk is None else disk_points(disk)
     if disk is not None and room < _BEST_SCORE:
         advice = (disk.advice, *advice)

@@ -5,7 +5,7 @@ read-only methods of `Cluster`: ``status nodes sandboxes sandbox groups tree``.
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field, replace
 from typing import Any
 
@@ -14,6 +14,7 @@ from superlearner._util.immutable import immutable
 from superlearner.core.durability.shards import ShardId, missing_shards, shards_by_collection
 from superlearner.core.health.alerts import Alert
 from superlearner.core.health.findings import Finding, finding
+from superlearner.core.health.links import LinkInfo
 from superlearner.core.health.scores import ClusterScore
 from superlearner.core.health.thresholds import cluster_health, node_health
 from superlearner.core.history import Event
@@ -207,9 +208,27 @@ class ClusterSnapshot:
         for info in self.sandbox_rows.values():
             hosted[info.node].append(info.id)
         now = self.at if now is None else now
+        links = self.links_by_node()
         return [
-            self._node(row, now, tuple(sorted(hosted[name]))) for name, row in sorted(self.node_rows.items())
+            self._node(row, now, tuple(sorted(hosted[name])), tuple(links.get(name, ())))
+            for name, row in sorted(self.node_rows.items())
         ]
+
+    def links_by_node(self) -> Mapping[str, Sequence[LinkInfo]]:
+        """Return the measured links from and to each reachable node.
+
+        A measurement is omitted once the injected fault that explains it has ended.
+        """
+        ends = {name for name, row in self.node_rows.items() if row.reachable and not self.ended}
+        faults = {None, *(fault.id for fault in self.faults)}
+        found: defaultdict[str, list[LinkInfo]] = defaultdict(list)
+        for node in sorted(ends & self.measured.keys()):
+            for plain in self.measured[node].get("links", ()):
+                link = LinkInfo(**plain)
+                if link.target in ends and link.fault in faults:
+                    for end in ends.intersection((link.source, link.target)):
+                        found[end].append(link)
+        return found
 
     def sandboxes(self, node: str | None = None, status: str | None = None) -> list[SandboxInfo]:
         """Return the sandboxes by id, optionally filtered by node or status."""
@@ -274,7 +293,9 @@ class ClusterSnapshot:
 
     # -- Derived from metrics and the clock
 
-    def _node(self, row: NodeInfo, now: float, sandboxes: tuple[str, ...]) -> NodeInfo:
+    def _node(
+        self, row: NodeInfo, now: float, sandboxes: tuple[str, ...], links: tuple[LinkInfo, ...]
+    ) -> NodeInfo:
         if self.ended:
             row = replace(row, status="down", reason=row.reason or "the cluster has ended")
         sample = self.measured.get(row.name, {})
@@ -297,6 +318,7 @@ class ClusterSnapshot:
             network=metrics.get("network"),
             uptime=max(0.0, now - row.joined_at) if up else 0.0,
             sandboxes=sandboxes,
+            links=links,
             last_seen=max(row.joined_at, sample.get("at", 0.0), sample.get("heard_at", 0.0)),
             lease=lease,
         )

@@ -62,7 +62,7 @@ class Rows:
     alerts: tuple[Alert, ...] | None = None
     #: The cluster's health, without the scores of its nodes and sandboxes.
     health: ClusterScore | None = None
-    #: The latest sample of each node, with ``heard_at``, the time of its last heartbeat, and its ``findings``.
+    #: The latest sample of each node, with ``heard_at``, the time of its last heartbeat, ``findings`` and ``links``.
     measured: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     #: How many routine records directly precede the event. They changed no row, so a reader may lack them.
     skippable: int = 0

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
+from superlearner.cluster.wire.channel import ECHO, PROBE
 from superlearner.cluster.wire.link_faults import FaultQueue
 from superlearner.core.link_faults import CLIENT
 from superlearner.sandbox.payloads.parcel import Parcel
@@ -17,6 +18,8 @@ from superlearner.testing.virtual.world import World
 SCHEME = "simulated"
 #: Overhead of a message in bytes, on a slow link.
 _HEAD = 64
+#: The batches that only measure a link. They are no events of an exploration, and leave a seed's run as it is.
+_MEASUREMENTS = ((PROBE,), (ECHO,))
 _SCALARS = frozenset({bool, bytes, float, int, str, type(None)})
 
 
@@ -61,13 +64,16 @@ class VirtualComm:
             raise ConnectionError("the comm is closed")
         try:
             sent = _as_received(message)
+            send = self.end.send
             if not self.op:
                 self.op = sent["op"]
+            elif sent in _MEASUREMENTS:
+                send = self.end.send_aside
             elif self._world.watcher is not None:
                 self._world.watcher.comm_wrote(self, sent)
             if self._queue is None or self._queue.passes_at_once:
-                self.end.send(sent)
-            elif not self._queue.push(_HEAD + _size(sent), partial(self.end.send, sent)):
+                send(sent)
+            elif not self._queue.push(_HEAD + _size(sent), partial(send, sent)):
                 self.abort()  # a lost message breaks its connection
         except Exception as error:
             self._world.guard.record(error)

@@ -23,6 +23,7 @@ from superlearner.views.controls.subjects import ControlledCluster
 from superlearner.views.stage.recent import place_of
 from superlearner.views.text import numbers as fmt
 from superlearner.views.text import sentences
+from superlearner.views.text.nodes import link_facts
 from superlearner.views.text.options import option_groups
 
 #: The number of a story's newest events that are shown.
@@ -57,7 +58,7 @@ def node_details(snapshot: ClusterSnapshot, name: str, *, real: bool) -> Details
         facts = {label: facts[label] for label in ("Lease", "Labels")}
     return {
         "summary": [] if is_down else [f"joined {fmt.age(node.joined_at, snapshot.at)}"],
-        "facts": list(facts.items()),
+        "facts": [*link_facts(node).items(), *facts.items()],
         "replicas": [
             row.id
             for row in snapshot.sandbox_rows.values()

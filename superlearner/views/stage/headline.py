@@ -22,6 +22,8 @@ class Facts(State):
     findings: NotRequired[Sequence[Finding]]
     #: Whether it runs on a Dask cluster that the user has started.
     external: NotRequired[bool]
+    #: Whether a link is slow or unreachable, and no injected fault explains that.
+    has_bad_link: NotRequired[bool]
     #: The sandboxes whose calls are failing.
     erring: NotRequired[list[str]]
     #: The actors with a timer that has been running for `STALL_WINDOW`.
@@ -273,6 +275,12 @@ def _failing_calls(state: Facts) -> Iterator[Headline]:
         yield {"tone": "busy", "text": f"Some calls to {names(ids)} are failing.", "about": ids[0]}
 
 
+def _bad_links(state: Facts) -> Iterator[Headline]:
+    """Report a bad link only when nothing else is wrong: its arrow is always shown, and says more."""
+    if state.get("has_bad_link"):
+        yield {"tone": "busy", "text": "Some traffic is slow or gets no reply."}
+
+
 def _long_timers(state: Facts) -> Iterator[Headline]:
     """Report a long timer without alarm: it may be at work, but it has no caller who would notice that it hangs."""
     for id in state.get("in_long_timer", ()):
@@ -329,6 +337,7 @@ _RULES: tuple[Callable[[Facts], Iterator[Headline]], ...] = (
     _stopped_sandboxes,
     _recoveries,
     _failing_calls,
+    _bad_links,
     _long_timers,
     _acknowledged,
 )

@@ -26,7 +26,7 @@ from superlearner.views.stage import captions
 from superlearner.views.stage.aftermath import OldInstance
 from superlearner.views.stage.checkpoints import replicas, restore
 from superlearner.views.stage.headline import Facts, problems, summarise
-from superlearner.views.stage.network import cut_links, faulty_links, sides
+from superlearner.views.stage.network import cut_links, faulty_links, sides, troubled_links
 from superlearner.views.stage.payloads import (
     AlertRow,
     Arrival,
@@ -79,6 +79,7 @@ def stage(
     split = sides(list(nodes), snapshot.faults, dead=dead, known=snapshot.cluster.known)
     sandboxes = {row.id: _sandbox(row, snapshot, recent, nodes) for row in shown}
     reach = _reach(snapshot, nodes)
+    troubled = troubled_links(link for links in snapshot.links_by_node().values() for link in links)
     state: State = {
         "at": snapshot.at,
         "ended": snapshot.ended,
@@ -86,7 +87,7 @@ def stage(
         "reach": list(reach),
         "callers": dict(_waiting(shown, snapshot, nodes)),
         "sides": split,
-        "links": list(faulty_links(snapshot.faults, split)),
+        "links": [*faulty_links(snapshot.faults, split), *troubled],
         "sandboxes": sandboxes,
         "left": {row.id: old for row in shown if (old := _old_instance(row, recent))},
         "faults": [{"key": fault.id, "text": describe_fault(fault)} for fault in snapshot.faults],
@@ -105,6 +106,7 @@ def stage(
         **state,
         "recent": recent.summary(snapshot.at, sandboxes),
         "findings": [one for one in snapshot.findings() if only in {None, one.sandbox}],
+        "has_bad_link": bool(troubled),
         "external": snapshot.cluster.external,
         "erring": [row.id for row in shown if _metrics(row, snapshot).get("error_rate")],
         "in_long_timer": [

@@ -1,4 +1,4 @@
-"""Link faults as the stage draws them: the sides of a partition, and the other faulty links.
+"""Links as the stage draws them: the sides of a partition, other injected faults, and the links that measure badly.
 
 >>> from superlearner.core.link_faults import partition_links
 >>> nodes = ["alpha", "beta", "gamma"]
@@ -9,9 +9,11 @@
 
 from collections.abc import Container, Iterable, Iterator, Sequence
 
+from superlearner.core.health.links import LinkInfo
 from superlearner.core.link_faults import CLIENT, SCHEDULER, FaultRecord, Link
 from superlearner.core.scheduling.quorum import has_quorum
 from superlearner.views.stage.payloads import FaultyLink, Side, Verdict
+from superlearner.views.text.nodes import round_trip
 from superlearner.views.text.numbers import size
 
 _ENDS = {"*": "all others", CLIENT: "clients"}
@@ -88,6 +90,26 @@ def faulty_links(faults: Iterable[FaultRecord], split: Sequence[Side]) -> Iterat
                 "one_way": bool(detail.get("one_way")),
                 "text": _effect(fault),
             }
+
+
+def troubled_links(links: Iterable[LinkInfo]) -> list[FaultyLink]:
+    """Return the worst measurement between each two ends, unless it is healthy or an injected fault shows it already.
+
+    >>> troubled_links([LinkInfo("beta", "alpha", "slow", 0.8), LinkInfo("alpha", "beta", "slow", 0.7)])
+    [{'from': 'alpha', 'to': 'beta', 'one_way': False, 'text': 'slow round trip of 800 ms'}]
+    """
+    bad = (link for link in links if link.status != "healthy" and link.fault is None)
+    worst = {_pair(link): link for link in sorted(bad, key=lambda link: link.seconds)}
+    return [
+        # A round trip does not show which direction is at fault.
+        {"from": _ENDS.get(first, first), "to": second, "one_way": False, "text": round_trip(link)}
+        for (first, second), link in sorted(worst.items())
+    ]
+
+
+def _pair(link: LinkInfo) -> Link:
+    first, second = sorted((link.source, link.target), key=lambda end: (end != CLIENT, end))
+    return first, second
 
 
 def _effect(fault: FaultRecord) -> str:

@@ -14,8 +14,9 @@ from datetime import tzinfo
 from typing import Any
 
 from superlearner._util.immutable import immutable
+from superlearner.core.health.links import LinkInfo
 from superlearner.core.info import ClusterStatus, LeaseInfo, NodeInfo
-from superlearner.core.link_faults import SCHEDULER, FaultRecord, cut_off, frozen
+from superlearner.core.link_faults import CLIENT, SCHEDULER, FaultRecord, cut_off, frozen
 from superlearner.core.reason_codes import GRACEFUL
 from superlearner.views.text import numbers as fmt
 from superlearner.views.text.faults import endpoints
@@ -164,6 +165,27 @@ def lease(held: LeaseInfo | None, tz: tzinfo | None = None) -> str:
     return f"expires {fmt.clock(held.ends_at, tz)}" if held.suspected else "held"
 
 
+def round_trip(link: LinkInfo) -> str:
+    """Describe the measurement of a link.
+
+    >>> round_trip(LinkInfo("client", "beta", "unreachable", 6.0))
+    'no reply for 6.0 s'
+    """
+    if link.status == "unreachable":
+        return f"no reply for {fmt.seconds(link.seconds)}"
+    return f"{'slow ' if link.status == 'slow' else ''}round trip of {fmt.seconds(link.seconds)}"
+
+
+def link_facts(info: NodeInfo, *, only_bad: bool = False) -> dict[str, str]:
+    """Describe the slowest measurement between a node and each other end."""
+    facts = {}
+    for link in sorted(info.links, key=lambda link: link.seconds):
+        other = link.target if link.source == info.name else link.source
+        if not only_bad or (link.status != "healthy" and link.fault is None):
+            facts[f"Link with {'clients' if other == CLIENT else other}"] = round_trip(link)
+    return dict(sorted(facts.items()))
+
+
 def _trouble(info: NodeInfo, cut: Sequence[str], tz: tzinfo | None) -> str:
     """Describe a node's problems; return an empty string if it has none."""
     problems = []
@@ -177,6 +199,7 @@ def _trouble(info: NodeInfo, cut: Sequence[str], tz: tzinfo | None) -> str:
         problems.append(f"Lost: {info.reason}.")
     if cut:
         problems.append(f"Cut off from {endpoints(cut)}.")
+    problems += [f"{label}: {text}." for label, text in link_facts(info, only_bad=True).items()]
     return " ".join(problems)
 
 

@@ -26,6 +26,7 @@ from superlearner.cluster.client.connection.origin import returned_by
 from superlearner.cluster.client.connection.patience import dask_timeout
 from superlearner.cluster.client.connection.routes import NodeRoutes
 from superlearner.cluster.client.connection.send_order import Lane, OncePosition, Position
+from superlearner.cluster.client.connection.unreachable_nodes import UnreachableNodes
 from superlearner.cluster.client.output.output_streams import OutputStreams
 from superlearner.cluster.client.output.sandbox_output import SandboxOutput
 from superlearner.cluster.wire.addresses import EXEMPT, can_break, location
@@ -43,6 +44,7 @@ from superlearner.cluster.wire.channel import (
 from superlearner.cluster.wire.pool import ChannelPool
 from superlearner.core.attribution import ATTRIBUTED_REQUESTS
 from superlearner.core.durability.stamps import Stamps
+from superlearner.core.health.links import Reading
 from superlearner.core.history import Event
 from superlearner.core.offers import Offer
 from superlearner.core.retry import ambiguous_error, decide, is_ambiguous
@@ -163,9 +165,11 @@ class ClusterTransport:
         #: The id of the cluster, once connected; None for local managers and simulations.
         self.cluster_id: str | None = None
         self._routes = NodeRoutes(address)
-        self._nodes: NodeChannels = nodes or ChannelPool(
-            CHANNEL_OP, {"network": self._routes, **connection_args}, self._on_output
-        )
+        self._unreachable: UnreachableNodes | None = None
+        if nodes is None:
+            nodes = ChannelPool(CHANNEL_OP, {"network": self._routes, **connection_args}, self._on_output)
+            self._unreachable = UnreachableNodes(nodes, self._report_unreachable)
+        self._nodes: NodeChannels = nodes
         self._output: OutputStreams | None = None
         self._long_waits = LongWaits(self.ask, self._routes.failures)
         self._kinds = kinds
@@ -258,6 +262,8 @@ class ClusterTransport:
     async def close(self) -> None:
         """Close every channel."""
         self._ended = True
+        if self._unreachable is not None:
+            self._unreachable.close()
         if self._reconnecting is not None:
             self._reconnecting.cancel()
             await asyncio.gather(self._reconnecting, return_exceptions=True)
@@ -501,6 +507,10 @@ class ClusterTransport:
         for sandbox, place in list(self._instance_addresses.items()):
             if place.address == address:
                 del self._instance_addresses[sandbox]
+
+    def _report_unreachable(self, readings: dict[str, Reading]) -> None:
+        if self._control is not None and self.connected:  # the next reading repeats it
+            self._control.post("unreachable", [(address, *reading) for address, reading in readings.items()])
 
     # -- Sandboxes -------------------------------------------------------------------------------------
 
