@@ -16,11 +16,12 @@ from superlearner.core.health.alert_rules import (
     conditions,
     of_failed_nodes,
 )
-from superlearner.core.health.alerts import AlertManager, Condition, Subject
+from superlearner.core.health.alerts import Alert, AlertManager, Condition, Subject
 from superlearner.core.health.scores import (
     CPU_SAMPLES,
     Score,
     cluster_score,
+    limited_by_alerts,
     node_score,
     points,
     sandbox_score,
@@ -483,3 +484,18 @@ def test_cluster_score_is_worse_of_nodes_and_sandboxes():
     assert cluster_score([Score("a", None)], [], quorum=True).score is None
     without = cluster_score([well, down], [], quorum=False)
     assert (without.score, without.why, without.advice[1:]) == (0, "There is no quorum.", ("Mend b.",))
+
+
+@pytest.mark.parametrize(
+    ("severity", "state", "score", "limited"),
+    [
+        ("critical", "firing", 100, 50),
+        ("critical", "firing", 20, 20),
+        ("critical", "pending", 100, 100),
+        ("warning", "firing", 100, 100),
+    ],
+)
+def test_a_critical_alert_limits_the_score(severity, state, score, limited):
+    alert = Alert("lost_state-1", "lost_state", severity, state, "shop has lost its state.", since=0.0)
+
+    assert limited_by_alerts(cluster_score([Score("a", score)], [], quorum=True), [alert]).score == limited

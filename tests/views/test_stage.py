@@ -186,6 +186,8 @@ BROKE_OFF = told("run_ended", 2, 20.0, detail={"last_heard": 15.0})
             [GAVE_UP, restarted(3, 11.5, None)],
             "root in shop gave up after too many restarts; shop restarted from scratch.",
         ),
+        ([told("supervisor_gave_up", 2, 11.0, sandbox="shop", name="sales", detail={"path": ["sales"]})],
+         "sales in shop gave up after too many restarts."),
         ([BROKE_OFF], "The scheduler restarted; everything is running again."),
         ([BROKE_OFF, restarted(3, 21.0, None)],
          "The scheduler restarted; everything is running again, but shop restarted from scratch."),

@@ -118,7 +118,8 @@ async def cluster_health(cluster: AwaitedCluster, params: NoParams) -> Health:
 
     A metric scores 100 up to half of its limit, 50 at its limit, and 0 when the resource is exhausted. A node or a
     sandbox gets the score of its worst metric. The cluster gets the mean score of its nodes or of its sandboxes,
-    whichever is lower, and 0 without a quorum. CPU use is the median of 5 samples, and is not scored with fewer.
+    whichever is lower; at most 50 while a critical alert is firing, and 0 without a quorum. CPU use is the median of
+    5 samples, and is not scored with fewer. A link counts only if it is slow or unreachable.
     """
     scored = await cluster.health()
     known = [one for one in scored.sandboxes if one.score is not None]

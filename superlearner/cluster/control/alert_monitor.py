@@ -46,6 +46,7 @@ from superlearner.core.health.scores import (
     CPU_SAMPLES,
     ClusterScore,
     cluster_score,
+    limited_by_alerts,
     node_score,
     sandbox_score,
 )
@@ -270,7 +271,10 @@ class AlertMonitor:
             for node in self.nodes()
         ]
         sandboxes = [sandbox_score(one, self._samples_of(one), limits) for one in self.sandboxes()]
-        return cluster_score(nodes, sandboxes, quorum=can_decide(*self._plane.state.reach), disk=self.disk())
+        scored = cluster_score(
+            nodes, sandboxes, quorum=can_decide(*self._plane.state.reach), disk=self.disk()
+        )
+        return limited_by_alerts(scored, self.manager.active)
 
     def bottlenecks(self) -> Bottlenecks:
         """Return the resources that are nearly exhausted or have a queue, by the newest samples."""

@@ -7,12 +7,14 @@ stalls the rest. A metric with too few samples has no score.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from itertools import islice
 from typing import Any
 
 from superlearner._util.immutable import immutable
 from superlearner.core.health import links as link_rules
 from superlearner.core.health.alert_rules import DiskFacts, NodeFacts, SandboxFacts
+from superlearner.core.health.alerts import Alert
 from superlearner.core.health.thresholds import DISK_LOW_BELOW, Thresholds
 
 #: CPU use is the median of this many samples, to distinguish load from a burst.
@@ -245,6 +247,14 @@ def cluster_score(
     counted = sum(one.score is not None for one in scores)
     why = f"It is the mean of its {what}: {counted} of {len(scores)} are scored."
     return ClusterScore(worst, why, nodes, sandboxes, advice)
+
+
+def limited_by_alerts(scored: ClusterScore, alerts: Iterable[Alert]) -> ClusterScore:
+    """Limit a cluster's score to 50 while a critical alert is firing: no metric may show its cause."""
+    is_critical = any((alert.state, alert.severity) == ("firing", "critical") for alert in alerts)
+    if is_critical and (scored.score is None or scored.score > _AT_LIMIT):
+        return replace(scored, score=_AT_LIMIT, why="A critical alert is firing.")
+    return scored
 
 
 def _mean(scores: Sequence[Score]) -> int | None:

@@ -300,10 +300,11 @@ def _recoveries(state: Facts) -> Iterator[Headline]:
         return
     fresh = recent["fresh"]
     lost = "State that was not checkpointed is lost."
-    for id, name in recent["gave_up"].items():
-        how = " from scratch" if id in fresh else ""
+    for id, (name, is_root) in recent["gave_up"].items():
+        how = " from scratch" if is_root and id in fresh else ""
+        then = f"; {id} restarted{how}" if is_root else ""  # otherwise its own supervisor has dealt with it
         advice = f"The event log shows why the children of {name} exited."
-        text = f"{name} in {id} gave up after too many restarts; {id} restarted{how}."
+        text = f"{name} in {id} gave up after too many restarts{then}."
         yield _wrong(text, f"{advice} {lost}" if how else advice)
     them = names(fresh)
     if recent["again"]:

@@ -29,7 +29,8 @@ class RecentSummary(TypedDict):
 
     fresh: list[str]
     rewound: list[str]
-    gave_up: dict[str, str]
+    #: By sandbox: the name of a supervisor, and whether it is the root.
+    gave_up: dict[str, tuple[str, bool]]
     lost_nodes: dict[str, str]
     again: bool
     #: Whether many processes have died within `CRASH_WINDOW` seconds.
@@ -63,8 +64,8 @@ class RecentEvents:
     unsaved: frozenset[str] = frozenset()
     #: When each of those last restarted from a checkpoint.
     rewound: Mapping[str, float] = field(default_factory=dict)
-    #: The supervisor that last gave up in a sandbox, and when.
-    gave_up: Mapping[str, tuple[str, float]] = field(default_factory=dict)
+    #: The supervisor that last gave up in a sandbox, whether it is the root, and when.
+    gave_up: Mapping[str, tuple[str, bool, float]] = field(default_factory=dict)
     #: Unrequested exits: sandbox -> path -> times and last reason.
     failures: Mapping[str, Mapping[str, tuple[tuple[float, ...], str]]] = field(default_factory=dict)
     #: When the control plane last restarted after a crash.
@@ -85,7 +86,11 @@ class RecentEvents:
         return {
             "fresh": [id for id, at in self.fresh.items() if at > since and id in shown],
             "rewound": [id for id, at in self.rewound.items() if at > since and id in shown],
-            "gave_up": {id: name for id, (name, at) in self.gave_up.items() if at > since and id in shown},
+            "gave_up": {
+                id: (name, is_root)
+                for id, (name, is_root, at) in self.gave_up.items()
+                if at > since and id in shown
+            },
             "lost_nodes": {name: why for name, (at, why) in self.lost_nodes.items() if at > since},
             "again": self.again > since,
             "storm": len(self.deaths) == STORM
@@ -151,7 +156,9 @@ class RecentEvents:
         if kind == "run_ended":
             return RecentEvents(fresh=self.fresh, gave_up=self.gave_up, again=event.at)
         if kind == "supervisor_gave_up":
-            return replace(self, gave_up={**self.gave_up, id: (str(event.name), event.at)})
+            return replace(
+                self, gave_up={**self.gave_up, id: (str(event.name), not event.detail.get("path"), event.at)}
+            )
         if kind == "cluster_stopped":
             return RecentEvents()
         if kind in {"process_exited", "process_started", "process_restarted"} and "path" in event.detail:
