@@ -64,7 +64,7 @@ class VirtualComm:
             raise ConnectionError("the comm is closed")
         try:
             sent = _as_received(message)
-            send = self.end.send
+            send: Callable[[Any], None] = self.end.send
             if not self.op:
                 self.op = sent["op"]
             elif sent in _MEASUREMENTS:
