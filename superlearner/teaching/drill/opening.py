@@ -23,6 +23,7 @@ from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.views.charts.plot import Mark, Plot
 from superlearner.views.live.payloads import HEARTBEAT_TIMEOUT
 from superlearner.views.text.error_text import explain
+from superlearner.views.text.numbers import seconds
 
 #: Seconds after which the shop closes in any case.
 LONGEST = 900.0
@@ -53,10 +54,21 @@ class Measured:
 class Opening:
     """One opening of the shop. Any thread may call its methods, but only `ask_to_stop` does not block the loop.
 
-    `changed` is called when an attribute has changed, and must not block.
+    `changed` is called when an attribute has changed, and must not block. The shop closes after `unwatched`
+    seconds out of view, and after `longest` in any case.
     """
 
-    def __init__(self, drill: Drill, run: Run, changed: Callable[[], None]) -> None:
+    def __init__(
+        self,
+        drill: Drill,
+        run: Run,
+        changed: Callable[[], None],
+        *,
+        unwatched: float = HEARTBEAT_TIMEOUT,
+        longest: float = LONGEST,
+    ) -> None:
+        self._unwatched = unwatched
+        self._longest = longest
         self._drill = drill
         self.run = run
         self._changed = changed
@@ -205,10 +217,10 @@ class Opening:
         while not self._reason:
             if (failure := run._failure) is not None:  # noqa: SLF001
                 raise failure
-            if run.now - self._seen > HEARTBEAT_TIMEOUT:
-                self.ask_to_stop(f"It was out of view for {HEARTBEAT_TIMEOUT:g} s.")
-            if run.now > LONGEST:
-                self.ask_to_stop(f"It had been open for {LONGEST / 60:g} minutes.")
+            if run.now - self._seen > self._unwatched:
+                self.ask_to_stop(f"It was out of view for {seconds(self._unwatched)}.")
+            if run.now > self._longest:
+                self.ask_to_stop(f"It had been open for {self._longest / 60:g} minutes.")
             before = self.available, run.news
             self._take_clicks()
             if is_due := run.now >= measure_at:

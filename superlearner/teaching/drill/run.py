@@ -1,7 +1,7 @@
 """What the functions of a drill receive: its sandboxes and faults, and what has been measured."""
 
 import asyncio
-from collections.abc import Awaitable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextlib import ExitStack, suppress
 from dataclasses import replace
 from functools import cached_property
@@ -78,10 +78,17 @@ class Run:
         with suppress(NoSandbox):
             await self.cluster.destroy_sandbox(id)
         options = own_labels(options, self.prefix)
-        self._owned.append(id)
-        owned = await self._owner().register(id)  # so that the cluster collects it if this kernel dies
-        options["labels"] = {**(options.get("labels") or {}), **owned, **self._labels}
+        options["labels"] = {**(options.get("labels") or {}), **await self.own(name)}
         await self.cluster.create_sandbox(id, app, **options)
+
+    async def own(self, name: str) -> dict[str, str]:
+        """Return the labels for a new sandbox, with which the cluster collects it if this kernel dies."""
+        self._owned.append(self.id(name))
+        return {**await self._owner().register(self.id(name)), **self._labels}
+
+    def on_close(self, callback: Callable[[], object]) -> None:
+        """Call a function once the sandboxes are gone."""
+        self._cleanup.callback(callback)
 
     def box(self, name: str = "shop") -> Any:
         """Return a sandbox's handle, whose methods are awaitable."""

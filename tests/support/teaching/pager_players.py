@@ -27,7 +27,9 @@ class Player:
 
     def press(self, label):
         self.pager.buttons[label].click()
-        self.pager._opening._has_begun.wait(60)  # a simulation would race ahead of the thread that opens the shop
+        self.pager._opening._has_begun.wait(
+            60
+        )  # a simulation would race ahead of the thread that opens the shop
         self.wait(lambda: not self.pager.is_busy)
 
     def wait(self, condition, seconds=240):
@@ -110,7 +112,10 @@ def _repair(player):
             player.migrate("jazz", "auto")
         return "lost_quorum", " and ".join(down)
 
-    silent = [one["sandbox"].removeprefix(f"{player.prefix}-") for one in player.get("processes")["sandbox_failures"]]
+    silent = [
+        one["sandbox"].removeprefix(f"{player.prefix}-")
+        for one in player.get("processes")["sandbox_failures"]
+    ]
     if len(silent) > 1:
         for name in {"web", *HALLS} & set(silent):
             player.migrate(name, node["prices"])
@@ -187,7 +192,9 @@ def kill_a_node(player):
     """Kill the node of the first show that the page names."""
     hall = next((hall for hall in HALLS if hall in player.page), HALLS[0])
     with suppress(sl.SuperlearnerError):
-        player.post("chaos/kills", {"kill": {"kind": "kill_node", "node": player.nodes_of()[hall]}}, confirm=True)
+        player.post(
+            "chaos/kills", {"kill": {"kind": "kill_node", "node": player.nodes_of()[hall]}}, confirm=True
+        )
     player.cluster.sleep(15)
     return nothing(player)
 
@@ -201,7 +208,9 @@ def player_on(cluster, folder):
     q = lesson("pager", cluster, progress=Progress(Path(folder, "progress.json")))
     with closing(open_api(cluster)) as api, Pager(q) as pager:
         yield Player(cluster, pager, api)
-    assert {node.name: node.status for node in cluster.nodes()} == dict.fromkeys(("alpha", "beta", "gamma"), "up")
+    assert {node.name: node.status for node in cluster.nodes()} == dict.fromkeys(
+        ("alpha", "beta", "gamma"), "up"
+    )
     assert not cluster.sandboxes()
     assert cluster.chaos.concealment() is None
 
@@ -224,7 +233,9 @@ def main():
             for strategy in BLIND if options.blind else [detective]:
                 try:
                     score = play(strategy, seed, sl.Cluster if options.on == "local" else VirtualCluster)
-                    result = f"cost {score.cost}" + ("" if options.blind or score.cost == 1 and score.is_solved else f" {score}")
+                    result = f"cost {score.cost}" + (
+                        "" if options.blind or score.cost == 1 and score.is_solved else f" {score}"
+                    )
                 except (AssertionError, ValueError, sl.SuperlearnerError) as error:
                     result = f"FAILED {error!r:.700}"
                 print(cause, seed, strategy.__name__, result, flush=True)  # noqa: T201

@@ -35,7 +35,9 @@ class Customers:
 
     def tickets_owed(self) -> int:
         """Count the paid orders of the page and of the scored waves whose tickets have still not arrived."""
-        self._overdue = {order: counts for order, counts in self._overdue.items() if not self._has_arrived(order)}
+        self._overdue = {
+            order: counts for order, counts in self._overdue.items() if not self._has_arrived(order)
+        }
         return sum(self._overdue.values())
 
     async def wave(self, *, counts: bool) -> list[Customer]:
@@ -59,7 +61,9 @@ class Customers:
         web = self._run.box("web")
 
         async def carts(verb: str) -> list[Any]:
-            return await asyncio.gather(*(_attempt(web.call("Carts", (verb, one), PATIENCE)) for one in orders))
+            return await asyncio.gather(
+                *(_attempt(web.call("Carts", (verb, one), PATIENCE)) for one in orders)
+            )
 
         if None in await carts("add"):
             return [False] * len(orders)
@@ -71,7 +75,11 @@ class Customers:
         hall, kind = LANES[customer.lane]
         address = f"customer{order}@example.org" if counts or len(self._overdue) < _MOST_OVERDUE else ""
         box = self._run.box(hall)
-        seat = await _attempt(box.call_method("buy", [order, kind, address], timeout=PATIENCE)) if has_cart else None
+        seat = (
+            await _attempt(box.call_method("buy", [order, kind, address], timeout=PATIENCE))
+            if has_cart
+            else None
+        )
         customer.left = self._run.now
         if seat is None:
             customer.problem = FAILED

@@ -98,7 +98,9 @@ async def _slow_link(scene: Scene) -> Truth:
 async def _one_way_cut(scene: Scene) -> Truth:
     node = scene.plan.nodes[scene.plan.hall]
     await scene.hidden.cut(node, "client", one_way=True)
-    return Truth(f"Nothing from {node} reached its clients any more, though it heard them.", (node,), scene.on(node))
+    return Truth(
+        f"Nothing from {node} reached its clients any more, though it heard them.", (node,), scene.on(node)
+    )
 
 
 async def _crowded_node(scene: Scene) -> Truth:
@@ -116,7 +118,9 @@ async def _old_backup(scene: Scene) -> Truth:
     (scene.run.folder / f"ledger of {hall}").write_text(str(PRESOLD), "utf-8")
     await scene.call(hall, "recount")
     await box.restore(old.epoch, old.seq)
-    return _of(hall, f"{hall} sold {PRESOLD:,} seats in advance. Then a colleague restored an earlier checkpoint.")
+    return _of(
+        hall, f"{hall} sold {PRESOLD:,} seats in advance. Then a colleague restored an earlier checkpoint."
+    )
 
 
 async def _expired_key(scene: Scene) -> Truth:
@@ -126,7 +130,9 @@ async def _expired_key(scene: Scene) -> Truth:
 
 async def _poison_call(scene: Scene) -> Truth:
     await scene.call(scene.plan.hall, "buy", 0, "adult", "ann.example.org")
-    return _of("mailer", "A customer left out the @ of their address, and the mailer retried that ticket forever.")
+    return _of(
+        "mailer", "A customer left out the @ of their address, and the mailer retried that ticket forever."
+    )
 
 
 async def _deadlock(scene: Scene) -> Truth:

@@ -20,14 +20,23 @@ _PARTS = (
         "`prices`, for up to 3 s; `mailer`, by a stored call",
         "About 1 s for a sale. Each hall has a node to itself.",
     ),
-    ("`prices`", "Quotes prices, and renders the catalogue.", "Nobody", "A queue of 0 to 3. Prices are 20 and 10."),
+    (
+        "`prices`",
+        "Quotes prices, and renders the catalogue.",
+        "Nobody",
+        "A queue of 0 to 3. Prices are 20 and 10.",
+    ),
     ("`mailer`", "Sends each ticket.", "An outside mail provider", "No pending or failed calls."),
     ("`app`", "Its users look at the catalogue.", "`prices`, once a second", "One attempt for each page."),
 )
 _REPAIRS = (
-    ("To", "In the dashboard", "In a cell, with `box = pager.sandbox(\"jazz\")`"),
+    ("To", "In the dashboard", 'In a cell, with `box = pager.sandbox("jazz")`'),
     ("Restart a sandbox", "Restart", "`box.restart()`"),
-    ("Restart an actor past the call in which it hangs", "Restart, and skip the call", "`box.restart(skip_call=True)`"),
+    (
+        "Restart an actor past the call in which it hangs",
+        "Restart, and skip the call",
+        "`box.restart(skip_call=True)`",
+    ),
     ("Move a sandbox", "Migrate", '`box.migrate("beta")`'),
     ("Undo the latest release", "", "`box.roll_back()`"),
     ("Stop a child for good", "", '`box.terminate_child("root", "Banners")`'),

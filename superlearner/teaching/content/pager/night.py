@@ -126,20 +126,30 @@ class Night:
         self._show(run, wave, "The page" if self.plan.cause else "All is well")
         self.paged_at = run.now
         self.page = wave
-        run.say("Your pager goes off." if self.plan.cause else "The shop is healthy. Look around in the dashboard.")
+        run.say(
+            "Your pager goes off."
+            if self.plan.cause
+            else "The shop is healthy. Look around in the dashboard."
+        )
 
     async def _first_wave(self, *, is_harmed: bool) -> list[Customer]:
         for _ in range(_TRIES):
             if bool(_harm(wave := await self._customers.wave(counts=is_harmed))) == is_harmed:
                 return wave
             await asyncio.sleep(_PAUSE)
-        raise SuperlearnerError("This night could not be set up, perhaps because the machine is busy. Try again.")
+        raise SuperlearnerError(
+            "This night could not be set up, perhaps because the machine is busy. Try again."
+        )
 
     async def _open(self, run: Run) -> None:
         plan = self.plan
         world = str(run.folder)
         (run.folder / "inbox").mkdir()
-        for name, text in {"feed": "[]", "key": "first", **{f"ledger of {hall}": "0" for hall in HALLS}}.items():
+        for name, text in {
+            "feed": "[]",
+            "key": "first",
+            **{f"ledger of {hall}": "0" for hall in HALLS},
+        }.items():
             (run.folder / name).write_text(text, "utf-8")
 
         async def start(name: str, cls: type, *arguments: object) -> None:
@@ -151,7 +161,9 @@ class Night:
         await start("mailer", shop.Mailer, world)
         await start("app", shop.App, run.facts["prices"])
         for hall in HALLS:
-            first = shop.hall_release(kinds=("adult",)) if hall == plan.needed_release else shop.hall_release()
+            first = (
+                shop.hall_release(kinds=("adult",)) if hall == plan.needed_release else shop.hall_release()
+            )
             await start(hall, first, hall, run.facts["prices"], run.facts["mailer"], world)
         if plan.needed_release:
             await run.box(plan.needed_release).reload(shop.hall_release())
@@ -175,7 +187,9 @@ class Night:
     async def _release_harmlessly(self, run: Run) -> None:
         name = self.plan.harmless_release
         if name is not None and name != released(self.plan):
-            await run.box(name).reload((shop.prices_release if name == "prices" else shop.hall_release)(edition=2))
+            await run.box(name).reload(
+                (shop.prices_release if name == "prices" else shop.hall_release)(edition=2)
+            )
             self._note(run, f"{name} got a release that changed nothing for customers.")
 
     def _note(self, run: Run, secret: str) -> None:

@@ -66,6 +66,7 @@ class Pager(Panel):
         #: The latest night, and what runs it.
         self.night: Night | None = None
         self._opening: Opening | None = None
+        self._moves: dict[str, Button] = {}
         self._news = ""
         self._wants_to_end = False
         self._lock = threading.Lock()
@@ -74,7 +75,9 @@ class Pager(Panel):
         self._drawn: Measured | None = None
         self._live = live(self._draw, lambda error: self._say(explain(error)))
 
-        actions: dict[str, Callable[[], None]] = {label: partial(self._on_start, label) for label in (HEALTHY, GUIDED, NEXT)}
+        actions: dict[str, Callable[[], None]] = {
+            label: partial(self._on_start, label) for label in (HEALTHY, GUIDED, NEXT)
+        }
         actions |= {LET_IN: self._on_let_in, HINT: self._on_hint, END: self._on_end}
         #: The buttons by label, and the fields.
         self.buttons = {label: self._button(label, action) for label, action in actions.items()}
@@ -83,7 +86,9 @@ class Pager(Panel):
         self.cause = ipywidgets.Dropdown(options=[_UNKNOWN, *names], description="Cause")
         self.culprit = ipywidgets.Dropdown(options=[_UNKNOWN, *culprits(NODES)], description="Culprit")
         self._starting = row(*(self.buttons[label] for label in (HEALTHY, GUIDED, NEXT)), self.seed)
-        self._playing = row(self.buttons[LET_IN], self.buttons[HINT], self.cause, self.culprit, self.buttons[END])
+        self._playing = row(
+            self.buttons[LET_IN], self.buttons[HINT], self.cause, self.culprit, self.buttons[END]
+        )
         self._origin = ipywidgets.HTML().add_class("sl-origin")
         self._status = ipywidgets.HTML().add_class("sl-news")
         # JupyterLab resolves a link to a notebook in an output, but not in an HTML widget.
@@ -94,11 +99,14 @@ class Pager(Panel):
         self._no_board = ipywidgets.HTML("The dashboard opens with the shop.")
         night = ipywidgets.VBox([ipywidgets.GridBox([self._story, self.chart]), self._timeline])
         self._tabs = ipywidgets.Tab(
-            [night, self._board, ipywidgets.HTML(handbook().html)], titles=("The night", "Dashboard", "Handbook")
+            [night, self._board, ipywidgets.HTML(handbook().html)],
+            titles=("The night", "Dashboard", "Handbook"),
         )
         self._tabs.observe(self._on_seen, "selected_index")
         style = ipywidgets.HTML(f"<style>{asset('drill.css')}</style>").add_class("sl-style")
-        super().__init__("The pager", [style, self._origin, self._starting, self._playing, self._status, self._tabs])
+        super().__init__(
+            "The pager", [style, self._origin, self._starting, self._playing, self._status, self._tabs]
+        )
         self.widget.add_class("sl-drill").add_class("sl-pager")
         self._draw()
         self._live.start()
@@ -121,7 +129,12 @@ class Pager(Panel):
     def is_busy(self) -> bool:
         """Whether a night is being prepared, or a wave is coming in."""
         opening, night = self._opening, self.night
-        return opening is not None and night is not None and self.is_running and (not night.page or opening.is_busy)
+        return (
+            opening is not None
+            and night is not None
+            and self.is_running
+            and (not night.page or opening.is_busy)
+        )
 
     def text(self) -> str:
         """Return what the first tab shows, as text."""
@@ -173,17 +186,18 @@ class Pager(Panel):
             LESSON_LAYERS[run.prefix] = LAYERS
             run.on_close(partial(LESSON_LAYERS.pop, run.prefix, None))
 
-        controls = [
-            Button(LET_IN, night.let_in, when=lambda _: night.can_move),
-            Button(END, partial(self._hand_in, night)),
-        ]
+        self._moves = {
+            LET_IN: Button(LET_IN, night.let_in, when=lambda _: night.can_move),
+            END: Button(END, partial(self._hand_in, night)),
+        }
+        controls = list(self._moves.values())
         drill = replace(_CUSTOMERS, open=shorten_ids, controls=controls, background=night.last, chart=chart)
         run = Run(self._cluster, f"night{night.plan.seed}", {}, traced=False)
         return Opening(drill, run, self._live.draw, unwatched=UNWATCHED, longest=LONGEST)
 
     def _click(self, label: str) -> None:
         assert self._opening is not None
-        self._opening.click(next(one for one in self._opening.buttons if one.label == label))
+        self._opening.click(self._moves[label])
 
     def _on_let_in(self) -> None:
         self._wants_to_end = False
@@ -207,7 +221,9 @@ class Pager(Panel):
         if night.plan.cause is None or not night.page:
             opening.ask_to_stop("")
             return
-        doubt = "You have not let customers in, so nothing shows that they are served." if not night.waves else ""
+        doubt = (
+            "You have not let customers in, so nothing shows that they are served." if not night.waves else ""
+        )
         if _UNKNOWN in {self.cause.value, self.culprit.value}:
             doubt = "You have not chosen a cause and a culprit."
         if doubt and not self._wants_to_end:
@@ -231,7 +247,9 @@ class Pager(Panel):
             hints=min(night.hints_read, len(night.hints)),
             best_steps=night.score.cost,
         )
-        problem = self._context.save(self._context.progress.note, f"night {night.plan.seed}: {night.plan.cause}", entry)
+        problem = self._context.save(
+            self._context.progress.note, f"night {night.plan.seed}: {night.plan.cause}", entry
+        )
         self._opening.ask_to_stop(problem)
 
     def _results(self) -> dict[str, list[bool]]:
@@ -279,7 +297,11 @@ class Pager(Panel):
         self._playing.layout.display = None if is_running else "none"
         set_class(self.buttons[NEXT], "sl-next", True)
         set_class(self.buttons[LET_IN], "sl-unavailable", opening is None or LET_IN not in opening.available)
-        set_class(self.buttons[HINT], "sl-unavailable", not (night and night.page and night.hints[night.hints_read :]))
+        set_class(
+            self.buttons[HINT],
+            "sl-unavailable",
+            not (night and night.page and night.hints[night.hints_read :]),
+        )
 
         story = "".join(f"<p>{as_html(text)}</p>" for text in self._paragraphs())
         if night is not None and night.score is not None:
@@ -292,7 +314,9 @@ class Pager(Panel):
             self._drawn = opening.measured
             self.chart.show(opening.measured.plots)
         # Only after the page: watching a night's preparation would give its cause away.
-        self._draw_dashboard(wanted=opening is not None and opening.state == "open" and bool(night and night.page))
+        self._draw_dashboard(
+            wanted=opening is not None and opening.state == "open" and bool(night and night.page)
+        )
 
     def _draw_dashboard(self, *, wanted: bool) -> None:
         if wanted and self._dashboard is None:
@@ -323,7 +347,9 @@ def _outputs(html: str) -> tuple[dict[str, Any], ...]:
 def _timeline_html(rows: list[tuple[float, str, str]]) -> str:
     if not rows:
         return ""
-    head = "".join(f"<th scope='col'>{title}</th>" for title in ("Time", "What really happened", "What you did"))
+    head = "".join(
+        f"<th scope='col'>{title}</th>" for title in ("Time", "What really happened", "What you did")
+    )
     body = "".join(
         f"<tr><td>{words.minutes(at)}</td><td>{as_html(truth)}</td><td>{as_html(own)}</td></tr>"
         for at, truth, own in rows

@@ -54,7 +54,19 @@ def plan_of(seed: int, nodes: Sequence[str], *, is_healthy: bool = False) -> Pla
     )
     needed, harmless, bots, crash = (None, None, None, None) if is_healthy else herrings
     cause = None if is_healthy else cause_of(seed)
-    return Plan(seed, cause, places, hall, other_hall, rng.randrange(6), needed, harmless, bots, crash, rng.random() < 0.5)
+    return Plan(
+        seed,
+        cause,
+        places,
+        hall,
+        other_hall,
+        rng.randrange(6),
+        needed,
+        harmless,
+        bots,
+        crash,
+        rng.random() < 0.5,
+    )
 
 
 def cause_of(seed: int) -> str:

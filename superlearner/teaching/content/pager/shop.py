@@ -78,7 +78,9 @@ def prices_release(*, lookup: str = "student", edition: int = 1) -> type:
     return Prices
 
 
-def hall_release(*, kinds: tuple[str, ...] = KINDS, counted: tuple[str, ...] = KINDS, edition: int = 1) -> type:
+def hall_release(
+    *, kinds: tuple[str, ...] = KINDS, counted: tuple[str, ...] = KINDS, edition: int = 1
+) -> type:
     """Return a release of a hall."""
 
     class Hall:
