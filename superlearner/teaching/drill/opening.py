@@ -23,7 +23,6 @@ from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.views.charts.plot import Mark, Plot
 from superlearner.views.live.payloads import HEARTBEAT_TIMEOUT
 from superlearner.views.text.error_text import explain
-from superlearner.views.text.numbers import seconds
 
 #: Seconds after which the shop closes in any case.
 LONGEST = 900.0
@@ -218,7 +217,7 @@ class Opening:
             if (failure := run._failure) is not None:  # noqa: SLF001
                 raise failure
             if run.now - self._seen > self._unwatched:
-                self.ask_to_stop(f"It was out of view for {seconds(self._unwatched)}.")
+                self.ask_to_stop(f"It was out of view for {self._unwatched:g} s.")
             if run.now > self._longest:
                 self.ask_to_stop(f"It had been open for {self._longest / 60:g} minutes.")
             before = self.available, run.news

@@ -234,7 +234,7 @@ def main():
                 try:
                     score = play(strategy, seed, sl.Cluster if options.on == "local" else VirtualCluster)
                     result = f"cost {score.cost}" + (
-                        "" if options.blind or score.cost == 1 and score.is_solved else f" {score}"
+                        "" if options.blind or (score.cost == 1 and score.is_solved) else f" {score}"
                     )
                 except (AssertionError, ValueError, sl.SuperlearnerError) as error:
                     result = f"FAILED {error!r:.700}"

@@ -2,6 +2,7 @@
 
 Each release of a class has the same name and source, so that a traceback does not say which one is bad.
 """
+# ruff: noqa: ASYNC240 - the files are tiny, and a simulated sandbox has no threads
 
 import asyncio
 import json
@@ -150,7 +151,7 @@ class Mailer:
 
     async def _hand_over(self, order: int, address: str) -> bool:
         if "@" in address:
-            Path(self.world, "inbox", str(order)).touch()  # noqa: ASYNC240 - a simulated sandbox has no threads
+            Path(self.world, "inbox", str(order)).touch()
         return "@" in address
 
     def count(self) -> int:

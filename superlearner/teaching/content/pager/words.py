@@ -58,10 +58,8 @@ def verdict(night: Night, score: Score) -> Iterator[str]:
     assert night.plan.cause is not None
     assert night.truth is not None
     cause = CAUSES[night.plan.cause]
-    if score.is_solved:
-        outcome = "Solved."
-    else:
-        outcome = "Cured, but with a wrong diagnosis." if score.is_cured else "Not cured."
+    cured = "Solved." if score.is_solved else "Cured, but with a wrong diagnosis."
+    outcome = cured if score.is_cured else "Not cured."
     yield f"**{outcome}** The night cost {score.cost}, and par is {PAR}: {', '.join(_costs(score))}."
     marks = ["right" if is_right else "missed" for is_right in (score.is_cause_right, score.is_culprit_right)]
     yield f"**Cause** ({marks[0]}): {cause.name}. **Culprit** ({marks[1]}): {night.truth.culprits[0]}."
