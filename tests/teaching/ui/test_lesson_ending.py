@@ -26,7 +26,7 @@ QUESTIONS = (Recall("sum", "1 + 1?", {"two": "2", "three": "3"}, right="two", wh
         ("25_two_clerks", "design_numbers"),
         ("design_stream", "design_failover"),
         ("design_review", "break_it"),
-        ("museum", "playground"),
+        ("museum", "pager"),
     ],
 )
 def test_the_course_leads_through_all_parts(name, following):
