@@ -117,7 +117,7 @@ async def _old_backup(scene: Scene) -> Truth:
     old = await box.checkpoint()
     (scene.run.folder / f"ledger of {hall}").write_text(str(PRESOLD), "utf-8")
     await scene.call(hall, "recount")
-    await box.restore(old.epoch, old.seq)
+    await box.restore(old["epoch"], old["seq"])
     return _of(
         hall, f"{hall} sold {PRESOLD:,} seats in advance. Then a colleague restored an earlier checkpoint."
     )
