@@ -111,7 +111,7 @@ DRILL = Drill(
         Goal(
             "Stop two jobs",
             "Make two jobs stay down. Which two, and does it matter how they exit?",
-            "The transient receipt stays down only after a normal exit, and the temporary gong after any exit.",
+            "Their restart types decide: the receipt stays down only after a normal exit, and the gong after any exit.",
             stops_two_jobs,
             hint="Press **Finish receipt** and **Kill gong**.",
         ),
@@ -124,7 +124,7 @@ DRILL = Drill(
         ),
         Goal(
             "Ring the gong again",
-            "A temporary job is never restarted. Stop the gong, and then bring it back anyway.",
+            "Your supervisor never restarts the gong. Stop it, and then bring it back anyway.",
             "The supervisor gave up, and a new one started every job. “Never” lasts only as long as the supervisor.",
             wakes_the_gong,
             hint=f"Press **Kill gong**, and then **{BURST}**.",

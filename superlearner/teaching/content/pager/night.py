@@ -71,7 +71,7 @@ class Night:
         try:
             scene = Scene(self.plan, run, await asyncio.shield(beginning))
             await self._prepare(scene)
-            while await run.cluster.chaos.concealment() is not None:
+            while await run.cluster.chaos.concealment() == scene.hidden:
                 await asyncio.sleep(_PAUSE)
                 async with self._wave_lock:
                     await self._customers.wave(counts=False)
