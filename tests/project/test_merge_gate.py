@@ -110,7 +110,6 @@ VARIATIONS = {
         "test_large_state_keeps_lease_and_survives_its_node",
     ],
     "test_durable_state_survives_scheduler_death": [
-        "test_backup_recipe",
         "test_every_worker_proves_that_it_shares_the_directory",
     ],
     "test_stop_for_restart_saves_latest_state": ["test_stop_for_restart_waits_for_large_states"],

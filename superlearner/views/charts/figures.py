@@ -161,7 +161,7 @@ def _add_marks(fig: Any, source: Any) -> None:
         x="x", y=1, text="label", source=source, y_range_name="frame", name="mark_labels"
     )
     labels.update(angle=math.pi / 2, text_align="right", text_baseline="bottom", text_font_size="11px")
-    labels.update(x_offset=-2, background_fill_alpha=0.75)
+    labels.update(x_offset=-5, background_fill_alpha=0.75)
     fig.add_layout(labels)
 
 

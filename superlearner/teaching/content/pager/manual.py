@@ -18,7 +18,7 @@ _PARTS = (
         "`jazz`, `opera`",
         "Then they `buy` a seat from a hall, which prints on its node's only printer.",
         "`prices`, for up to 3 s; `mailer`, by a stored call",
-        "About 1 s for a sale. Each hall has a node to itself.",
+        "About 1 s for a sale. The halls never share a node.",
     ),
     (
         "`prices`",

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Sequence
 from itertools import combinations
 
+from superlearner._util.requester import asking_as
 from superlearner.core.history import Event
 from superlearner.errors import SuperlearnerError
 from superlearner.teaching.content.pager import shop
@@ -70,7 +71,8 @@ class Night:
         beginning = asyncio.ensure_future(run.cluster.chaos.conceal())
         try:
             scene = Scene(self.plan, run, await asyncio.shield(beginning))
-            await self._prepare(scene)
+            with asking_as("a colleague"):
+                await self._prepare(scene)
             while await run.cluster.chaos.concealment() == scene.hidden:
                 await asyncio.sleep(_PAUSE)
                 async with self._wave_lock:

@@ -38,13 +38,14 @@ class Carts(GenServer):
 class Banners(GenServer):
     """Shows the advertisements of another company."""
 
-    def init(self, world: str) -> str:
-        """Remember where the feed is."""
-        return str(Path(world, "feed"))
+    def init(self, world: str) -> int:
+        """Remember where the feed is, and count the banners shown."""
+        self.feed = Path(world, "feed")
+        return 0
 
-    def handle_call(self, request: str, sender: Any, feed: str) -> Reply:
+    def handle_call(self, request: str, sender: Any, shown: int) -> Reply:
         """Reply with today's banners."""
-        return Reply(json.loads(Path(feed).read_text("utf-8")), feed)
+        return Reply(json.loads(self.feed.read_text("utf-8")), shown + 1)
 
 
 def web(world: str) -> Any:
@@ -90,12 +91,12 @@ def hall_release(
         ticket_edition = edition
 
         def __init__(self, show: str, prices: Any, mailer: Any, world: str) -> None:
+            self.sold = 0
+            self.takings = 0
             self.show = show
             self.prices = prices
             self.mailer = mailer
             self.world = world
-            self.sold = 0
-            self.takings = 0
 
         async def buy(self, order: int, kind: str, address: str = "") -> int:
             """Sell the next seat, and mail its ticket to the address, if there is one."""
@@ -133,8 +134,8 @@ class Mailer:
     """Sends tickets through a mail provider."""
 
     def __init__(self, world: str) -> None:
-        self.world = world
         self.sent = 0
+        self.world = world
         self.renew_key()
 
     def renew_key(self) -> None:

@@ -60,7 +60,7 @@ def verdict(night: Night, score: Score) -> Iterator[str]:
     cause = CAUSES[night.plan.cause]
     cured = "Solved." if score.is_solved else "Cured, but with a wrong diagnosis."
     outcome = cured if score.is_cured else "Not cured."
-    yield f"**{outcome}** The night cost {score.cost}, and par is {PAR}: {', '.join(_costs(score))}."
+    yield f"**{outcome}** The night cost {count(score.cost, 'point')}: {'; '.join(_costs(score))}. Par is {PAR}."
     marks = ["right" if is_right else "missed" for is_right in (score.is_cause_right, score.is_culprit_right)]
     yield f"**Cause** ({marks[0]}): {cause.name}. **Culprit** ({marks[1]}): {night.truth.culprits[0]}."
     yield f"**The evidence.** {cause.evidence}"
@@ -83,12 +83,12 @@ def _costs(score: Score) -> Iterator[str]:
 def timeline(night: Night, prefix: str) -> list[tuple[float, str, str]]:
     """Return the time of each step, with what really happened or with what the learner did."""
     rows = [(at, secret, "") for at, secret in night.secrets]
-    rows.append((night.paged_at, f"The page. {complaints(night.page)}", ""))
+    rows.append((night.page[0].came, f"The page. {complaints(night.page)}", ""))
     actions = [event for event in night.actions if event.kind in _ACTIONS][:_MOST_ACTIONS]
     rows += [(event.at, "", short_names(describe(event).text, prefix)) for event in actions]
     for number, wave in enumerate(night.waves, 1):
         rows.append((wave[0].came, "", f"**Move {number}.** {complaints(wave)}"))
-    return sorted(rows)
+    return sorted(rows, key=lambda row: row[0])
 
 
 def minutes(seconds: float) -> str:
