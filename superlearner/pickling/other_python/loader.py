@@ -133,7 +133,8 @@ class Loader(Hooks):
         if "<" not in code.qualname:
             function = _named_function(code, found)
         elif match := self._parents.match(code, [one for one in found if type(one) is FunctionType]):
-            function = FunctionType(match.blank.__code__, match.blank.__globals__, name, None, closure)
+            _, blank, _ = match
+            function = FunctionType(blank.__code__, blank.__globals__, name, None, closure)
             self.matches[function] = match
         if function is None:
             function = _lost_function(code.qualname)

@@ -3,6 +3,7 @@
 import subprocess
 import sys
 import time
+import zlib
 from types import SimpleNamespace
 
 import pytest
@@ -32,7 +33,7 @@ class Model:
 
 class Model:
     def __init__(self, folder):
-        self.session = (n for n in ())  # cannot be pickled, as a model's session
+        self.session = zlib.compressobj()  # cannot be pickled, as a model's session
 
     def encode(self, texts):
         time.sleep(1)

@@ -61,8 +61,8 @@ def handbook() -> Shown:
     return Shown("\n\n".join([text[0], as_text(_NOTES), text[1]]), f"<div class='sl-handbook'>{html}</div>")
 
 
-def _plain(row: Sequence[str]) -> list[str]:
-    return list(map(as_text, row))
+def _plain(row: Sequence[str]) -> tuple[str, ...]:
+    return tuple(map(as_text, row))
 
 
 def _table_html(rows: Sequence[Sequence[str]]) -> str:
