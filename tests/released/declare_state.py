@@ -40,7 +40,7 @@ APPLICATIONS = {
     **{id: cls for cls, ids in ACTORS.items() for id in ids},
 }
 #: The closures in these states have no hash of their source.
-CONFIRMED = {"tally": ["counter"], "doorman": ["Doorman"]}
+CONFIRMED = {"tally": ["closures of counter"], "doorman": ["closures of Doorman"]}
 
 with sl.connect(**json.loads(sys.argv[1])) as cluster:
     stored = {info.id for info in cluster.sandboxes()}

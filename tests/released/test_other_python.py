@@ -362,15 +362,25 @@ def test_an_edited_lambda_is_listed_until_it_is_confirmed(upgrade):
     ) as refused:
         upgrade.after(rules("1"))
     assert str(refused.value).count("would get") == 1
-    assert upgrade.after(rules("1", accepted=["Rules"])).got == (1, [])
+    assert upgrade.after(rules("1", accepted=["closures of Rules"])).got == (1, [])
     assert upgrade.after(rules("1")).got == (1, [])
 
 
 def test_lambdas_without_a_hash_are_matched_by_position_and_listed_together(upgrade):
     upgrade.before(rules(), has_source=False)
-    with pytest.raises(ReloadFailed, match=r"would get.*would get.*accept_edits=\['Rules'\]"):
+    with pytest.raises(ReloadFailed, match=r"would get.*would get.*accept_edits=\['closures of Rules'\]"):
         upgrade.after("\n\n", rules())
-    assert upgrade.after("\n\n", rules(accepted=["Rules"])).got == (0, [])
+    assert upgrade.after("\n\n", rules(accepted=["closures of Rules"])).got == (0, [])
+
+
+def test_confirming_a_lambda_excuses_no_other_edit_of_its_class(upgrade):
+    upgrade.before(rules(), has_source=False)
+    edited = rules(accepted=["closures of Rules"]).replace(
+        "    def get", "        self.notes = []\n    def get"
+    )
+    with pytest.raises(ReloadFailed, match=r"notes.*accept_edits=\['Rules'\]") as refused:
+        upgrade.after(edited)
+    assert "would get" not in str(refused.value)
 
 
 def test_two_lambdas_never_get_the_code_of_one(upgrade):

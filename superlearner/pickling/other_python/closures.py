@@ -85,9 +85,9 @@ def unconfirmed(matches: Iterable[Match]) -> Iterator[Doubt]:
     for stored, blank, is_certain in matches:
         if not is_certain:
             risk = f"{describe(stored)} would get the code at {_place(Code.of(blank.__code__))}"
-            yield Doubt(
-                owner_of(stored), risk, "Check that this code is what was stored; an edit cannot be detected."
-            )
+            # Not the class's own name: confirming a lambda must not excuse its other edits.
+            name = f"closures of {owner_of(stored)}"
+            yield Doubt(name, risk, "Check that this code is what was stored; an edit cannot be detected.")
 
 
 def describe(stored: Code) -> str:
@@ -96,7 +96,7 @@ def describe(stored: Code) -> str:
 
 
 def owner_of(stored: Code) -> str:
-    """Return the name by which ``accept_edits`` confirms a function: that of its outermost class or function."""
+    """Return the name of a function's outermost class or function."""
     return stored.qualname.partition(".")[0]
 
 

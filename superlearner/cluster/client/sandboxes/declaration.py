@@ -317,10 +317,10 @@ class Declaration:
             self.spec.id,
             f"it was created with another {', '.join(map(str, refused))}, and {constructor} does not run again",
         )
-        error.advice += (
-            f" To keep the state as it is, declare it once with accept_edits={names!r}; then change the state in a "
-            "call, if necessary. If the value differs in every run, as a time does, remove the parameter and compute "
-            f"the value in {constructor}. {_REPLACE}"
+        error.advice = (  # without the usual one, as a sandbox that waits for its code is not running
+            f"Nothing was changed. To keep the state as it is, declare it once with accept_edits={names!r}; then "
+            "change the state in a call, if necessary. If the value differs in every run, as a time does, remove the "
+            f"parameter and compute the value in {constructor}. {_REPLACE}"
         )
         raise error
 
