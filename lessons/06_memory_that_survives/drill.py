@@ -87,7 +87,9 @@ async def audit(run: Run) -> str:
         )
     if policy == WITH_KEY:
         left = [fault for fault in FAULTS if not survived(run, fault)]
-        return "Every order got exactly one seat." + (f" Still to try: {', '.join(left)}." if left else "")
+        return "This time, every order got exactly one seat." + (
+            f" Still to try: {', '.join(left)}." if left else ""
+        )
     return "No customer was harmed this time. A kill between two orders is the easy case."
 
 

@@ -162,7 +162,7 @@ DRILL = Drill(
         Goal(
             "Lose the old node",
             "Kill the old node before the name is switched. Is a sale lost?",
-            "Step 1 had closed the door and copied the checkpoint to other nodes, so that had every sale.",
+            "Step 1 had closed the door first, so the checkpoint on the other nodes had every sale.",
             loses_the_old_node,
             hint="Press **Begin to migrate**, and then **Kill the old node**.",
         ),

@@ -125,8 +125,16 @@ def test_a_night_is_scored_saved_and_explained(player, tmp_path):
     # The failed calls were not retried, so the tickets of the page and of the first move are owed.
     assert (score.moves, score.harmed, score.interrupted, score.tickets_owed) == (2, 4, ("web",), 8)
     assert score.cost == 2 + 4 + INTERRUPTION + 8
-    for part in ("Not cured.", "The mail provider changed its key.", "web", "Move 2.", "401"):
+    for part in (
+        "Not cured.",
+        "The mail provider changed its key.",
+        "web",
+        "Move 2.",
+        "401",
+        "mailer got renew_key()",
+    ):
         assert part in pager.text()
+    assert len(pager.night.repairs) == 1
     (entry,) = Progress(tmp_path / "progress.json").entries("pager").items()
     assert (entry[0], entry[1].outcome, entry[1].best_steps) == (
         f"night {seed}: expired_key",

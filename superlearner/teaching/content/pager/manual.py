@@ -24,7 +24,7 @@ _PARTS = (
         "`prices`",
         "Quotes prices, and renders the catalogue.",
         "Nobody",
-        "A queue of 0 to 3. Prices are 20 and 10.",
+        "A queue of 0 to 3. Adults pay 20, and students 10.",
     ),
     ("`mailer`", "Sends each ticket.", "An outside mail provider", "No pending or failed calls."),
     ("`app`", "Its users look at the catalogue.", "`prices`, once a second", "One attempt for each page."),

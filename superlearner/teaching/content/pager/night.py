@@ -49,6 +49,8 @@ class Night:
         #: Set at the end.
         self.score: Score | None = None
         self.actions: list[Event] = []
+        #: The repairs that were made by calling a method, each with the time at which it was noticed.
+        self.repairs: list[tuple[float, str]] = []
         self._wave_lock = asyncio.Lock()
         self._customers: Customers
 
@@ -73,8 +75,10 @@ class Night:
             scene = Scene(self.plan, run, await asyncio.shield(beginning))
             with asking_as("a colleague"):
                 await self._prepare(scene)
+            (run.folder / "audit").write_text("", "utf-8")  # what is there so far is not the learner's
             while await run.cluster.chaos.concealment() == scene.hidden:
                 await asyncio.sleep(_PAUSE)
+                self._read_audit(run)
                 async with self._wave_lock:
                     await self._customers.wave(counts=False)
             raise SuperlearnerError("The night was ended from another notebook.")
@@ -84,6 +88,7 @@ class Night:
     async def let_in(self, run: Run) -> str:
         """Send a scored wave, after any unscored one: two at once would compete."""
         run.say("Customers are coming in…")
+        self._read_audit(run)
         async with self._wave_lock:
             wave = await self._customers.wave(counts=True)
         self.waves = [*self.waves, wave]
@@ -93,6 +98,7 @@ class Night:
     def judge(self, run: Run, cause: str | None, culprit: str | None) -> None:
         """Compute the score, given the learner's diagnosis."""
         assert self.truth is not None
+        self._read_audit(run)
         self.actions = [event for event in run.events if event.at > self.paged_at]
         harmed, still_harmed = harmed_orders(_harm(self.page), [_harm(wave) for wave in self.waves])
         self.score = Score(
@@ -105,6 +111,10 @@ class Night:
             is_cause_right=cause == self.plan.cause,
             is_culprit_right=culprit in self.truth.culprits,
         )
+
+    def _read_audit(self, run: Run) -> None:
+        lines = (run.folder / "audit").read_text("utf-8").splitlines()
+        self.repairs += [(run.now, line) for line in lines[len(self.repairs) :]]
 
     def _show(self, run: Run, wave: list[Customer], label: str) -> None:
         run.customers += wave
@@ -159,9 +169,9 @@ class Night:
             run.facts[name] = await run.cluster.actor(cls, *arguments, **options)
 
         await run.replace(shop.web(world), "web", node=plan.nodes["web"])
-        await start("prices", shop.prices_release())
+        await start("prices", shop.prices_release(), world)
         await start("mailer", shop.Mailer, world)
-        await start("app", shop.App, run.facts["prices"])
+        await start("app", shop.App, run.facts["prices"], world)
         for hall in HALLS:
             first = (
                 shop.hall_release(kinds=("adult",)) if hall == plan.needed_release else shop.hall_release()

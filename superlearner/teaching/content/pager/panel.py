@@ -25,6 +25,8 @@ from superlearner.teaching.drill.opening import Measured, Opening
 from superlearner.teaching.housekeeping.required_nodes import NODES
 from superlearner.teaching.learner.progress import Entry
 from superlearner.teaching.questions import Questions, context_of
+from superlearner.teaching.questions.sandboxes import leftovers_notice
+from superlearner.teaching.ui.feedback import show
 from superlearner.teaching.ui.goal_text import as_html, as_text
 from superlearner.views.charts.chart import Chart
 from superlearner.views.charts.plot import Plot
@@ -63,6 +65,8 @@ class Pager(Panel):
         self._context = context_of(q)
         self._cluster = self._context.connect()
         refuse_async(self._cluster, "The pager")
+        if notice := leftovers_notice(self._context):  # they would clutter the dashboard
+            show(notice)
         #: The latest night, and what runs it.
         self.night: Night | None = None
         self._opening: Opening | None = None

@@ -22,6 +22,12 @@ CONNECTIONS = 16
 KINDS = ("adult", "student")
 
 
+def _audit(world: str, change: str) -> None:
+    """Note a change that an operator has made by calling a method, which the event log does not record."""
+    with Path(world, "audit").open("a", encoding="utf-8") as log:
+        print(change, file=log)
+
+
 class Carts(GenServer):
     """Knows which orders are in a cart."""
 
@@ -61,8 +67,9 @@ def prices_release(*, lookup: str = "student", edition: int = 1) -> type:
         names = (("adult", "adult"), ("student", lookup))
         catalogue_edition = edition
 
-        def __init__(self) -> None:
-            self.table: dict[str, Any] = {"adult": 20, "student": 10}
+        def __init__(self, world: str) -> None:
+            self.table: dict[str, Any] = {"adult": 20, "senior": 15, "child": 8, "group": 16, "student": 10}
+            self.world = world
 
         def quote(self, kind: str) -> Any:
             """Return the price of a ticket."""
@@ -71,6 +78,7 @@ def prices_release(*, lookup: str = "student", edition: int = 1) -> type:
         def set_price(self, kind: str, euros: int) -> None:
             """Change the price of a ticket."""
             self.table[kind] = euros
+            _audit(self.world, f"prices got set_price({kind!r}, {euros!r}).")
 
         async def catalogue(self, pages: int = 1) -> int:
             """Render pages of the catalogue."""
@@ -125,6 +133,7 @@ def hall_release(
         def recount(self) -> int:
             """Continue after the highest seat in the box office's ledger."""
             self.sold = max(self.sold, int(Path(self.world, f"ledger of {self.show}").read_text("utf-8")))
+            _audit(self.world, f"{self.show} got recount().")
             return self.sold
 
     return Hall
@@ -141,6 +150,7 @@ class Mailer:
     def renew_key(self) -> None:
         """Fetch the provider's current key."""
         self.key = Path(self.world, "key").read_text("utf-8")
+        _audit(self.world, "mailer got renew_key().")
 
     async def send(self, order: int, address: str) -> None:
         """Send one ticket."""
@@ -172,12 +182,13 @@ class Mailer:
 class App:
     """The phone app. Every second, one of its users looks at the catalogue."""
 
-    def __init__(self, prices: Any) -> None:
+    def __init__(self, prices: Any, world: str) -> None:
         self.prices = prices
+        self.world = world
         self.attempts = 1
 
     def __getstate__(self) -> dict[str, Any]:
-        return {"prices": self.prices, "attempts": self.attempts}
+        return {"prices": self.prices, "world": self.world, "attempts": self.attempts}
 
     async def __actor_start__(self) -> None:
         self._calls: set[Any] = set()
@@ -202,6 +213,7 @@ class App:
     def set_attempts(self, attempts: int) -> None:
         """Set how often the app asks for a page before it gives up."""
         self.attempts = attempts
+        _audit(self.world, f"app got set_attempts({attempts!r}).")
 
     def count(self) -> int:
         """Return the number of its calls in flight."""

@@ -86,6 +86,7 @@ def timeline(night: Night, prefix: str) -> list[tuple[float, str, str]]:
     rows.append((night.page[0].came, f"The page. {complaints(night.page)}", ""))
     actions = [event for event in night.actions if event.kind in _ACTIONS][:_MOST_ACTIONS]
     rows += [(event.at, "", short_names(describe(event).text, prefix)) for event in actions]
+    rows += [(at, "", repair) for at, repair in night.repairs[:_MOST_ACTIONS]]
     for number, wave in enumerate(night.waves, 1):
         rows.append((wave[0].came, "", f"**Move {number}.** {complaints(wave)}"))
     return sorted(rows, key=lambda row: row[0])
