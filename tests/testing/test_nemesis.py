@@ -74,7 +74,14 @@ def test_methods_have_the_arguments_and_defaults_of_their_faults(part):
 
 def test_the_table_has_every_method_of_chaos_with_its_clusters():
     real, virtual = ({name for name in vars(one) if name[0] != "_"} for one in (Chaos, VirtualChaos))
-    assert (real | virtual) - set(FAULTS) == {"explored", "faults", "next_step", "run"}
+    assert (real | virtual) - set(FAULTS) == {
+        "conceal",
+        "concealment",
+        "explored",
+        "faults",
+        "next_step",
+        "run",
+    }
     assert all("real" in FAULTS[name].clusters for name in real & set(FAULTS))
     assert all({"real", "virtual"} & {*FAULTS[name].clusters} == {"virtual"} for name in virtual - real)
 

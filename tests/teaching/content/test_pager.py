@@ -21,7 +21,7 @@ from tests.support.teaching.pager_players import BLIND, detective, play, player_
 
 MYSTERIES = [id for id, cause in CAUSES.items() if not cause.is_warm_up]
 #: Those whose headline, problems and alerts point elsewhere, or nowhere.
-UNNAMED = ["bad_data", "retry_storm", "slow_link", "one_way_cut", "crowded_node", "old_backup"]
+UNNAMED = ["bad_data", "retry_storm", "slow_link", "one_way_cut", "crowded_node"]
 
 
 def first_seed(cause):
