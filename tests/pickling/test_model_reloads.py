@@ -1,7 +1,10 @@
 """Reloads of dataclasses, attrs classes and pydantic models, and messages from programs with their older versions."""
 
+from types import SimpleNamespace
+
 import pytest
 
+from superlearner.otp._processes.kernel import RestoredClasses
 from superlearner.otp._runtime import snapshot
 from superlearner.pickling.classes.identity import ClassId
 from superlearner.pickling.classes.reloads import reloading
@@ -82,7 +85,8 @@ def restored(sandbox):
         checkpoint = snapshot.dumps(sandbox("shop"))
     successor = Side()
     with successor.active():
-        successor.module.shop = snapshot._load(None, checkpoint, {})
+        kernel = SimpleNamespace(restored_classes=RestoredClasses())
+        successor.module.shop = snapshot._load(kernel, checkpoint, {})
     return successor
 
 
