@@ -8,7 +8,7 @@ import pytest
 
 import superlearner as sl
 from superlearner.teaching import Progress
-from superlearner.teaching.content.pager import handbook
+from superlearner.teaching.content.pager import handbook, shop
 from superlearner.teaching.content.pager.causes import CAUSES
 from superlearner.teaching.content.pager.injections import INJECTIONS
 from superlearner.teaching.content.pager.panel import END, GUIDED, HEALTHY, HINT, LET_IN, NEXT
@@ -44,6 +44,14 @@ def test_the_handbook_has_every_method_that_a_repair_calls():
     assert all(
         word in handbook().text for word in ("recount", "set_price", "renew_key", "set_attempts", "roll_back")
     )
+
+
+def test_the_handbook_retries_no_failed_calls_of_other_notebooks():
+    assert "failed_calls(box).retry()" in handbook().text
+
+
+def test_the_number_of_hints_gives_no_cause_away():
+    assert len({len(cause.hints) for cause in CAUSES.values()}) == 1
 
 
 def test_the_next_night_prefers_a_missed_cause_and_begins_with_warm_ups():
@@ -112,7 +120,7 @@ def test_a_night_is_scored_saved_and_explained(player, tmp_path):
     seed = first_seed("expired_key")
     player.press(GUIDED)
     assert "Customers pay, but get no ticket: all shows." in pager.text()
-    assert "Hint 4 of 4." in pager.text()
+    assert "Hint 3 of 3." in pager.text()
     player.press(END)
     assert "have not chosen a cause" in pager.text()
     assert pager.is_running
@@ -141,6 +149,54 @@ def test_a_night_is_scored_saved_and_explained(player, tmp_path):
         "wrong",
         score.cost,
     )
+
+
+@pytest.mark.slow
+def test_restoring_a_healthy_sandbox_or_stopping_its_child_is_scored_and_shown(player):
+    pager = player.pager
+    player.press(GUIDED)
+    prices = pager.sandbox("prices")
+    saved = prices.checkpoint()
+    prices.restore(saved["epoch"], saved["seq"])
+    pager.sandbox("web").terminate_child("root", "Banners")
+    pager.sandbox("mailer").call_method("renew_key")
+    player.cluster.failed_calls(pager.sandbox("mailer")).retry()
+    assert player.let_in()
+    score = player.end("expired_key", "mailer")
+    assert score.is_solved
+    assert score.interrupted == ("prices", "web")
+    own = " ".join(own for _, _, own in pager._rows())
+    assert "restored from checkpoint" in own
+    assert "Banners" in own
+
+
+@pytest.mark.slow
+def test_a_postmortem_does_not_call_a_failover_the_learners_move(player):
+    player.press(GUIDED)
+    player.pager.sandbox("web").restart()
+    player.cluster.chaos.kill_node(player.pager.night.plan.nodes["prices"])
+    player.cluster.sleep(5)
+    player.end()
+    rows = player.pager._rows()
+    assert any("web is restarting" in own for _, _, own in rows)
+    assert any("prices is restarting" in truth for _, truth, _ in rows)
+
+
+@pytest.mark.slow
+def test_a_night_replaces_what_a_dead_kernel_has_left_of_it(player):
+    seed = first_seed("expired_key")
+    player.cluster.actor(shop.prices_release(), "gone", name=f"night{seed}-prices")
+    player.begin(seed)
+
+
+def test_no_night_begins_beside_further_nodes(player):
+    player.cluster.add_node("delta")
+    player.pager.seed.value = str(first_seed("lost_quorum"))
+    player.press(NEXT)
+    screen = player.pager.text()
+    assert "The page." not in screen
+    assert 'cluster.drain("delta")' in screen
+    player.cluster.drain("delta")
 
 
 @pytest.mark.full

@@ -24,7 +24,7 @@ class Cause:
     name: str
     #: Whether the dashboard's headline names the culprit.
     is_warm_up: bool
-    #: Where to look, after the first hint.
+    #: Where to look, after the first hint. All causes have equally many, since the panel shows their number.
     hints: tuple[str, ...]
     #: What tells it apart from the other causes of its symptom, and what cures it.
     evidence: str
@@ -39,8 +39,7 @@ _ALL = (
         "An outside service rejects our key",
         is_warm_up=True,
         hints=(
-            "Open the Dashboard tab, read its headline, and select the sandbox that it names.",
-            "Its details list failed calls with their exception. Would a retry succeed before you change anything?",
+            "In the Dashboard tab, select the sandbox that the headline names. Why have its calls failed?",
             "The handbook has a repair for the key, and one for failed calls. Their order matters.",
         ),
         evidence="The mailer kept working, but each `send` raised a 401 and was kept as a failed call.",

@@ -40,7 +40,7 @@ _REPAIRS = (
     ("Move a sandbox", "Migrate", '`box.migrate("beta")`'),
     ("Undo the latest release", "", "`box.roll_back()`"),
     ("Stop a child for good", "", '`box.terminate_child("root", "Banners")`'),
-    ("Retry failed calls", "Retry, in its details", "`cluster.failed_calls().retry()`"),
+    ("Retry failed calls", "Retry, in its details", "`cluster.failed_calls(box).retry()`"),
     ("Add a node", "Add node", "`cluster.add_node()`"),
     ("Give up a lost node", "", '`cluster.remove_node("beta")`'),
     ("Make a hall continue after the last seat sold", "Send `recount`", '`box.call_method("recount")`'),

@@ -2,11 +2,12 @@
 
 import asyncio
 from collections.abc import Sequence
+from contextlib import suppress
 from itertools import combinations
 
 from superlearner._util.requester import asking_as
 from superlearner.core.history import Event
-from superlearner.errors import SuperlearnerError
+from superlearner.errors import NoSandbox, SuperlearnerError
 from superlearner.teaching.content.pager import shop
 from superlearner.teaching.content.pager.causes import CAUSES, FIRST_HINTS, SOLD_TWICE
 from superlearner.teaching.content.pager.customers import Customers
@@ -14,6 +15,7 @@ from superlearner.teaching.content.pager.injections import INJECTIONS, Scene, Tr
 from superlearner.teaching.content.pager.plan import HALLS, SANDBOXES, Plan
 from superlearner.teaching.content.pager.score import WAVES, Score, harmed_orders, interrupted
 from superlearner.teaching.drill import Customer, Run
+from superlearner.teaching.housekeeping.required_nodes import difference
 from superlearner.views.charts.plot import Mark
 
 #: Seconds between two waves.
@@ -69,6 +71,10 @@ class Night:
 
     async def last(self, run: Run) -> None:
         """Prepare the night, and keep unscored customers coming until it is cancelled."""
+        nodes = [node.name for node in await run.cluster.nodes()]
+        # A cause would cut further nodes off too, and its postmortem would be false.
+        if self.plan.cause is not None and (problem := difference(nodes, nodes)):
+            raise SuperlearnerError(problem)
         # If this is cancelled while the concealment begins, it must still be ended.
         beginning = asyncio.ensure_future(run.cluster.chaos.conceal())
         try:
@@ -165,6 +171,8 @@ class Night:
             (run.folder / name).write_text(text, "utf-8")
 
         async def start(name: str, cls: type, *arguments: object) -> None:
+            with suppress(NoSandbox):  # a kernel that died in the same night may have left it
+                await run.cluster.destroy_sandbox(run.id(name))
             options = {"name": run.id(name), "node": plan.nodes[name], "labels": await run.own(name)}
             run.facts[name] = await run.cluster.actor(cls, *arguments, **options)
 

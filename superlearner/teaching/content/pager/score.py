@@ -1,9 +1,10 @@
 """The score of a night, which counts moves and never seconds. Pure functions."""
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Sequence
 
 from superlearner._util.immutable import immutable
 from superlearner.core.history import Event
+from superlearner.core.supervision.restart import RESTORED
 
 #: A night has this many scored waves. The last one that was sent stands for those that were not.
 WAVES = 5
@@ -62,7 +63,28 @@ def harmed_orders(page: int, waves: Sequence[int]) -> tuple[int, int]:
     return sum(waves) + last * (WAVES - len(waves)), last
 
 
-def interrupted(events: Iterable[Event], healthy: Collection[str]) -> tuple[str, ...]:
+def quiet_changes(events: Sequence[Event]) -> list[Event]:
+    """Return the changes that have no kind of event of their own: restores, and children that were stopped for good.
+
+    >>> stop = Event("process_exited", sandbox="web", name="Carts", reason="shutdown")
+    >>> start = Event("process_started", sandbox="web", name="Carts")
+    >>> len(quiet_changes([stop])), len(quiet_changes([stop, start]))
+    (1, 0)
+    """
+    restores = [
+        event
+        for event in events
+        if event.kind == "sandbox_restarted" and str(event.reason).startswith(RESTORED)
+    ]
+    lives = {"process_started", "process_restarted", "process_exited"}
+    latest = {event.name: event for event in events if event.sandbox == "web" and event.kind in lives}
+    stops = [
+        event for event in latest.values() if (event.kind, event.reason) == ("process_exited", "shutdown")
+    ]
+    return restores + stops
+
+
+def interrupted(events: Sequence[Event], healthy: Collection[str]) -> tuple[str, ...]:
     """Return the healthy sandboxes that these events have interrupted.
 
     >>> events = [Event("sandbox_moving", sandbox="web"), Event("checkpoint_stored", sandbox="app")]
@@ -70,4 +92,5 @@ def interrupted(events: Iterable[Event], healthy: Collection[str]) -> tuple[str,
     ('web',)
     """
     struck = {event.sandbox for event in events if event.kind in _INTERRUPTING}
+    struck |= {event.sandbox for event in quiet_changes(events)}
     return tuple(sorted(name for name in healthy if name in struck))

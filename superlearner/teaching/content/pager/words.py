@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from superlearner.teaching.content.pager.causes import CAUSES, FAILED, NO_TICKET, SOLD_TWICE
 from superlearner.teaching.content.pager.night import Night
-from superlearner.teaching.content.pager.score import INTERRUPTION, PAR, WAVES, Score
+from superlearner.teaching.content.pager.score import INTERRUPTION, PAR, WAVES, Score, quiet_changes
 from superlearner.teaching.drill import Customer
 from superlearner.views.stage.lesson_look import short_names
 from superlearner.views.text.numbers import count
@@ -85,7 +85,10 @@ def timeline(night: Night, prefix: str) -> list[tuple[float, str, str]]:
     rows = [(at, secret, "") for at, secret in night.secrets]
     rows.append((night.page[0].came, f"The page. {complaints(night.page)}", ""))
     actions = [event for event in night.actions if event.kind in _ACTIONS][:_MOST_ACTIONS]
-    rows += [(event.at, "", short_names(describe(event).text, prefix)) for event in actions]
+    for event in actions + quiet_changes(night.actions)[:_MOST_ACTIONS]:
+        text = short_names(describe(event).text, prefix)
+        is_automatic = event.kind == "sandbox_restarting" and "by" not in event.detail
+        rows.append((event.at, text, "") if is_automatic else (event.at, "", text))
     rows += [(at, "", repair) for at, repair in night.repairs[:_MOST_ACTIONS]]
     for number, wave in enumerate(night.waves, 1):
         rows.append((wave[0].came, "", f"**Move {number}.** {complaints(wave)}"))
