@@ -24,6 +24,7 @@ from superlearner.core.control.saved_registry import SavedSandbox
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import SuperlearnerError, Unsupported
+from tests.support.bank.run import PLANNED, Bank
 from tests.support.cluster.cluster_kit import dask_by_hand
 from tests.support.pace import scaled
 
@@ -100,6 +101,29 @@ def test_backups_of_a_bank_under_traffic_balance(tmp_path, count):
 
     asyncio.run(main())
     assert len(paid) > count
+
+
+@pytest.mark.full
+@pytest.mark.timeout(1800)
+def test_twenty_backups_of_the_bank_test_keep_its_rules(tmp_path):
+    bank = Bank(seed=2, pace=8, spare_nodes=0)
+    orders_by_copy = {}
+
+    async def main():
+        async with sl.Cluster(nodes=2, state_dir=tmp_path / "state", asynchronous=True) as cluster:
+            await bank.open_accounts(cluster)
+            await bank.trade(PLANNED)
+            for copy in (tmp_path / f"copy-{number}" for number in range(20)):
+                await bank.leave_busy()
+                assert await cluster.backup(copy) == {}
+                orders_by_copy[copy] = list(bank.orders)
+        for copy, orders in orders_by_copy.items():
+            bank.orders = orders
+            async with sl.Cluster(nodes=1, state_dir=copy, asynchronous=True) as cluster:
+                await bank.reopen(cluster)
+                assert (await bank.audit()).broken == {}
+
+    asyncio.run(main())
 
 
 def command(*words):
