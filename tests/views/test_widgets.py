@@ -9,7 +9,7 @@ pytest.importorskip("anywidget")
 import ipywidgets
 
 from superlearner.core.snapshot.cluster import ClusterSnapshot
-from superlearner.errors import InvalidSpec, NoQuorum, ProcessDied, SandboxFailed
+from superlearner.errors import InvalidSpec, NoConnection, NoQuorum, ProcessDied, SandboxFailed
 from superlearner.views.live.board import is_real, refuse_async
 from superlearner.views.stage.playback import Playback
 from superlearner.views.text.error_text import explain
@@ -80,6 +80,7 @@ def test_an_error_says_whether_it_took_effect_and_what_to_do():
         "or remove the nodes that will not return."
     )
     assert "It may have taken effect." in explain(ProcessDied("killed", "counter"))
+    assert explain(NoConnection("shop")).count("may have taken effect") == 1
     assert explain(ValueError("odd")) == "ValueError: odd"
 
 

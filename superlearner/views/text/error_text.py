@@ -12,8 +12,9 @@ def explain(error: BaseException) -> str:
     """Return what happened, whether it may have taken effect, and what to do."""
     if not isinstance(error, SuperlearnerError):
         return f"{type(error).__name__}: {error}"
-    effect = "" if error.definite else "It may have taken effect."
-    return " ".join(filter(None, (error.what(), effect, error.next_step())))
+    advice = error.next_step()
+    effect = "" if error.definite or "may have taken effect" in advice else "It may have taken effect."
+    return " ".join(filter(None, (error.what(), effect, advice)))
 
 
 def stopped(*, external: bool) -> tuple[str, str]:

@@ -150,6 +150,11 @@ def test_a_night_is_scored_saved_and_explained(player, tmp_path):
         score.cost,
     )
 
+    player.press(GUIDED)
+    pager.sandbox("mailer").call_method("renew_key")
+    assert player.end("expired_key", "mailer").cost != score.cost
+    assert Progress(tmp_path / "progress.json").entries("pager") == dict([entry])
+
 
 @pytest.mark.slow
 def test_restoring_a_healthy_sandbox_or_stopping_its_child_is_scored_and_shown(player):

@@ -192,6 +192,18 @@ def test_a_file_name_that_may_be_anybodys_merges_nothing(names):
     assert [learner.rows[LESSON, "hall"].done for learner in learners] == [True, False, False]
 
 
+@pytest.mark.parametrize("name", ["lab", "progress"])
+def test_downloads_of_one_name_are_not_merged(name):
+    learners = group(
+        {
+            f"class/{name}.csv": rows_of("id-shared", passed=True),
+            f"class/{name} (1).csv": rows_of("id-shared"),
+            f"class/{name} (2).csv": rows_of("id-own"),
+        }
+    )
+    assert [learner.rows[LESSON, "hall"].done for learner in learners] == [True, False, False]
+
+
 def test_a_learners_files_are_merged_by_their_name_or_on_request_by_their_folder():
     weeks = dict.fromkeys(["first/ann.csv", "second/Ann (1).csv"], rows_of("id-own"))
     weeks |= dict.fromkeys(["first/ben.csv", "second/ben.csv"], rows_of("id-other"))

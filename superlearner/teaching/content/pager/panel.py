@@ -251,9 +251,9 @@ class Pager(Panel):
             hints=min(night.hints_read, len(night.hints)),
             best_steps=night.score.cost,
         )
-        problem = self._context.save(
-            self._context.progress.note, f"night {night.plan.seed}: {night.plan.cause}", entry
-        )
+        key = f"night {night.plan.seed}: {night.plan.cause}"
+        is_replay = key in self._context.entries()  # its postmortem has given the cause away
+        problem = "" if is_replay else self._context.save(self._context.progress.note, key, entry)
         self._opening.ask_to_stop(problem)
 
     def _results(self) -> dict[str, list[bool]]:
