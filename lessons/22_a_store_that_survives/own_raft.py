@@ -6,6 +6,7 @@ log has a placeholder for each discarded entry, and whenever that code is left, 
 """
 
 import inspect
+from annotationlib import Format
 from functools import partial
 from types import FunctionType
 
@@ -71,7 +72,8 @@ def require_interface(own):
     """Raise `TypeError` if a class lacks a method through which the store uses Raft."""
     for name, arguments in REQUIRED.items():
         try:
-            inspect.signature(getattr(own, name)).bind("self", *arguments.split())
+            signature = inspect.signature(getattr(own, name), annotation_format=Format.FORWARDREF)
+            signature.bind("self", *arguments.split())
         except AttributeError, TypeError:
             raise TypeError(f"The store needs the starter's method {name}({arguments}).") from None
 

@@ -22,6 +22,7 @@ from typing import Any, Literal, NoReturn, get_args, get_type_hints
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, PydanticUserError, ValidationInfo
 
 from superlearner._util.durations import Duration, as_seconds, is_wait
+from superlearner._util.signatures import signature_of
 from superlearner.arsenal.access import LEVELS, Access
 from superlearner.arsenal.error_responses import STATUSES, status_of
 from superlearner.arsenal.errors import InvalidOperation
@@ -233,7 +234,7 @@ def _models(execute: Any, refuse: _Refusal) -> tuple[type[BaseModel], type[BaseM
     """Return the models of the parameters and the result, according to the function's annotations."""
     if not inspect.iscoroutinefunction(execute):
         refuse("it is not a coroutine function: write `async def`")
-    arguments = list(inspect.signature(execute).parameters)
+    arguments = list(signature_of(execute).parameters)
     if len(arguments) != 2:
         refuse(f"it takes ({', '.join(arguments)}): write (cluster, params: YourParams)")
     try:

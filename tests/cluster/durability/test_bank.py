@@ -75,7 +75,7 @@ def test_it_notices_if_duplicates_run(monkeypatch):
 @pytest.mark.slow
 def test_it_notices_if_calls_leave_before_they_are_stored(monkeypatch):
     def send_immediately(self):
-        self._take_new()
+        self.take_new()
         self._on_stored(math.inf, is_stored=True)
 
     monkeypatch.setattr(Outbox, "_store", send_immediately)
