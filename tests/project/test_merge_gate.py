@@ -80,6 +80,7 @@ MODULES = [
 ]
 #: Long variations in those modules may wait for a release. Each is listed under the test that covers its guarantee.
 VARIATIONS = {
+    "test_backups_of_a_bank_under_traffic_balance": ["test_twenty_backups_of_the_bank_test_keep_its_rules"],
     "test_a_step_survives_its_nodes_the_scheduler_and_a_reopening": [
         "test_a_thousand_steps_take_effect_once_through_real_kills"
     ],

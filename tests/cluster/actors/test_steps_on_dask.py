@@ -1,5 +1,6 @@
 """`sl.submit` with real Dask workers."""
 
+import asyncio
 import os
 import sys
 import time
@@ -11,6 +12,8 @@ from pathlib import Path
 import pytest
 
 import superlearner as sl
+from superlearner.cluster.client.actors.dask_arguments import results_of
+from superlearner.cluster.control.dask_workers import _DaskFuture
 from superlearner.errors import SuperlearnerError
 from tests.support.pace import scaled
 from tests.support.steps import run
@@ -221,6 +224,29 @@ def test_a_manager_without_dask_keeps_the_step_as_a_failed_call():
         manager.wait_for_deliveries(scaled(60))
         [call] = manager.failed_calls()
         assert "has no Dask cluster" in call.error
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "fetch",
+    [lambda future: _DaskFuture(None, future).outcome(), lambda future: results_of([future])],
+    ids=["step", "argument"],
+)
+def test_a_cancelled_fetch_does_not_stop_the_others(fetch):
+    """A fetch is cancelled if its node dies, and Dask's client shares one request among concurrent fetches."""
+
+    async def main():
+        async with sl.Cluster(nodes=1, asynchronous=True) as cluster, cluster.get_client() as client:
+            first, second = client.map(bytes, [1, 2])
+            await client.gather([first, second])
+            for turns in range(12):
+                cancelled = asyncio.create_task(fetch(first))
+                for _ in range(turns):
+                    await asyncio.sleep(0)
+                cancelled.cancel()
+                assert await second == bytes(2)
+
+    asyncio.run(main())
 
 
 @pytest.mark.full
