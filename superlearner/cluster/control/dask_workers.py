@@ -6,6 +6,7 @@ from concurrent.futures import CancelledError
 from distributed import Client, Future, KilledWorker, Scheduler
 
 from superlearner.cluster.dask_compat import tasks as dask_tasks
+from superlearner.cluster.dask_compat.results import result_of
 from superlearner.cluster.dask_compat.spans import own_span
 from superlearner.core.durability.steps import TaskOrder, TaskOutcome
 from superlearner.sandbox.actors.steps.task import killed_workers, run_task
@@ -70,7 +71,7 @@ class _DaskFuture:
 
     async def outcome(self) -> TaskOutcome | None:
         try:
-            return TaskOutcome(is_error=False, body=await self._future)
+            return TaskOutcome(is_error=False, body=await result_of(self._future))
         except CancelledError:  # as by ``client.restart()``
             return None
         except StepRaised as raised:

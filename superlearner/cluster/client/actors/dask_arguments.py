@@ -13,6 +13,7 @@ from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any
 
 from superlearner.cluster.client.connection.cancelled_calls import queued_in_client
+from superlearner.cluster.dask_compat.results import result_of
 
 if TYPE_CHECKING:
     from distributed import Future
@@ -56,7 +57,7 @@ async def results_of(futures: Sequence[Future[Any]]) -> dict[Any, Any]:
 async def _result(future: Future[Any]) -> tuple[Any, Exception | None]:
     """Await a future on its client's loop; return its error, so that cancellation cannot reach the caller."""
     try:
-        return await future, None
+        return await result_of(future), None
     except (Exception, asyncio.CancelledError) as error:
         if future.cancelled() or not isinstance(error, Exception):
             return None, RuntimeError(
