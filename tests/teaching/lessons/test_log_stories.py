@@ -16,7 +16,7 @@ STAGES = ("append", "commit", "restart", "backtrack")
 
 def missed(id, cell=None):
     """Return the titles of the stories that a solution fails, or does not follow to their end."""
-    suite = LESSON._checks().suite(STAGES.index(id) + 1, runs=0)
+    suite = LESSON.module("check.py").suite(STAGES.index(id) + 1, runs=0)
     given = run_source(standalone(LESSON, id, cell=cell), "<cell>")[LESSON.questions()[id].defines]
     titles = []
     for scenario in suite.scenarios:
