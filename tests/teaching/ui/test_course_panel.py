@@ -60,7 +60,7 @@ def test_a_learner_resumes_with_the_keyboard_and_sees_their_progress(home, page)
     done, required = completion(questions, Progress().entries(FIRST))
     with lab.jupyterlab(home) as url:
         panel = open_panel(page, url)
-        panel.get_by_role("button", name=f"A process that dies, {done} of {required} done, 25 min").wait_for()
+        panel.get_by_role("button", name=f"A process that dies, {done} of {required} done, 30 min").wait_for()
         assert page.request.get(f"{url}/api/kernels?token={lab.TOKEN}").json() == []
 
         page.get_by_role("tab", name="File Browser").click()
