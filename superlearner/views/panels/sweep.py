@@ -505,7 +505,7 @@ class Sweep(Panel):
             point = self._points.get(self._chosen or "")
             self._status.value = f'<div role="status">{escape(self.status)}</div>'
             self._progress.value = (self._done + 0.5) / self._total if self._busy else 0
-            self._progress.layout.display = None if self._busy else "none"
+            self._progress.layout.display = "" if self._busy else "none"
             self._cancel.disabled = not self._busy
             self._repeat.disabled = point is None
             self._replay.disabled = point is None or point.recording is None

@@ -297,8 +297,8 @@ class Pager(Panel):
         is_running = self.is_running
         self._origin.value = escape(self._origin_text())
         self._status.value = f'<div role="status">{escape(self._news_text())}</div>'
-        self._starting.layout.display = "none" if is_running else None
-        self._playing.layout.display = None if is_running else "none"
+        self._starting.layout.display = "none" if is_running else ""
+        self._playing.layout.display = "" if is_running else "none"  # None does not arrive from Pyodide
         set_class(self.buttons[NEXT], "sl-next", True)
         set_class(self.buttons[LET_IN], "sl-unavailable", opening is None or LET_IN not in opening.available)
         set_class(
