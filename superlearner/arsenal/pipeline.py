@@ -12,7 +12,7 @@ from typing import Any
 
 from pydantic import BaseModel, ValidationError
 
-from superlearner._util.requester import asking_as
+from superlearner._util.requester import requester
 from superlearner._util.user_code import is_package_file
 from superlearner.arsenal import audit
 from superlearner.arsenal.access import Caller, allows, caller_access
@@ -64,7 +64,7 @@ async def run_operation(
         parameters = audit.redacted(params)
         if operation.dangerous and not confirm:
             raise NotConfirmed(operation.name)  # noqa: TRY301
-        with asking_as(caller.name):
+        with requester.set(caller.name):
             return await execute_validated(operation, cluster, params)
     except asyncio.CancelledError:
         outcome = "cancelled"

@@ -5,7 +5,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from superlearner._util.requester import asking_as
+from superlearner._util.requester import requester
 from superlearner.arsenal.access import Caller, allows
 from superlearner.arsenal.audit import plain_value
 from superlearner.arsenal.error_responses import known_error
@@ -40,7 +40,7 @@ class CallerAccess(Access):
         try:
             if reason := self.refusal(operation):
                 raise Forbidden(reason)  # noqa: TRY301 - a refusal is recorded like any failure
-            with asking_as(self.caller.name):
+            with requester.set(self.caller.name):
                 yield call
         except Exception as error:
             call.outcome = known_error(error, operation, declared.errors).code

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from itertools import combinations
 
-from superlearner._util.requester import asking_as
+from superlearner._util.requester import requester
 from superlearner.core.history import Event
 from superlearner.errors import NoSandbox, SuperlearnerError
 from superlearner.teaching.content.pager import shop
@@ -79,7 +79,7 @@ class Night:
         beginning = asyncio.ensure_future(run.cluster.chaos.conceal())
         try:
             scene = Scene(self.plan, run, await asyncio.shield(beginning))
-            with asking_as("a colleague"):
+            with requester.set("a colleague"):
                 await self._prepare(scene)
             (run.folder / "audit").write_text("", "utf-8")  # what is there so far is not the learner's
             while await run.cluster.chaos.concealment() == scene.hidden:
