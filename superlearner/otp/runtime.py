@@ -579,7 +579,7 @@ class Runtime:
         """Return a picklable copy of all states; with ``asynchronous=True`` immediately, on the event loop.
 
         Raises `CheckpointFailed` while a part of the tree is shutting down: the copy would lack the processes that
-        exited first.
+        exited first. It may also raise that during an async handler of a server with a large state.
         """
         if self.asynchronous:
             return snapshots.take(self._started.kernel)

@@ -40,6 +40,7 @@ MODULES = [
     "cluster/durability/test_*.py",
     "pickling/test_array_views.py",
     "released/test_released_state*.py",
+    "sandbox/host/test_awaiting_handlers.py",
     "sandbox/host/test_checkpoint_policies.py",
     "sandbox/reloads/test_class_data_reloads.py",
     "sandbox/actors/test_class_mismatches.py",

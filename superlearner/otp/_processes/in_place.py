@@ -1,8 +1,8 @@
 """Tracks handlers that change a state in place: no checkpoint is taken meanwhile.
 
-A GenServer's state is replaced when its handler returns, so it can be copied at any time. An actor's methods change the
-object itself, some of them in a thread: a copy taken during a method would contain half of its effect. Only
-a durable actor can be saved meanwhile, from the savepoint with which its method has begun.
+An actor's methods change the object itself, some of them in a thread: a copy taken during a method would contain half
+of its effect. Only a durable actor can be saved meanwhile, from the savepoint with which its method has begun.
+A GenServer's async handler counts here only if it has no savepoint; see `handler_savepoints`.
 """
 
 import asyncio

@@ -29,6 +29,7 @@ from superlearner.otp._processes.code_change import (
     why_unfit,
 )
 from superlearner.otp._processes.excerpts import public_reason, public_repr
+from superlearner.otp._processes.handler_savepoints import HandlerSavepoints
 from superlearner.otp._processes.kernel import Kernel, label
 from superlearner.otp._processes.private_calls import PrivateCaller, PrivateExit
 from superlearner.otp._processes.process import (
@@ -103,6 +104,7 @@ class ServerProcess(Process):
         self._timer: asyncio.TimerHandle | None = None
         #: Reports data that its handlers keep on ``self``; None before it runs.
         self.attribute_check: AttributeCheck | None = None
+        self.savepoints = HandlerSavepoints(kernel)
 
     # -- Start ------------------------------------------------------------------------------------
 
@@ -128,6 +130,7 @@ class ServerProcess(Process):
         self._on_call = server.handle_call
         self._on_cast = server.handle_cast
         self._on_info = server.handle_info
+        self.savepoints.forget_classes()
         #: None for an actor, whose turns watch that data.
         self._outside = None if isinstance(server, ClassHost) else OutsideData(type(server), server)
         for finding in class_findings(type(server)):
@@ -252,6 +255,7 @@ class ServerProcess(Process):
             self._timer = None
         if not self._terminating:
             self._check_attributes(reason)
+        self.savepoints.end()
         super().die(reason)
 
         root = self.kernel.root if self._undoes_call or self._loses_state(reason) else None
@@ -383,11 +387,14 @@ class ServerProcess(Process):
             discard(result)
             return False
         if is_async(result):
+            if not isinstance(self.server, ClassHost):  # an actor has its own savepoints
+                self.savepoints.begin(self.state)
             self.run_async(result, partial(self._resume, then))
             return False
         return then(result)
 
     def _resume(self, then: Callable[[Any], bool], result: Any) -> None:
+        self.savepoints.end()
         if then(result):
             # Leave the handler's task first: plain handlers run outside of tasks.
             self.loop.call_soon(self.drain, context=self.context)

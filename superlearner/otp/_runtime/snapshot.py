@@ -139,10 +139,10 @@ def take(
     With `saving`, it has only the latest changes of each `DurableDict`, and lists the ``segments`` with the rest.
     A `stand_in` is stored in place of an actor's object, and loads as that.
 
-    Raises `CheckpointFailed` if the tree is `falling` or has exited, or a method without a savepoint is running.
+    Raises `CheckpointFailed` if the tree is `falling` or has exited, or a handler without a savepoint is running.
     """
     if kernel.in_place.excludes_checkpoint:
-        raise CheckpointFailed(kernel.sandbox, "a method of an actor is running")
+        raise CheckpointFailed(kernel.sandbox, "a method or handler is running")
     if falling(kernel) or ended(kernel):
         raise CheckpointFailed(kernel.sandbox, "its application is shutting down")
     found = _collect(kernel.processes.values(), in_place=in_place, saving=saving, stand_in=stand_in)
@@ -214,8 +214,13 @@ def _dumper(
 ) -> Callable[[], Any]:
     """Return a function that pickles the state of a server."""
     host = process.server if isinstance(process.server, ClassHost) else None
-    state = host.saved(stand_in or process.state) if host else process.state
-    dump: Callable[[], Any] = partial(_pickled, state, type(process.state), in_place=in_place)
+    actor = host.saved(stand_in or process.state) if host else None
+
+    def pickled() -> PickledState:
+        state = actor if host else process.savepoints.saved(process.state)
+        return _pickled(state, type(process.state), in_place=in_place)
+
+    dump: Callable[[], Any] = pickled
     if saving is not None:
         dump = partial(saving.dump, process.path, dump)
     if host:

@@ -97,6 +97,8 @@ class DictSavepoint:
             saved = SavedLog([], [], dict(self.log.records), self.log.size, self.log.size)
         else:
             saved = saving.save_log(self.log)
+        if self._replaced:
+            saved = saved._replace(tail=saved.tail | self._replaced)
         return StoredDict, (self._code, tuple(saved), self._next)
 
 

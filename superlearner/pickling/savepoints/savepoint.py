@@ -93,6 +93,11 @@ class Savepoint:
     # -- What it has
 
     @property
+    def size(self) -> int:
+        """The bytes of its pickle."""
+        return len(self._pickled.content)
+
+    @property
     def has_data(self) -> bool:
         """Whether a variable has something other than a number or a string."""
         return bool(self._pickled.variable_bytes)

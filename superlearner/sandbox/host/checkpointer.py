@@ -184,7 +184,7 @@ class Checkpointer:
             if kernel.in_place.on_begin is not None:  # calls have finished since that method began
                 self._announce_unsaved()
             acknowledged = self._changes > self._saved_changes
-            return "a method of the actor is still running" if acknowledged else None
+            return "a method or handler is still running" if acknowledged else None
         if self._falling:
             return "a process is still shutting down"
         if not self._pace.allows(self._loop.time()):
@@ -521,7 +521,7 @@ class Checkpointer:
         try:
             snapshot = snapshots.take(self._kernel, in_place=True, saving=saving, stand_in=stand_in)
             if snapshot["skipped"] and self._kernel.in_place:
-                return NotSaved(number=number, reason="a method of the actor is running")
+                return NotSaved(number=number, reason="a method or handler is running")
             self._once_calls.save(snapshot)
             snapshot |= self._unanswered.saved
             is_watched = self._values_until is not None and self._loop.time() < self._values_until
@@ -573,9 +573,11 @@ def _unhandled(process: Process) -> int:
 
 
 def _values(kernel: Kernel, saved: Container[Any]) -> HostValues:
-    """Return the summaries of the states whose paths are in `saved`, by process name."""
+    """Return the summaries of the states whose paths are in `saved`, by process name, unless they have changed."""
     servers = (
-        one for one in kernel.processes.values() if isinstance(one, ServerProcess) and one.path in saved
+        one
+        for one in kernel.processes.values()
+        if isinstance(one, ServerProcess) and one.path in saved and not one.savepoints.has_changed(one.state)
     )
     # A lone surrogate could not be sent, and would fail the checkpoint.
     return {

@@ -800,7 +800,7 @@ class HostConnection:
 
     def _report_delay(self) -> None:
         self._delayed = True
-        self._owner.record("checkpoint_delayed", "a method of the actor is still running")
+        self._owner.record("checkpoint_delayed", "a method or handler is still running")
 
     def _on_health(self, responsive: bool) -> None:
         if not responsive:

@@ -162,7 +162,7 @@ def test_a_checkpoint_waits_for_concurrent_calls_and_an_alert_reports_that(clust
     assert not cluster.alerts()  # no acknowledged change is at risk
     assert signal.add(10).result() == 13
     cluster.sleep(60)
-    assert ["method of the actor is still running" in alert.summary for alert in cluster.alerts()] == [True]
+    assert ["method or handler is still running" in alert.summary for alert in cluster.alerts()] == [True]
     fail_over(cluster, "signal")
     for call in waiting:
         with pytest.raises((errors.NoConnection, errors.ProcessDied)):

@@ -302,7 +302,7 @@ def test_changes_held_up_by_a_long_method_raise_an_alert(cluster, acknowledged):
         trainer.train().result()
     running = trainer.train(20)
     cluster.sleep(15)
-    assert ("method of the actor is still running" in alerts(cluster)) is acknowledged
+    assert ("method or handler is still running" in alerts(cluster)) is acknowledged
     running.result()
     cluster.sleep(15)
     assert not alerts(cluster)
