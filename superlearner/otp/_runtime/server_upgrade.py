@@ -80,7 +80,7 @@ def failure(id: Any, error: BaseException) -> ReloadFailed:
     if not isinstance(error, DoubtfulEdits):
         return ReloadFailed(id, exit_reason(error))
     refused = ReloadFailed(id, error.risks)
-    refused.advice += f" {error.remedies} If this is meant as it is, pass accept_edits={error.names!r}."
+    refused.advice += f" {error.advice}"
     return refused
 
 

@@ -81,6 +81,7 @@ class Conversion:
         self.successors = successors or NewCode(current_reload())
         self._is_reload = successors is None
         self._accepted = accepted
+        self._accepted_doubts: list[Doubt] = []
         self._servers = servers or {}
         self._is_rollback = is_rollback
         #: For each class that the new code no longer uses: the new classes that may have replaced it.
@@ -129,7 +130,10 @@ class Conversion:
 
     def refuse(self, doubts: Iterable[Doubt]) -> None:
         """Raise `DoubtfulEdits` unless the caller has accepted the edits of these classes."""
-        refuse_unless_accepted(doubts, self._accepted)
+        # With the earlier ones, so that a refusal knows which names have matched.
+        found = list(dict.fromkeys([*self._accepted_doubts, *doubts]))
+        refuse_unless_accepted(found, self._accepted)
+        self._accepted_doubts = found
 
     def affects(self, state: Any) -> bool:
         """Return whether a state needs converting."""

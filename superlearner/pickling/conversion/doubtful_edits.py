@@ -4,7 +4,7 @@ Reloads and restores refuse these, unless a hook or ``accept_edits`` says that t
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from types import FunctionType, MappingProxyType
 from typing import Any, NamedTuple
 
@@ -28,22 +28,35 @@ class Doubt(NamedTuple):
 
 
 class DoubtfulEdits(TypeError):
-    """The new code has edits that nothing shows to be meant."""
+    """The new code has edits that nothing shows to be meant. `unmatched` are the accepted names without an edit."""
 
-    def __init__(self, *doubts: Doubt) -> None:
+    def __init__(self, *doubts: Doubt, unmatched: Collection[str] = ()) -> None:
         super().__init__(*doubts)
         self.risks = "; ".join(dict.fromkeys(doubt.risk for doubt in doubts))
         self.remedies = " ".join(dict.fromkeys(doubt.remedy for doubt in doubts))
         self.names = sorted({doubt.name for doubt in doubts})
+        #: The remedies, and how to accept the edits.
+        self.advice = (
+            f"{self.remedies} If this is meant as it is, pass accept_edits={self.names!r}."
+            f"{about_unmatched(unmatched)}"
+        )
 
     def __str__(self) -> str:
         return self.risks
 
 
-def refuse_unless_accepted(doubts: Iterable[Doubt], accepted: Collection[str] = ()) -> None:
+def about_unmatched(names: Collection[str]) -> str:
+    """Return a sentence for a refusal, with a leading space, on the accepted names that may be misspelt; or nothing."""
+    if not names:
+        return ""
+    listed = ", ".join(map(repr, sorted(names)))
+    return f" Your accept_edits has {listed}, which {'match' if len(names) > 1 else 'matches'} none of these edits."
+
+
+def refuse_unless_accepted(doubts: Collection[Doubt], accepted: Collection[str] = ()) -> None:
     """Raise `DoubtfulEdits` for the doubts about other classes than the `accepted` ones."""
     if refused := [doubt for doubt in doubts if doubt.name not in accepted]:
-        raise DoubtfulEdits(*refused)
+        raise DoubtfulEdits(*refused, unmatched={*accepted} - {doubt.name for doubt in doubts})
 
 
 def accepted_names(accept_edits: Any) -> list[str]:

@@ -116,8 +116,7 @@ class Takeover(ApplicationClasses):
             doubts = [*self._doubts, *self._by_name.doubts(), *self._about_children(kernel, snapshot)]
             refuse_unless_accepted(doubts, self._handover.accepted)
         except DoubtfulEdits as error:
-            meant = f"If this is meant as it is, pass accept_edits={error.names!r}"
-            raise StartFailed(_refusal(f"{error.risks}. {error.remedies} {meant}")) from None
+            raise StartFailed(_refusal(f"{error.risks}. {error.advice.removesuffix('.')}")) from None
         if self._handover.is_trial:
             raise StartFailed(_refusal(TRIED))
 

@@ -301,3 +301,18 @@ def test_a_new_exception_is_not_taken_for_a_renamed_class(cluster, script):
     bank, reload = open_bank(cluster, script, BEFORE + BANK)
     reload("class Closed(Exception): pass\nclass Bank:\n    def close(self): raise Closed")
     assert bank.account.bal == 5
+
+
+def test_a_refusal_points_out_an_accepted_name_that_matches_nothing(cluster, script):
+    bank, reload = open_bank(cluster, script, BEFORE + BANK + READS)
+    with pytest.raises(ReloadFailed, match=r"\['Account'\]\. Your accept_edits has 'Acount', which matches"):
+        reload(RENAMED, accept_edits=["Acount"])
+    reload("", accept_edits=["Account", "Leftover"])
+    assert bank.read("balance").result() == 0
+
+
+def test_a_refused_argument_points_out_an_accepted_name_that_matches_nothing(cluster, script):
+    script.run("class Shop:\n    def __init__(self, size, city): pass")
+    cluster.actor(script.Shop, 1, "Oslo", name="shop")
+    with pytest.raises(ReloadFailed, match="Your accept_edits has 'sise', which matches"):
+        cluster.actor(script.Shop, 2, "Rome", name="shop", if_exists="reload", accept_edits=["sise", "city"])

@@ -39,6 +39,7 @@ from superlearner.errors import (
 )
 from superlearner.errors.sandboxes import DECLARE_AGAIN, is_from_other_python, needs_reload
 from superlearner.pickling.classes.program_edits import CodeComparison, StoredCode, edited_names
+from superlearner.pickling.conversion.doubtful_edits import about_unmatched
 from superlearner.sandbox.actors.server import ActorClass, setup_of, with_setup
 from superlearner.sandbox.payloads import imported_code, payload
 from superlearner.sandbox.payloads.by_value import objects_in
@@ -312,6 +313,7 @@ class Declaration:
             return
         # Naming only the parameter leaves the checks of its class in force.
         names = sorted({one.name if one.name.isidentifier() else one.receiver for one in refused})
+        unmatched = {*self.accepted} - {name for one in changed for name in (one.name, one.receiver)}
         constructor = "init" if setup_of(self.application) is None else "__init__"
         error = ReloadFailed(
             self.spec.id,
@@ -320,7 +322,7 @@ class Declaration:
         error.advice = (  # without the usual one, as a sandbox that waits for its code is not running
             f"Nothing was changed. To keep the state as it is, declare it once with accept_edits={names!r}; then "
             "change the state in a call, if necessary. If the value differs in every run, as a time does, remove the "
-            f"parameter and compute the value in {constructor}. {_REPLACE}"
+            f"parameter and compute the value in {constructor}.{about_unmatched(unmatched)} {_REPLACE}"
         )
         raise error
 

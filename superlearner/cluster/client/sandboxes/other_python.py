@@ -53,7 +53,7 @@ class StoredApplication:
         """Raise `Unresolved` or `DoubtfulEdits` unless a part of it is certainly what was stored."""
         by_name = ByName(in_program, payload.dumps)
         by_name.check(part, self._loader)
-        refuse_unless_accepted(by_name.doubts(), accepted)
+        refuse_unless_accepted(list(by_name.doubts()), accepted)
 
     def name_of(self, cls: Any) -> Name | None:
         """Return the name under which a class was stored by value."""
