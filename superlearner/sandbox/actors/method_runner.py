@@ -14,6 +14,7 @@ from superlearner.sandbox.actors.actor_thread import ActorThread
 from superlearner.sandbox.actors.concurrent_calls import ConcurrentCalls
 from superlearner.sandbox.actors.method_calls import failure, guarded, is_async, stepped
 from superlearner.sandbox.actors.quick_calls import NOT_RUN, QuickCalls
+from superlearner.sandbox.actors.stored_calls.batches import StoredBatches
 from superlearner.sandbox.calls.actor_messages import Invoke, MethodResult, Read
 
 #: The class attribute that allows checkpoints within methods.
@@ -29,6 +30,7 @@ class Methods(NamedTuple):
     read: Callable[[Any, str], Any]
     small_call_of: Callable[[Any], str | None]
     may_share: Callable[[Any], bool]
+    stored_batches: StoredBatches
 
 
 class MethodRunner:
@@ -40,7 +42,12 @@ class MethodRunner:
         self._invoke = methods.invoke
         self._read = methods.read
         self.quick = QuickCalls(
-            process, thread.executor, methods.small_call_of, self._invoke_in_thread, methods.may_share
+            process,
+            thread.executor,
+            methods.small_call_of,
+            self._invoke_in_thread,
+            methods.may_share,
+            methods.stored_batches,
         )
         #: None if the actor runs one method at a time.
         self.concurrent = ConcurrentCalls(process, limit) if limit > 1 else None

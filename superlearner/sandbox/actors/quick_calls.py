@@ -7,6 +7,8 @@ find their results ready. If a method is slow after all, the thread stops after 
 No checkpoint is taken while a finished call of a batch lacks its reply, so a state and its request ids agree. If a
 durable call kills the process, the node must count that against the call, or it would be retried too often. So the node
 is told of a batch before it begins, and counts a crash against every call in it. A retry always runs alone.
+
+Stored calls have batches of their own; see `StoredBatches`.
 """
 
 import asyncio
@@ -18,7 +20,10 @@ from time import perf_counter
 from typing import Any, NamedTuple
 
 from superlearner.otp.lowlevel import CALL, Process, Sender
+from superlearner.sandbox.actors.stored_calls.batches import StoredBatches
+from superlearner.sandbox.calls.actor_messages import is_stored
 from superlearner.sandbox.calls.batched_calls import MAX_BATCH, BatchedCall
+from superlearner.sandbox.calls.checkpointed_responses import DeferredSender
 from superlearner.sandbox.calls.deduplication import OnceSender
 
 #: Maximum seconds that a quick method takes, and that the event loop blocks.
@@ -56,6 +61,7 @@ class QuickCalls:
         method_of: Callable[[Any], str | None],
         invoke: Callable[[Any], Any],
         may_share: Callable[[Any], bool],
+        stored: StoredBatches,
     ) -> None:
         #: None unless the actor is durable.
         self.node: NodeLink | None = None
@@ -64,6 +70,7 @@ class QuickCalls:
         self._method_of = method_of
         self._invoke = invoke
         self._may_share = may_share
+        self._stored = stored
         self._changes = process.kernel.in_place
         self._quick: set[str | None] = set()
         #: The thread's current batch, until all its results are taken; its requests, and how many have started.
@@ -122,12 +129,13 @@ class QuickCalls:
             return False
         kind = type(sender)
         if self.node is not None:
-            return kind is OnceSender
+            return kind is OnceSender or (kind is DeferredSender and is_stored(request))
         # Not an actor's calls to itself.
         return kind is BatchedCall or (kind is Sender and sender.pid != self._process.kernel.outside)
 
     def _shares(self, request: Any, sender: Sender) -> bool:
-        return type(sender) is not OnceSender or (not sender.is_retry and self._may_share(request))
+        is_retry = type(sender) is OnceSender and sender.is_retry
+        return self.node is None or (not is_retry and self._may_share(request))
 
     def _following(self, request: Any, sender: Sender) -> list[Any]:
         """Return the senders of the queued calls that run in one batch with the current call."""
@@ -139,7 +147,12 @@ class QuickCalls:
                     break
                 if not self._shares(queued.request, queued):
                     break
+                if self.node is not None and type(queued) is not type(sender):  # stored and direct
+                    break
                 following.append(queued)
+        if following and is_stored(request):
+            calls = (queued.request.arguments for queued in following)
+            return following[: self._stored.count_following(request.arguments, calls)]
         return following
 
     def _report(self, node: NodeLink, senders: list[Any]) -> None:
@@ -165,14 +178,18 @@ class QuickCalls:
             asyncio.wrap_future(self._batch).add_done_callback(self._end_if_done)
 
     def _run(self) -> None:
+        first = self._requests[0]
+        are_stored = is_stored(first)
         for index, request in enumerate(self._requests):
+            if are_stored and index and not self._stored.begin(first.arguments, request.arguments):
+                return
             self._started = index + 1  # before `_stop` is read, so that `has_started` misses nothing
             if self._stop and index:
                 self._started = index
                 return
             result = self.timed(request)
             self._results.append(result)
-            if type(result) is not tuple:
+            if type(result) is not tuple or (are_stored and result[0] == "refused"):  # none may pass a gap
                 return
 
     def _next(self) -> Any:

@@ -64,6 +64,7 @@ from superlearner.sandbox.actors.method_runner import MethodRunner, Methods
 from superlearner.sandbox.actors.read_only_calls import ReadOnlyCalls
 from superlearner.sandbox.actors.shard import class_of, only_reads
 from superlearner.sandbox.actors.stored_calls.actor_calls import StoredCalls
+from superlearner.sandbox.actors.stored_calls.batches import StoredBatches
 from superlearner.sandbox.actors.stored_calls.inbox import refusal
 from superlearner.sandbox.actors.stored_calls.stored_arguments import not_durable
 from superlearner.sandbox.actors.timers import TIMER_DUE, TimerCall, Timers
@@ -72,7 +73,15 @@ from superlearner.sandbox.actors.turns.actor_turns import ActorTurn, is_wrong_th
 from superlearner.sandbox.actors.turns.runner import Turns
 from superlearner.sandbox.actors.turns.turn import Turn
 from superlearner.sandbox.actors.unanswered_calls import reporting_discarded_replies
-from superlearner.sandbox.calls.actor_messages import PROCESS, Describe, Invoke, MethodResult, Read, is_stored
+from superlearner.sandbox.calls.actor_messages import (
+    PROCESS,
+    Delivery,
+    Describe,
+    Invoke,
+    MethodResult,
+    Read,
+    is_stored,
+)
 from superlearner.sandbox.calls.deduplication import OnceSender
 from superlearner.sandbox.calls.hook_context import START_HOOK, STOP_HOOK, in_stop_hook
 from superlearner.sandbox.payloads.parcel import Payload
@@ -174,6 +183,7 @@ class ActorServer(ClassHost):
             self._process, self.timers, self.dump, self._threads, self.running_work
         )
         self.turns = Turns(self._process, self.timers, self.running_work, self.thread.executor)
+        self.stored_batches = StoredBatches(self.inbox, self.turns, self._has_left_work)
         #: Called for each exception from the object's code that the actor survives.
         self.on_raised: Callable[[], None] = lambda: None
         #: Called for each request from a client, as opposed to another sandbox.
@@ -183,11 +193,14 @@ class ActorServer(ClassHost):
         self.mismatches: ClassMismatches | None = None
         self._runner = MethodRunner(self._process, self.thread, self._methods(), self._setup.max_concurrency)
         self.quick = self._runner.quick
+        self.inbox.has_started = self.quick.has_started
         #: Its concurrent calls; None if it runs one method at a time.
         self.concurrent = self._runner.concurrent
 
     def _methods(self) -> Methods:
-        methods = Methods(self._call_method, self._read_attribute, self._small_call_of, self._may_share)
+        methods = Methods(
+            self._call_method, self._read_attribute, self._small_call_of, self._may_share, self.stored_batches
+        )
         checked = getattr(self._process.loop, "check_read_only", None)  # set by `explore`
         if checked is None:
             return methods
@@ -394,6 +407,13 @@ class ActorServer(ClassHost):
     def _threads(self, cls: type) -> Iterable[str]:
         return background_work.threads(cls) if self.thread.id else ()
 
+    def _has_left_work(self) -> bool:
+        """Return whether a method has left a thread or a call running; in the actor's thread, during a batch."""
+        has_calls = bool(self._process.kernel.gateway.open_calls)  # type: ignore[union-attr]
+        return (
+            has_calls or self.savepoints.has_other_work or any(self._threads(class_of(self._process.state)))
+        )
+
     def running_work(self) -> list[str]:
         """Describe the object's threads, tasks and timers."""
         cls = class_of(self._process.state)
@@ -554,18 +574,18 @@ class ActorServer(ClassHost):
         self._note_message()
         if self._reads.declared or self.quick.node is not None:
             self._reads.note(request, sender, state)
+        if is_stored(request):
+            return self._handle_stored_call(request, sender, state)
         if self.outbox.is_full and self._is_new_work(request, sender):
             return Reply(self._noted(request, sender, self.outbox.overloaded()), state)
         outcome = self.quick.take(request, sender)
         if outcome is not None:
             return Reply(self._noted(request, sender, outcome), state)
-        if is_stored(request):
-            return self._handle_stored_call(request, sender, state)
         return self._handle_call(request, sender, state)
 
     def _is_new_work(self, request: Any, sender: Sender) -> bool:
         """Return whether a full outbox refuses a call. A receiver may need its own to handle the pending calls."""
-        if type(request) is not Invoke or is_stored(request) or self._reads.is_reading:
+        if type(request) is not Invoke or self._reads.is_reading:
             return False
         return not (self.outbox.waits_for(sender.pid.sandbox) or self.quick.has_started(request))
 
@@ -573,13 +593,24 @@ class ActorServer(ClassHost):
         """Return whether a durable call may be in a batch with others, which run before `handle_call` sees them."""
         return not (self.outbox.is_full or self._reads.includes(request, self._process.state))
 
-    async def _handle_stored_call(self, request: Any, sender: Sender, state: Any) -> Any:
+    def _handle_stored_call(self, request: Any, sender: Sender, state: Any) -> Any:
         if isinstance(state, _Unmade):
             return Reply(refusal("the receiver could not be created"), state)
-        request = replace(request, arguments=self.inbox.with_current_classes(request.arguments))
-        if (outcome := self.inbox.admit(request.method, request.arguments)) is not None:
+        follows_in_batch = self.quick.has_started(request)
+        if not follows_in_batch:
+            request = replace(request, arguments=self.inbox.with_current_classes(request.arguments))
+            if (outcome := self.inbox.admit(request.method, request.arguments)) is not None:
+                return Reply(outcome, state)
+            self.turns.expect_no_caller()
+        if (outcome := self.quick.take(request, sender)) is not None:
+            outcome = self._noted(request, sender, outcome)
+            self.inbox.finish(request.method, request.arguments, outcome, self.turns.last)
             return Reply(outcome, state)
-        self.turns.expect_no_caller()
+        if follows_in_batch:
+            self.inbox.note_running(request.arguments)
+        return self._await_stored_call(request, sender, state)
+
+    async def _await_stored_call(self, request: Any, sender: Sender, state: Any) -> Any:
         reply = await self._handle_call(request, sender, state)
         self.inbox.finish(request.method, request.arguments, reply.value, self.turns.last)
         return reply
@@ -667,8 +698,11 @@ class ActorServer(ClassHost):
 
     def _small_call_of(self, request: Any) -> str | None:
         """Return the method of a request that may be quick; never in a simulation, which has no thread switches."""
-        small = type(request) is Invoke and type(request.arguments) is bytes
-        return request.method if small and self.thread.id else None
+        if type(request) is not Invoke or not self.thread.id:
+            return None
+        arguments: Any = request.arguments
+        payload = arguments.arguments if type(arguments) is Delivery else arguments
+        return request.method if type(payload) is bytes else None
 
 
 def _class_made_by(factory: Any, old: type) -> type:

@@ -9,6 +9,7 @@ from superlearner.core.durability.stored_calls import TimerKey
 from superlearner.core.info import ACTOR_PROCESS
 from superlearner.pickling.classes.identity import Conflict
 from superlearner.sandbox.payloads.parcel import Payload
+from superlearner.sandbox.protocol.actors import StoredCallId
 
 PROCESS = ACTOR_PROCESS
 
@@ -74,6 +75,11 @@ class Delivery(NamedTuple):
     past: tuple[Any, ...] = ()
     #: How many crashes of the receiver were counted against the call.
     deaths: int = 0
+
+    @property
+    def id(self) -> StoredCallId:
+        """The name by which the receiver's node knows it."""
+        return StoredCallId(self.sender, str(self.number))
 
 
 def is_stored(request: Any) -> bool:

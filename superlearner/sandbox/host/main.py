@@ -457,12 +457,9 @@ class Host:
             # Stored like the effect of a call; no request has this number.
             self._checkpointed.write(0, OK, b"")
 
-    def _report_stored_call(self, call: tuple[str, int] | None) -> None:
-        if call is None:
-            self.write(actors.StoredCallRunning(call=None))
-        else:
-            sender, number = call
-            self.write(actors.StoredCallRunning(call=actors.StoredCallId(sender, str(number))))
+    def _report_stored_call(self, call: actors.StoredCallId | None) -> None:
+        self.write(actors.StoredCallRunning(call=call))
+        if call is not None:
             self._stream.flush()  # it may block this process
 
     def _report_batch(self, numbers: list[int]) -> None:
@@ -721,6 +718,7 @@ class Host:
                 actor.outbox.on_change = actor.timers.on_change
                 actor.outbox.on_status = lambda status: self.write(actors.OutboxChanged(status=status))
                 actor.inbox.on_running = self._report_stored_call
+                actor.stored_batches.directory = self.directory
                 actor.inbox.report_own = self._report_timer
                 actor.inbox.own_deaths = config.timer_deaths
                 for sender, number in config.skipped_calls:

@@ -39,7 +39,15 @@ from superlearner.sandbox.limits.limits import (
     name_exit,
 )
 from superlearner.sandbox.payloads.parcel import Payload
-from superlearner.sandbox.protocol import actors, checkpoints, inspection, outgoing, starting, stopping
+from superlearner.sandbox.protocol import (
+    actors,
+    checkpoints,
+    inspection,
+    inspection_files,
+    outgoing,
+    starting,
+    stopping,
+)
 from superlearner.sandbox.protocol.calls import CallFrame, OutgoingMessage, incoming_frame, read_in_node
 from superlearner.sandbox.protocol.frames import FrameError, FrameStream, pack
 from superlearner.sandbox.protocol.link import TO_NODE, StreamToHost, ToHost, ToNode
@@ -354,6 +362,10 @@ class HostConnection:
         self._serving = True
         if self.outgoing is not None:
             self.outgoing.set_urgent(False)
+
+    def batch_progress(self) -> actors.BatchProgress | None:
+        """Return how far the host has come in its latest batch of stored calls."""
+        return inspection_files.take(self._process.directory, actors.BatchProgress, delete=False)
 
     # -- Shutdown
 

@@ -21,7 +21,7 @@ from superlearner.sandbox.instance.backlog import (
 from superlearner.sandbox.instance.call_statistics import CallStatistics
 from superlearner.sandbox.instance.services import NodeServices, ResponseCallback
 from superlearner.sandbox.protocol import statuses
-from superlearner.sandbox.protocol.actors import StoredCallId
+from superlearner.sandbox.protocol.actors import BatchProgress, StoredCallId
 from superlearner.sandbox.protocol.calls import batch_frame, request_frame
 from superlearner.sandbox.protocol.frames import Envelope, FrameError, Request
 from superlearner.sandbox.protocol.link import StreamToHost
@@ -173,6 +173,8 @@ class RequestQueue:
         errors = {number: payload for number, status, payload in held if status == ERROR}
         handled = [number for number, status, _ in held if status == OK]
         blame = self.of_entities.blame(self._suspects(handled), set(self._timers))
+        if len(blame.calls.intersection(self.batch)) > 1:  # any of them may have been running
+            self._stored_call = None
         self.of_entities = WaitingCalls()
         self.is_crash_unclear = blame.is_unclear
         self.timer_deaths.update(blame.timers)
@@ -219,8 +221,10 @@ class RequestQueue:
         """Whether the host is in a timer."""
         return bool(self._timers)
 
-    def skip_hanging(self) -> StoredCallId | None:
+    def skip_hanging(self, batch: BatchProgress | None) -> StoredCallId | None:
         """Add the timers that hang to `skipped_timers`, and return the stored call that does."""
+        if batch is not None and batch.first == self._stored_call:  # the host has sent nothing since
+            self._stored_call = batch.running
         work = self.of_entities.hanging(self._timers, self._stored_call, self._clock() - self._began_at)
         self.skipped_timers |= work.timers
         call: StoredCallId | None = work.call

@@ -88,6 +88,14 @@ class BatchRunning(Frame):
 
 
 @immutable_kw_only
+class BatchProgress(Frame):
+    """Which call is running in the batch of stored calls that has begun with `first`; only in `inspection_files`."""
+
+    first: StoredCallId
+    running: StoredCallId
+
+
+@immutable_kw_only
 class CallProgress(Frame):
     """While a shard's calls overtake each other: this one begins, or is queued behind another."""
 

@@ -2,20 +2,31 @@
 
 The node writes an `Inspect` to the host's temporary directory and sends it `SHOW_BLOCKING`. Python runs the signal's
 handler in the middle of the blocking code, and the handler writes the `Inspected`. A `Halt` needs no signal: a server
-looks for it during a long backlog. Each file holds one frame.
+looks for it during a long backlog. Nor does a `BatchProgress`, which the host writes before each call of a batch. Each
+file holds one frame.
 """
 
 import contextlib
+import os
 from pathlib import Path
+from typing import TypeAlias
 
 import msgpack
 
+from superlearner._util.os_compat.file_io import open_private
+from superlearner.sandbox.protocol.actors import BatchProgress
 from superlearner.sandbox.protocol.codec import Codec, encode
 from superlearner.sandbox.protocol.inspection import Inspect, Inspected
 from superlearner.sandbox.protocol.stopping import Halt
 
-_NAMES = {Inspect: ".inspection-request", Inspected: ".inspection-response", Halt: ".halt"}
-_CODEC: Codec[Inspect | Inspected | Halt] = Codec(Inspect | Inspected | Halt)
+_NAMES = {
+    Inspect: ".inspection-request",
+    Inspected: ".inspection-response",
+    Halt: ".halt",
+    BatchProgress: ".batch-progress",
+}
+_Filed: TypeAlias = Inspect | Inspected | Halt | BatchProgress
+_CODEC: Codec[_Filed] = Codec(_Filed)
 
 
 def put(directory: str, frame: Inspect | Inspected | Halt) -> bool:
@@ -30,12 +41,27 @@ def put(directory: str, frame: Inspect | Inspected | Halt) -> bool:
     return True
 
 
-def take[Filed: (Inspect, Inspected, Halt)](directory: str, kind: type[Filed]) -> Filed | None:
-    """Read and delete the file for a kind of frame; return None if there is none, or it holds something else."""
+def overwrite(directory: str, frame: BatchProgress) -> bool:
+    """Write as `put` does, but in place: creating a file would take longer than the call that follows."""
+    content: bytes = msgpack.packb(encode(frame))
+    try:
+        handle = open_private(f"{directory}/{_NAMES[BatchProgress]}", os.O_WRONLY | os.O_CREAT)
+        try:
+            os.ftruncate(handle, len(content))
+            return os.write(handle, content) == len(content)
+        finally:
+            os.close(handle)
+    except OSError:
+        return False
+
+
+def take[Filed: _Filed](directory: str, kind: type[Filed], *, delete: bool = True) -> Filed | None:
+    """Read the file for a kind of frame; return None if there is none, or it holds something else."""
     path = Path(directory, _NAMES[kind])
     with contextlib.suppress(OSError, ValueError):
         content = path.read_bytes()
-        path.unlink()
+        if delete:
+            path.unlink()
         if isinstance(frame := _CODEC.decode(list(msgpack.unpackb(content))), kind):
             return frame
     return None

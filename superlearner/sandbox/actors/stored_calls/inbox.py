@@ -1,7 +1,7 @@
 """An actor as the receiver of stored calls: it runs each once, and in its sender's order."""
 
 import sys
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cached_property
 from typing import Any, Protocol
 
@@ -25,6 +25,7 @@ from superlearner.sandbox.actors.turns.turn import Turn
 from superlearner.sandbox.calls.actor_messages import Delivery, MethodResult, is_stored
 from superlearner.sandbox.calls.call_texts import entities_of
 from superlearner.sandbox.payloads.payload import dumps_error, loads
+from superlearner.sandbox.protocol.actors import StoredCallId
 
 
 class OutsideMailbox(Protocol):
@@ -57,8 +58,10 @@ class Inbox:
         self._running: str | None = None
         self.outside_mailbox: OutsideMailbox | None = None
 
-        #: Tells the node which call begins, as the id of its sender and its number; and, with None, that it has ended.
-        self.on_running: Callable[[tuple[str, int] | None], None]
+        #: Tells the node which call begins; and, with None, that it has ended.
+        self.on_running: Callable[[StoredCallId | None], None]
+        #: Returns whether a request in the mailbox has run in a batch, or is running.
+        self.has_started: Callable[[Any], bool]
         #: As in `Timers`, for the calls that it retries on itself: no sender survives to count how often they kill it.
         self.report_own: Callable[[str, bool], None]
         self.own_deaths: Mapping[str, int] = {}
@@ -99,9 +102,29 @@ class Inbox:
             if self.own_deaths.get(str(call.number), 0) >= MAX_DEATHS:
                 why = f"was given up, as the actor's process died {MAX_DEATHS} times during its retry"
                 return self._refuse_for_good(method, call, why)
-        self._running = call.sender
-        self.on_running((call.sender, call.number))
+        self.note_running(call)
         return None
+
+    def note_running(self, call: Delivery) -> None:
+        """Record that a call occupies the actor."""
+        self._running = call.sender
+        self.on_running(call.id)
+
+    def count_ordinary(self, first: Delivery, queued: Iterable[Delivery]) -> int:
+        """Count the calls that can run in turn after the admitted one, until one needs `admit` or a conversion."""
+        last = {first.sender: first.number}
+        count = 0
+        for call in queued:
+            if call.timer or call.past or call.deaths or self._refused or self._outbox.is_own(call):
+                break
+            if _skip_slot(call.sender) in self.received or self._replaced_classes_in(call):
+                break
+            previous = last.get(call.sender) or self.received.get(call.sender, NO_CALL)
+            if stored_calls.classify(call.number, call.after, previous) != "new":
+                break
+            last[call.sender] = call.number
+            count += 1
+        return count
 
     def skip(self, sender: str, number: int) -> None:
         """Have a call fail without running when it arrives, unless the restored checkpoint counts it."""
@@ -133,10 +156,12 @@ class Inbox:
 
     def finish(self, method: str, call: Delivery, outcome: MethodResult, turn: Turn | None) -> None:
         """Record a call in the step of the event loop in which its method ends, so that no checkpoint intervenes."""
+        was_noted = self._running is not None
         self._running = None
         if self._process.dead:
             return
-        self.on_running(None)
+        if was_noted:
+            self.on_running(None)
         if outcome[0] == "refused":
             self._end_own(call)
             return
@@ -178,7 +203,7 @@ class Inbox:
     def return_calls_from(self, sender: str) -> None:
         """Refuse the queued calls of the sender with this id, which then sends them again."""
         for position, caller, call in reversed(list(self._queued())):
-            if call.sender != sender:
+            if call.sender != sender or self.has_started(caller.request):
                 continue
             if position is not None:
                 del self._process.mailbox[position]
@@ -188,7 +213,7 @@ class Inbox:
 
     def with_current_classes(self, call: Delivery) -> Delivery:
         """Convert a call that has classes which a reload here has replaced: its sender may be reloaded later."""
-        if not self.replaced or not (names := self.replaced.names_in(bytes(call.arguments))):
+        if not (names := self._replaced_classes_in(call)):
             return call
         try:
             arguments = serialize(*self.replaced.convert(loads(call.arguments)))
@@ -199,6 +224,9 @@ class Inbox:
             self._logged.add(line)
             sys.stderr.write(line)
         return call._replace(arguments=arguments)
+
+    def _replaced_classes_in(self, call: Delivery) -> list[str]:
+        return self.replaced.names_in(bytes(call.arguments)) if self.replaced else []
 
     def _failing(self, method: str, call: Delivery) -> FailingCall:
         return FailingCall(call.source, self._outbox.name, method, bytes(call.arguments), Past(*call.past))

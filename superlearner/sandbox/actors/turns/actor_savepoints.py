@@ -68,6 +68,11 @@ class ActorSavepoints:
         return self._constants.has_loaders
 
     @property
+    def has_other_work(self) -> bool:
+        """Whether a turn has been seen to leave a thread, task or callback."""
+        return self._has_other_work
+
+    @property
     def variables(self) -> Variables:
         """The class attributes and globals that are saved with the object."""
         cls = type(self._process.state)

@@ -55,7 +55,8 @@ class Turns:
         self._ended: deque[Turn] = deque()
         #: The turn of the latest reply; None if that call had none.
         self.last: Turn | None = None
-        self._had_running_work = False
+        #: Whether anything else was running at `expect_no_caller`.
+        self.had_running_work = False
         self._earlier_work: list[str] = []
         self._earlier_held: list[Any] = []
         self._outside: OutsideData | None = None
@@ -82,14 +83,14 @@ class Turns:
     def expect_no_caller(self) -> None:
         """Prepare for a stored call or a timer. Work that ends during its method would be missed afterwards."""
         self._earlier_work = self._running_work()
-        self._had_running_work = bool(self._earlier_work) or bool(self._gateway.open_calls.callbacks())
-        self._earlier_held = self.held_objects() if self._had_running_work else []
+        self.had_running_work = bool(self._earlier_work) or bool(self._gateway.open_calls.callbacks())
+        self._earlier_held = self.held_objects() if self.had_running_work else []
 
     def run(self, turn: Turn, name: str, arguments: Any, call: Callable[[], Any]) -> Any:
         """Return the `MethodResult` of `call`, or a coroutine that does; `settle` must follow."""
         turn.has_caller = type(arguments) not in (TimerCall, Delivery)
         if not turn.has_caller:
-            turn.had_running_work = self._had_running_work
+            turn.had_running_work = self.had_running_work
             turn.earlier_work = self._earlier_work
             turn.earlier_held = self._earlier_held
         self._earlier_held = []
