@@ -63,7 +63,8 @@ class Replicator:
         client = self._peers.client
         policy = self._node.policy_of(version)
         keep = version.kept(policy.keep)
-        written = written or (writer is not None and writer.syncs(policy))
+        syncs = writer is not None and writer.syncs(policy)
+        written = written or syncs
         # A peer reads a large state, and the segments that it lacks, from here.
         pulled = version.large or bool(version.manifest)
         size = version.total_size
@@ -91,7 +92,7 @@ class Replicator:
             for node, address in self._peers.silent.choose(reachable, needed=needs_peer)
         ]
         try:
-            if asked:  # let the requests be sent, so that peers work while the file is written
+            if asked and not syncs:  # let the requests be sent, so that peers work while the loop writes
                 await asyncio.sleep(0)
             if writer is None:
                 copies = Replication()

@@ -21,9 +21,9 @@ from superlearner.cluster.storage.backup_manifest import stored_files, write_man
 from superlearner.cluster.storage.file_format import (
     TEMPORARY,
     open_stored,
+    raise_version,
     stored_versions,
     write_all,
-    write_version,
 )
 from superlearner.cluster.storage.privacy import GROUPS, PINS, SANDBOXES
 from superlearner.cluster.storage.state_dir import STORED
@@ -88,7 +88,7 @@ class Backup:
                     self._copy(self._pins[name, identity], copy / name)
             for marker in (copy / path for path in paths if path.name == STORED):
                 marker.touch(mode=0o600)
-                write_version(str(marker), max(stored_versions(marker.parent), default=(0, 0)))
+                raise_version(str(marker), max(stored_versions(marker.parent), default=(0, 0)))
             for folder in folders:
                 sync_folder(copy / folder)
             self._check_target()

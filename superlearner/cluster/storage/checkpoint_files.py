@@ -14,12 +14,12 @@ from superlearner._util.os_compat.own_files import refuse_replaced
 from superlearner.cluster.storage.file_format import (
     checkpoint_name,
     damaged,
+    raise_version,
     read_checkpoint,
     read_version,
     stored_versions,
     write_checkpoint,
     write_segment,
-    write_version,
 )
 from superlearner.cluster.storage.privacy import SANDBOXES
 from superlearner.cluster.storage.segment_files import DamagedSegment, SegmentReader, SegmentWriter
@@ -36,6 +36,8 @@ from superlearner.core.durability.retention import Retention, Version
 from superlearner.core.durability.segments import segment_name
 from superlearner.errors import StaleEpoch
 from superlearner.sandbox.state_files import StateFolder
+
+_STAGED_SPECS = [path.name for path in stages(Path(SPEC))]
 
 
 class CheckpointFiles:
@@ -84,7 +86,7 @@ class CheckpointFiles:
         _delete(released)
         try:
             if sync:
-                self._sync_spec(sandbox)
+                self._sync_spec(sandbox, folder)
             new_epoch = stored_epoch < version.epoch
             if version.manifest or self._segments or new_epoch:
                 self._put_segments(version, first=new_epoch or not stored, sync=sync)
@@ -109,7 +111,7 @@ class CheckpointFiles:
             with suppress(OSError):
                 Path(folder, STORED).touch(mode=0o600)
         if sync:
-            self._mark_synced(sandbox, version.version)
+            _mark_synced(folder, version.version)
 
     def _put_segments(self, version: CheckpointVersion, *, first: bool, sync: bool) -> None:
         folder = Path(self._folder(version.sandbox))
@@ -146,17 +148,14 @@ class CheckpointFiles:
                 names = partial(os.listdir, folder)
                 segments.collect(stored, names, lambda names: _delete([f"{folder}/{name}" for name in names]))
 
-    def _sync_spec(self, sandbox: str) -> None:
+    def _sync_spec(self, sandbox: str, folder: str) -> None:
         """Sync the spec in case the control plane has not yet: a checkpoint is useless without it."""
-        spec = Path(self._folder(sandbox), SPEC)
         with self._lock:
             first = self._retention[sandbox].last_synced is None
-        paths = stages(spec)
-        if first:
-            paths.append(spec)
-        for path in paths:
-            with suppress(FileNotFoundError):
-                sync_file(path)
+        for name in (*_STAGED_SPECS, SPEC) if first else _STAGED_SPECS:
+            if first or os.access(f"{folder}/{name}", os.F_OK):  # cheaper than the exception
+                with suppress(FileNotFoundError):
+                    sync_file(f"{folder}/{name}")
         if first:
             sync_folder(self._sandboxes)
 
@@ -176,7 +175,7 @@ class CheckpointFiles:
             sync_folder(self._folder(sandbox))
             with self._lock:
                 retention.synced(version)
-            self._mark_synced(sandbox, version)
+            _mark_synced(self._folder(sandbox), version)
 
     def trim(self, sandbox: str, keep: int) -> None:
         """Delete an idle sandbox's spare files, and drop its cached state."""
@@ -236,11 +235,11 @@ class CheckpointFiles:
         """Return the newest version that is known to be synced, by any node; (0, 0) if there is none."""
         return read_version(f"{self._folder(sandbox)}/{STORED}")
 
-    def _mark_synced(self, sandbox: str, version: Version) -> None:
-        # The marker is not synced: a stale one is still older than every torn file.
-        with suppress(OSError):
-            if version > self.last_synced(sandbox):
-                write_version(f"{self._folder(sandbox)}/{STORED}", version)
+
+def _mark_synced(folder: str, version: Version) -> None:
+    # The marker is not synced: a stale one is still older than every torn file.
+    with suppress(OSError):
+        raise_version(f"{folder}/{STORED}", version)
 
 
 def _delete(paths: list[str]) -> None:

@@ -16,7 +16,7 @@ from typing import Any, BinaryIO
 
 import msgpack
 
-from superlearner._util.os_compat.file_io import sync_folder, sync_handle, when_free
+from superlearner._util.os_compat.file_io import sync_folder, sync_handle, when_free, write_at_start
 from superlearner._util.os_compat.own_files import NO_FOLLOW, open_own
 from superlearner.core.durability.checkpoints import (
     CheckpointVersion,
@@ -109,11 +109,12 @@ def write_checkpoint(path: str, version: CheckpointVersion, reused: str | None, 
         if version.large:
             _write_large(handle, version)
         else:
-            _write_sealed(handle, msgpack.packb(version.head()))
+            # The default buffer is so large that each use would map and unmap memory.
+            _write_sealed(handle, msgpack.packb(version.head(), buf_size=version.size + _MAX_HEAD))
         if sync:
             sync_handle(handle)
     if sync:
-        sync_folder(Path(path).parent)
+        sync_folder(path.rpartition("/")[0])
 
 
 def write_segment(path: str, content: Content, *, sync: bool) -> None:
@@ -160,17 +161,22 @@ def damaged(
     return kind(sandbox, *version, at=0.0, size=0, checksum=1, payload=b"", why=why)
 
 
-def write_version(path: str, version: Version) -> None:
-    """Overwrite an existing file with an (epoch, seq), in place."""
-    handle = open_own(path, os.O_WRONLY)
+def raise_version(path: str, version: Version) -> None:
+    """Overwrite an existing file with an (epoch, seq), in place, unless it has a later one."""
+    whole = sealed(_VERSION.pack(*version))
+    handle = open_own(path, os.O_RDWR)
     try:
-        _write_sealed(handle, _VERSION.pack(*version))
+        content = os.read(handle, len(whole) + 1)
+        if (body := unsealed(content)) is None or _VERSION.unpack(body) < version:
+            write_at_start(handle, whole)
+            if len(content) > len(whole):
+                os.ftruncate(handle, len(whole))
     finally:
         os.close(handle)
 
 
 def read_version(path: str) -> Version:
-    """Return what `write_version` wrote; (0, 0) if that is missing or damaged."""
+    """Return what `raise_version` wrote; (0, 0) if that is missing or damaged."""
     try:
         return _VERSION.unpack(read_file(Path(path)))
     except FileNotFoundError, SuperlearnerError:

@@ -43,7 +43,7 @@ def put(directory: str, frame: Inspect | Inspected | Halt) -> bool:
 
 def overwrite(directory: str, frame: BatchProgress) -> bool:
     """Write as `put` does, but in place: creating a file would take longer than the call that follows."""
-    content: bytes = msgpack.packb(encode(frame))
+    content: bytes = msgpack.packb(encode(frame), buf_size=256)  # the default would be mapped anew
     try:
         handle = open_private(f"{directory}/{_NAMES[BatchProgress]}", os.O_WRONLY | os.O_CREAT)
         try:
