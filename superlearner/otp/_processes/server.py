@@ -387,7 +387,8 @@ class ServerProcess(Process):
             discard(result)
             return False
         if is_async(result):
-            if not isinstance(self.server, ClassHost):  # an actor has its own savepoints
+            # A server outside the tree is in no checkpoint, and an actor has its own savepoints.
+            if self.path is not None and not isinstance(self.server, ClassHost):
                 self.savepoints.begin(self.state)
             self.run_async(result, partial(self._resume, then))
             return False
