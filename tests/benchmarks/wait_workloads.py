@@ -1,4 +1,4 @@
-"""The measurements of ``waits.py``. They also run on release 0.10.0, so they use only what that has too.
+"""The measurements of ``waits.py``. They also run on the latest release, so they use only what that has too.
 
 Each function yields the seconds of its workloads and of their floors, by name. One value is for an input of a fixed
 size, and two are for `size` and ten times that. Times are elapsed ones, as users wait for those.
@@ -427,9 +427,8 @@ def simulator(size: int) -> Iterator[Times]:
         with VirtualCluster(nodes=3) as cluster:
             cluster.actor(Account, name="idle", durable=True)
             times = {"idle": timed(partial(cluster.sleep, 2 * count))}
-        if hasattr(VirtualCluster, "skip"):
-            times["skip"] = days(count, DAY, "skip")
         return times | {
+            "skip": days(count, DAY, "skip"),
             "short days": days(count, 1, "sleep"),
             "asyncio": timed(lambda: asyncio.run(wake_up(2 * count))),
             "explore": timed(lambda: explore(scenario, runs=runs).assert_ok()),

@@ -1,8 +1,9 @@
 """Times what users wait for, and rewrites its table in the manual: ``python tests/benchmarks/waits.py [PART ...]``.
 
 Each row has a floor or a peer that is measured in the same process. With ``--against``, the measurements alternate with
-those of another checkout. Run this on an idle machine, with the ``lab`` and ``site`` extras. A run of all parts writes
-the table.
+those of another checkout. Run this on an idle machine, with the ``lab``, ``site`` and ``test`` extras, and with
+``SUPERLEARNER_TEST_OTHER_PYTHON`` set to an environment's interpreter of another version. A run of all parts writes the
+table, and the comparison into the README of this folder.
 """
 
 import argparse
@@ -12,17 +13,19 @@ import subprocess
 import sys
 import time
 from collections.abc import Mapping
+from pathlib import Path
 from typing import NamedTuple
 
 from alone import MeasurementFailed, measure
 from page import PAGE, markdown, shown, within
 
+README = Path(__file__).with_name("README.md")
 #: The seconds of each workload, at one size or two.
 Times = Mapping[str, list[float]]
 
 
 class Row(NamedTuple):
-    """A workload and its floor or peer, by their names in ``wait_workloads.py``."""
+    """A workload and its floor or peer, by the names that their `Part` yields."""
 
     title: str
     name: str
@@ -31,16 +34,19 @@ class Row(NamedTuple):
 
 
 class Part(NamedTuple):
-    """A function of ``wait_workloads.py``, with its argument for a real run and for a trial."""
+    """A function of a module, with its argument for a real run and for a trial."""
 
     size: int
     tiny_size: int
     rounds: int
     rows: list[Row]
+    module: str = "wait_workloads"
 
 
 IMPORT = "`import distributed`"
 SQLITE = "Dask with SQLite"
+OPERATING = "operating_workloads"
+START = "Starting an actor"
 PARTS = {
     "durable_calls": Part(20, 1, 2, [
         Row("A durable call", "call fsync", SQLITE, "sqlite fsync"),
@@ -73,6 +79,25 @@ PARTS = {
         Row("`sleep` for 1 / 10 idle minutes", "idle", "An asyncio timer per second", "asyncio"),
         Row("`explore`; 3 / 30 runs", "explore", "Runs without faults", "plain runs"),
     ]),
+    "steps": Part(200, 2, 3, [
+        Row("A step, until its effect is stored", "one of the steps", "A Dask task", "one of the tasks"),
+        Row("200 / 2,000 steps", "steps", "Dask tasks", "tasks"),
+    ], OPERATING),
+    "backups": Part(5, 1, 1, [
+        Row("`cluster.backup`; 5 / 50 actors of 1 MB", "backup", "Copying and syncing the files", "copy"),
+        Row("The command `backup`", "command", IMPORT, "import"),
+    ], OPERATING),
+    "conversions": Part(4000, 20, 1, [
+        Row("Opening 4,000 / 40,000 entities under a new Python", "conversion", "The same Python", "reopening"),
+    ], OPERATING),
+    "drills": Part(3, 1, 3, [
+        Row("Opening a drill, beside 3 / 30 actors", "drill", START, "start"),
+        Row("Its reply to a click", "click", "A call", "call"),
+    ], OPERATING),
+    "pager": Part(3, 1, 1, [
+        Row("A night of the pager, until its page; 3 / 30 actors", "page", START, "start"),
+        Row("The rest of it, played by a script", "night", START, "start"),
+    ], OPERATING),
     "lab": Part(20, 1, 1, [Row("Starting `lab`; 20 / 200 extra notebooks", "lab", "A bare JupyterLab", "bare lab")]),
     "checks": Part(5, 0, 1, [
         Row("The check of lesson 12", "check 12 shop", IMPORT, "import"),
@@ -123,7 +148,7 @@ def run_part(name: str, pythons: list[str], *, is_tiny: bool) -> list[list[str]]
     for _ in range(1 if is_tiny else part.rounds):
         for index, python in enumerate(pythons):
             try:
-                rounds[index] += measure("wait_workloads", name, [size], 1, python=python)
+                rounds[index] += measure(part.module, name, [size], 1, python=python)
             except MeasurementFailed as error:
                 print(f"{name} failed with {python}: {error}", file=sys.stderr, flush=True)
     ours, other = map(medians, rounds)
@@ -134,6 +159,12 @@ def version_of(python: str) -> str:
     """Return the version of superlearner that an interpreter imports."""
     command = [python, "-P", "-c", "import superlearner; print(superlearner.__version__)"]
     return subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
+
+
+def write(page: Path, heading: list[str], rows: list[list[str]]) -> None:
+    """Replace the table of waits in a page."""
+    text = f"Measured on {dt.datetime.now(dt.UTC):%Y-%m-%d}.\n\n{markdown(heading, rows)}"
+    page.write_text(within(page.read_text("utf-8"), "waits", text), encoding="utf-8")
 
 
 def main() -> None:
@@ -163,8 +194,9 @@ def main() -> None:
         failed += [] if found or options.tiny else [name]
 
     if not (options.parts or options.tiny):
-        text = f"Measured on {dt.datetime.now(dt.UTC):%Y-%m-%d}.\n\n{markdown(heading, rows)}"
-        PAGE.write_text(within(PAGE.read_text("utf-8"), "waits", text), encoding="utf-8")
+        write(PAGE, heading[:-1], [row[:-1] for row in rows])
+        if options.against:
+            write(README, [heading[0], heading[-1]], [[row[0], row[-1]] for row in rows if row[-1] != "–"])
     if failed:
         sys.exit(f"These parts have failed: {' '.join(failed)}")
 
