@@ -33,6 +33,7 @@ def done(page, text):
     page.locator(".outcome, .advice", has_text=text).filter(has_text="… done").first.wait_for()
 
 
+@pytest.mark.full
 def test_failed_calls_are_settled_one_at_a_time_and_then_the_card_clears(page, world):
     holder = failed_calls(world, "plum", "pear", "fig", "lime", "date")[0].holder
     card, tab = page.locator(f"[data-thing='{holder}']"), page.get_by_role("tabpanel")
@@ -113,6 +114,7 @@ def test_the_buttons_of_a_process_a_node_and_an_alert_act_once(page, world):
     row.get_by_text("acknowledged by").wait_for()
 
 
+@pytest.mark.full
 def test_a_past_event_stays_in_view_and_nothing_covers_it(page, world):
     lines = page.locator(".log li")
     lines.first.wait_for()

@@ -77,6 +77,7 @@ def test_an_entity_is_found_repaired_and_deleted(server, cluster, carts):
     assert (carts.exists(7), carts["7"].items) == (False, ["string", "tea", "tea"])
 
 
+@pytest.mark.full
 def test_a_repair_survives_slips_of_the_hand(server, cluster, carts):
     carts[ODD].run(lambda cart: sl.call_later(0, cart.add_if_open, "gift")).result()
 
@@ -111,6 +112,7 @@ def test_a_repair_survives_slips_of_the_hand(server, cluster, carts):
     cluster.failed_calls(carts[ODD])[0].discard()
 
 
+@pytest.mark.full
 def test_a_new_key_is_found_created_and_still_open_after_a_reload(server, cluster, carts):
     carts[ANN].run(lambda _: sl.call_later(0, sl.collection()[DISTANT].add_if_open, "gift")).result()
     carts[ANN].add_later(600, "jam").result()

@@ -49,7 +49,7 @@ def test_every_schema_has_a_module_and_a_key_to_rename():
     assert len({key for _, _, key in KEYS}) == len(KEYS)
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.skipif(not shutil.which("npm"), reason="needs npm")
 def test_a_renamed_key_fails_the_check_of_the_javascript(tmp_path):
     for folder in (".ci", "superlearner/frontend"):

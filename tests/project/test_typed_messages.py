@@ -227,7 +227,7 @@ MISTAKES = [
 ]
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.timeout(600)
 def test_mypy_rejects_a_missing_field_a_misspelt_one_and_an_unhandled_message(tmp_path):
     sources = {}

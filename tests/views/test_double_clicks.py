@@ -73,6 +73,7 @@ def test_the_debugger_drops_and_kills_once_and_steps_twice(page, show, picture, 
     expect(at(2)).to_be_visible()
 
 
+@pytest.mark.full
 def test_the_debugger_stays_in_view_when_the_learner_takes_over(page, show):
     debugger = show(solution_checked(*WRONG_SOLUTIONS[0]).widget)
     page.add_style_tag(content="body { padding-bottom: 200vh !important; overflow-anchor: none }")

@@ -105,7 +105,7 @@ def test_crossed_transfers_are_named_once_and_keep_waiting(cluster, way, caplog)
     assert (cluster.status().cluster_health, cluster.health().score) == ("degraded", 0)
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_a_client_that_connects_during_a_deadlock_is_told_of_it_also_behind_the_cycle():
     with sl.Cluster(nodes=1) as cluster:
         ann, bob, cy = accounts(cluster, "ann bob cy")

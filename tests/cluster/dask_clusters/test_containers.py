@@ -52,7 +52,7 @@ def start(tmp_path):
         yield start
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_a_preloaded_scheduler_waits_for_its_predecessor_and_then_for_workers(
     start, tmp_path, caplog, monkeypatch
 ):

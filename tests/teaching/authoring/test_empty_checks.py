@@ -129,7 +129,7 @@ def test_a_mistake_that_passes_is_reported_with_its_warning():
     assert WARNING in done.stdout
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_the_guides_directed_run_catches_a_write_that_does_nothing():
     write_lesson(runs=guides_directed_run(), scenarios="CALM,", mistakes=IDLE)
     done = check()

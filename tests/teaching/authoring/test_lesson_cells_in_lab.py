@@ -104,6 +104,7 @@ def play(page, screenshots) -> int:
     return len(folds)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("reloads", [False, pytest.param(True, marks=pytest.mark.full)])
 def test_edits_are_run_before_a_check_and_an_explanation_opens(reloads, served, page, tmp_path):
     url, _ = served

@@ -158,7 +158,7 @@ def test_money_that_was_created_does_not_balance():
     assert verdict(Books(50_000, 30, ())) == "The books do not balance: 30 is left over."
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.timeout(600)
 def test_the_books_balance_after_the_repair_and_every_fault(q):
     with sl.Cluster(nodes=3) as cluster:

@@ -79,6 +79,7 @@ def test_only_the_lesson_in_the_url_starts_a_kernel(page):
     assert with_kernels(page) == [f"{NAMES[-1]}.ipynb"]
 
 
+@pytest.mark.full
 def test_the_first_run_starts_the_kernel_which_stays_when_the_lesson_is_closed(server, page):
     lab.write_notebook(server[0] / "first.ipynb", OPENING, "a = 20", "print(2 * (a + 1))", WIDGET)
     open_file(page, "first.ipynb")

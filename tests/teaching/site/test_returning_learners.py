@@ -120,6 +120,7 @@ def test_work_from_binder_continues_on_the_site(site, tmp_path, monkeypatch):
         assert page.locator(".jp-OutputArea-executeResult pre").inner_text() == "'passed'"
 
 
+@pytest.mark.full
 def test_an_import_keeps_both_copies_and_can_be_repeated(site):
     others = {"data/été 100%41.bin": bytes(range(256)), "notes.txt": "\ufeffé\r\n".encode(), "empty.py": b""}
     with visiting(site) as open_tab:

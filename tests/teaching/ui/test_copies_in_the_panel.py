@@ -94,6 +94,7 @@ def test_the_panel_follows_a_fresh_copy_and_a_move(folder, page):
         wait_until_open(page, "renamed in a terminal.ipynb")
 
 
+@pytest.mark.full
 def test_a_lesson_opens_in_the_copy_that_was_edited_last_or_offers_a_fresh_one(folder, page):
     copy_notebooks(folder, only=find_lesson(FIRST))
 
