@@ -363,9 +363,10 @@ class HostConnection:
         if self.outgoing is not None:
             self.outgoing.set_urgent(False)
 
-    def batch_progress(self) -> actors.BatchProgress | None:
-        """Return how far the host has come in its latest batch of stored calls."""
-        return inspection_files.take(self._process.directory, actors.BatchProgress, delete=False)
+    def read_batch_progress(self) -> None:
+        """Find out how far the host has come in its latest batch of stored calls."""
+        if (frame := inspection_files.take(self._process.directory, actors.BatchProgress)) is not None:
+            self._on_actor_frame(frame)
 
     # -- Shutdown
 
@@ -631,6 +632,8 @@ class HostConnection:
                 self._requests.note_timer(frame.id, running=frame.running)
             case actors.BatchRunning():
                 self._requests.batch = frame.numbers
+            case actors.BatchProgress():
+                self._requests.note_batch_progress(frame)
             case actors.CallProgress():
                 self._requests.of_entities.has_begun[frame.number] = frame.has_begun
             case actors.MethodWaiting():

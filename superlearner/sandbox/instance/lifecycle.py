@@ -211,8 +211,9 @@ class Instance:
 
     async def skip_call(self) -> None:
         """Have later hosts fail the stored call or timer that is running, unless their checkpoint has its effect."""
-        batch = None if self._host is None else self._host.batch_progress()
-        if (call := self._requests.skip_hanging(batch)) is not None and call not in self._skipped_calls:
+        if self._host is not None:
+            self._host.read_batch_progress()
+        if (call := self._requests.skip_hanging()) is not None and call not in self._skipped_calls:
             self._skipped_calls.append(call)
 
     async def is_in_stored_call(self) -> bool:

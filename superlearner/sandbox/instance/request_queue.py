@@ -216,15 +216,18 @@ class RequestQueue:
         self._stored_call = call
         self._began_at = self._clock()
 
+    def note_batch_progress(self, progress: BatchProgress) -> None:
+        """Record which stored call of a batch is running, unless the host has reported on one since."""
+        if progress.first == self._stored_call:
+            self._stored_call = progress.running
+
     @property
     def runs_timer(self) -> bool:
         """Whether the host is in a timer."""
         return bool(self._timers)
 
-    def skip_hanging(self, batch: BatchProgress | None) -> StoredCallId | None:
+    def skip_hanging(self) -> StoredCallId | None:
         """Add the timers that hang to `skipped_timers`, and return the stored call that does."""
-        if batch is not None and batch.first == self._stored_call:  # the host has sent nothing since
-            self._stored_call = batch.running
         work = self.of_entities.hanging(self._timers, self._stored_call, self._clock() - self._began_at)
         self.skipped_timers |= work.timers
         call: StoredCallId | None = work.call

@@ -89,7 +89,7 @@ class BatchRunning(Frame):
 
 @immutable_kw_only
 class BatchProgress(Frame):
-    """Which call is running in the batch of stored calls that has begun with `first`; only in `inspection_files`."""
+    """Which call is running in the batch of stored calls that has begun with `first`; see `inspection_files`."""
 
     first: StoredCallId
     running: StoredCallId
@@ -154,6 +154,7 @@ ToNode: TypeAlias = (
     | TimerRunning
     | StoredCallRunning
     | BatchRunning
+    | BatchProgress
     | CallProgress
     | MethodWaiting
     | LastAttemptWaiting

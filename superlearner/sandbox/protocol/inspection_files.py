@@ -55,13 +55,12 @@ def overwrite(directory: str, frame: BatchProgress) -> bool:
         return False
 
 
-def take[Filed: _Filed](directory: str, kind: type[Filed], *, delete: bool = True) -> Filed | None:
-    """Read the file for a kind of frame; return None if there is none, or it holds something else."""
+def take[Filed: _Filed](directory: str, kind: type[Filed]) -> Filed | None:
+    """Read and delete the file for a kind of frame; return None if there is none, or it holds something else."""
     path = Path(directory, _NAMES[kind])
     with contextlib.suppress(OSError, ValueError):
         content = path.read_bytes()
-        if delete:
-            path.unlink()
+        path.unlink()
         if isinstance(frame := _CODEC.decode(list(msgpack.unpackb(content))), kind):
             return frame
     return None

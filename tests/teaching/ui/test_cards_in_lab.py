@@ -13,7 +13,6 @@ BLOCK = (
 )
 
 
-@pytest.mark.full
 def test_options_are_a_radio_group(tmp_path, monkeypatch):
     from playwright.sync_api import expect
 
