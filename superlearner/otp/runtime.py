@@ -99,6 +99,7 @@ class Runtime:
         copy_messages: bool = False,
         gateway: Gateway | None = None,
         _tracer: Callable[[Kernel], Any] | None = None,
+        _durable: bool = False,
     ) -> None:
         self.asynchronous = asynchronous
         self._app = as_application(app)
@@ -112,6 +113,7 @@ class Runtime:
             "copy_messages": copy_messages,
             "gateway": gateway,
             "tracer": _tracer,
+            "is_durable": _durable,
         }
         self._restore = restore
         self._start_timeout = optional_timeout(start_timeout, "start_timeout")

@@ -9,6 +9,7 @@ import statistics
 import sys
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from subprocess import run
@@ -108,9 +109,10 @@ def pager(size: int) -> Iterator[Times]:
             with player_on(cluster, own_folder()) as player:
                 times = {"page": timed(partial(player.begin, 6)), "night": timed(partial(detective, player))}
                 times["start"] = timed(partial(_start_and_call, cluster))
+                for info in cluster.sandboxes():  # the player checks that none is left
+                    with suppress(sl.errors.NoSandbox):
+                        cluster.destroy_sandbox(info.id)
                 del bystanders
-                for info in cluster.sandboxes():
-                    cluster.destroy_sandbox(info.id)
             return times
 
     yield at_both_sizes(measure, size)

@@ -3,7 +3,8 @@
 Such a handler may change the state in place before an ``await``. So it begins with a savepoint, which checkpoints store
 until it has returned. Waiting for it instead would hold up the durable replies of other servers, which it may need.
 
-Only where no reply waits, and copying would be slow, does a handler run without one. Checkpoints then wait for it.
+A handler runs without one if a thread is changing the state, or if copying would be slow and no reply waits.
+Checkpoints then wait for it.
 """
 
 import operator
@@ -12,7 +13,7 @@ from typing import Any
 from superlearner.otp._processes.kernel import Kernel
 from superlearner.pickling.classes.fingerprints import SCALARS
 from superlearner.pickling.savepoints.pickler import Constants
-from superlearner.pickling.savepoints.savepoint import Savepoint
+from superlearner.pickling.savepoints.savepoint import Savepoint, is_contention
 
 #: Bytes of a pickled state up to which every handler gets a savepoint.
 MAX_SMALL = 2**14
@@ -54,7 +55,10 @@ class HandlerSavepoints:
             self._exclude_checkpoints()
             is_large = True
         except Exception as error:
-            self._before = error.with_traceback(None)
+            if is_contention(error):  # the state may well be saved after the handler
+                self._exclude_checkpoints()
+            else:
+                self._before = error.with_traceback(None)
             is_large = kernel.loop.time() - began > _SLOW_FAILURE
         if is_large:
             self._due = _next_due(began, kernel.loop.time())

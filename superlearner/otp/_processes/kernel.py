@@ -114,6 +114,7 @@ class Kernel:
         copy_messages: bool = False,
         gateway: Gateway | None = None,
         tracer: Callable[[Kernel], Tracer] | None = None,
+        is_durable: bool = False,
     ) -> None:
         self.loop = loop
         #: None if there are no other sandboxes.
@@ -172,7 +173,7 @@ class Kernel:
             "versions": {},
         }
         #: Whether a reply promises that its call's effect is stored.
-        self.is_durable = False
+        self.is_durable = is_durable
         #: Classes whose use of ``self`` has been reported; see `AttributeCheck`.
         self.warned_classes: set[str] = set()
         #: Handlers that are changing a state in place; no snapshot is taken meanwhile.

@@ -359,7 +359,7 @@ class ServerProcess(Process):
         request = sender.request
         sender.request = None
         began = sender.arrived and self.kernel.clock()
-        if self.kernel.is_durable and self._outside is not None:
+        if self.kernel.save_then is not None and self._outside is not None:  # durable, and has started
             check = partial(self._answered_durably, self._outside.snapshot(), sender, request, began)
             return self._handle_result(self._on_call(request, sender, self.state), check)
         result = self._on_call(request, sender, self.state)

@@ -23,11 +23,12 @@ Items = dict[int, tuple[Any, Any]]
 class DictSavepoint:
     """A dictionary as it is now. It does not refer to the dictionary, which would then count as shared."""
 
-    __slots__ = ("_code", "_id", "_next", "_replaced", "log", "revision")
+    __slots__ = ("_code", "_id", "_next", "_replaced", "_size", "log", "revision")
 
     def __init__(self, mapping: DurableDict[Any, Any]) -> None:
         self.log = mapping._updated_log()
         self.revision = self.log.revision
+        self._size = self.log.size
         self._id = id(mapping)
         self._code = mapping._code.objects
         self._next = mapping._next
@@ -98,7 +99,8 @@ class DictSavepoint:
         else:
             saved = saving.save_log(self.log)
         if self._replaced:
-            saved = saved._replace(tail=saved.tail | self._replaced)
+            tail = saved.tail | self._replaced
+            saved = saved._replace(tail=tail, size=self._size, peak=max(saved.peak, self._size))
         return StoredDict, (self._code, tuple(saved), self._next)
 
 

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from superlearner.pickling.classes.class_state import Variable
 from superlearner.pickling.classes.fingerprints import SCALARS
-from superlearner.pickling.objects.locks import once_unlocked
+from superlearner.pickling.objects.locks import LockHeld, once_unlocked
 from superlearner.pickling.savepoints import loaders
 from superlearner.pickling.savepoints.dicts import CopiedDict, DictSavepoint
 from superlearner.pickling.savepoints.pickler import Constants, Pickled, dumps, pickles_alike
@@ -268,6 +268,13 @@ class Savepoint:
         # Listed only after the classes have been pickled: the method may add a variable meanwhile, in its thread.
         places = _Reduced(lambda: (list, (self._with_additions().places,)))
         return loaders._load_with_variables, (*self._stored(), self._scalars, places)
+
+
+def is_contention(raised: Exception) -> bool:
+    """Return whether a savepoint may have failed only because a thread was in the middle of its work."""
+    return isinstance(raised, LockHeld) or (
+        type(raised) is RuntimeError and "during iteration" in str(raised)
+    )
 
 
 def _are_same(values: Values, others: Values) -> bool:

@@ -128,8 +128,10 @@ class QuickCalls:
         if self._method_of(request) not in self._quick:
             return False
         kind = type(sender)
+        if is_stored(request):  # only a durable actor admits those
+            return self.node is not None and kind is DeferredSender
         if self.node is not None:
-            return kind is OnceSender or (kind is DeferredSender and is_stored(request))
+            return kind is OnceSender
         # Not an actor's calls to itself.
         return kind is BatchedCall or (kind is Sender and sender.pid != self._process.kernel.outside)
 

@@ -625,6 +625,7 @@ class Host:
                 on_event=self._event_sender.add,
                 gateway=self._gateway,
                 _tracer=MessageReporter if config.traced or config.traced_for else None,
+                _durable=config.durable,
             )
             await self._rt.start()
             self._kernel = kernel = self._rt.kernel
@@ -704,7 +705,6 @@ class Host:
         if config.durable:
             self._checkpointed = CheckpointedResponses(self._loop, self.write, self._checkpointer.save_soon)
             write_durable = self._checkpointed.write
-            kernel.is_durable = True
             kernel.on_reset = report_reset
             kernel.save_then = self._checkpointed.save_then
             if isinstance(actor, ActorServer):

@@ -122,6 +122,20 @@ def test_a_call_that_raises_is_undone_alone(cluster, receiver, send):
     assert ledger.entries == [*range(5)]
 
 
+def test_a_plain_actor_refuses_a_stored_call_behind_a_quick_one(cluster, fresh, tmp_path):
+    ledger = cluster.actor(ledger_class(), name=fresh)
+    sender = cluster.actor(ledger_class())
+    plain = cluster.actor(ledger_class(), name=fresh, if_exists="replace", durable=False)
+    plain.hold(0, tmp_path / "quick", bytes(LARGE)).result()
+    plain.add(0).result()
+    plain.hold(2, tmp_path / "held", bytes(LARGE))
+    direct = plain.add(1)
+    wait_for(tmp_path / "held")
+    sender.send(ledger, [2]).result()
+    direct.result()
+    assert plain.entries == [0, 1]
+
+
 @pytest.mark.slow
 def test_an_undo_keeps_the_work_of_a_thread_that_an_earlier_call_has_started(cluster, receiver, send):
     ledger, _ = receiver

@@ -125,3 +125,76 @@ def test_a_state_that_could_not_be_copied_is_skipped_and_holds_up_no_other():
         snapshot = rt.snapshot()
     assert list(snapshot["states"]) == [("Bank",)]
     assert "Thread" in snapshot["skipped"]["Listener",]
+
+
+class Loader(GenServer):
+    def init(self):
+        return NoReply({number: [0] for number in range(LARGE)}, continue_=0)
+
+    async def handle_continue(self, seconds, state):
+        await asyncio.sleep(seconds)
+        return NoReply(state, continue_=1000)
+
+
+class LateBank(Bank):
+    async def init(self):
+        await asyncio.sleep(0.01)
+        return super().init()
+
+
+def test_a_handler_that_begins_during_the_start_holds_up_no_durable_reply(cluster, slow_savepoints):
+    shop = cluster.create_sandbox(
+        "shop", supervisor([child(Loader), child(LateBank, name="bank")]), durable=True
+    )
+    assert shop.call("bank", "balances") == (100, 0, False)
+
+
+class Contended:
+    """Fails to be pickled as a dictionary does that a thread is resizing."""
+
+    failures = 0
+
+    def __reduce__(self):
+        if self.failures:
+            self.failures -= 1
+            raise RuntimeError("dictionary changed size during iteration")
+        return Contended, ()
+
+
+class Busy(GenServer):
+    def init(self):
+        return Contended()
+
+    def handle_cast(self, _, state):
+        state.failures = 1
+        return asyncio.sleep(2, state)
+
+
+def test_a_state_that_a_thread_was_changing_delays_a_durable_reply_instead_of_failing_it(cluster):
+    tree = supervisor([child(Busy, name="busy"), child(Bank, name="bank")])
+    shop = cluster.create_sandbox("shop", tree, durable=True)
+    shop.cast("busy", None)
+    assert shop.call("bank", "balances") == (100, 0, False)
+
+
+class Clearer(GenServer):
+    def init(self):
+        return sl.DurableDict(dict.fromkeys(range(LARGE), "x" * 100))
+
+    async def handle_cast(self, _, rows):
+        rows.clear()
+        await asyncio.Event().wait()
+
+    def handle_call(self, _, sender, rows):
+        return Reply((len(rows), rows._log.size), rows)
+
+
+def test_a_restored_durable_dict_knows_its_size(cluster):
+    tree = supervisor([child(Clearer, name="rows"), child(Bank, name="bank")])
+    shop = cluster.create_sandbox("shop", tree, durable=True)
+    shop.checkpoint()
+    before = shop.call("rows", None)
+    shop.cast("rows", None)
+    shop.call("bank", "balances")
+    cluster.chaos.kill_sandbox("shop")
+    assert shop.call("rows", None) == before

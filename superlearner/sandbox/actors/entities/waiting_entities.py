@@ -39,7 +39,6 @@ from superlearner.sandbox.protocol.actors import (
     CodeRunning,
     LastAttemptWaiting,
     MethodWaiting,
-    StoredCallId,
     ToNode,
 )
 
@@ -319,7 +318,7 @@ class WaitingEntities:
             (self._last_attempts.add if waits else self._last_attempts.discard)(call)
             self.report(LastAttemptWaiting(attempt=attempt, waits=waits))
         timer = self._timer_id(call)
-        stored = call.delivery and StoredCallId(call.delivery.sender, str(call.delivery.number))
+        stored = call.delivery and call.delivery.id
         if timer or stored:
             self.report(MethodWaiting(timer=timer, call=stored, waits=waits))
 

@@ -14,7 +14,7 @@ from superlearner.pickling.classes.pickle_cache import CodeWatch
 from superlearner.pickling.objects.locks import LockHeld
 from superlearner.pickling.savepoints.partial_undo import attributes_of
 from superlearner.pickling.savepoints.pickler import Constants
-from superlearner.pickling.savepoints.savepoint import Savepoint
+from superlearner.pickling.savepoints.savepoint import Savepoint, is_contention
 from superlearner.pickling.savepoints.variables import Variables
 from superlearner.sandbox.actors import background_work
 from superlearner.sandbox.actors.slow_saves import cpu_time
@@ -146,7 +146,7 @@ class ActorSavepoints:
         """Return whether `take` has failed only because a thread or task was in the middle of its work."""
         if isinstance(raised, LockHeld):
             return any(self._threads(type(self._process.state)))
-        return type(raised) is RuntimeError and "during iteration" in str(raised)
+        return is_contention(raised)
 
     def forget(self) -> None:
         """Have the next turn take a savepoint of its own, and count as a change."""
