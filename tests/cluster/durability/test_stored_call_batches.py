@@ -134,6 +134,9 @@ def test_a_plain_actor_refuses_a_stored_call_behind_a_quick_one(cluster, fresh, 
     sender.send(ledger, [2]).result()
     direct.result()
     assert plain.entries == [0, 1]
+    durable = cluster.actor(ledger_class(), name=fresh, if_exists="replace")
+    assert failed(cluster) == []
+    assert durable.entries == [2]
 
 
 @pytest.mark.slow
