@@ -234,6 +234,18 @@ class Trace:
 
 
 @immutable
+class Headline:
+    """What is certain about a failure before its run is shrunk."""
+
+    outcome: Outcome
+    text: str
+
+
+#: Plays one of a check's runs on a solution, out of turn; returns the headline if it fails.
+Preview = Callable[[Any], Headline | None]
+
+
+@immutable
 class Exercise:
     """One exercise of a lesson.
 
@@ -258,6 +270,7 @@ class Exercise:
       recorded evidence;
     - ``benchmark``: the part of such a script that measures the ``costs``. The worked solution runs only this;
     - ``rerun``: for such a script, repeats only the failure in the record that it gets as its second argument;
+    - ``previews``: for such a script, the runs that are played first, for an early headline;
     - ``warnings``: reads sentences that say why the verdict may mean less than it seems to. They follow its message;
     - ``network``: builds the `superlearner.testing.Network` that it judges a solution on, for `Questions.network`;
     - ``finale``: what `Questions.finale` does with a solution on the real cluster;
@@ -305,6 +318,7 @@ class Exercise:
     starter_mistake: str | None = None
     includes: str = ""
     flags_copies: bool = True
+    previews: tuple[Preview, ...] = ()
 
 
 @immutable

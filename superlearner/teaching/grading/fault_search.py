@@ -6,15 +6,19 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from superlearner.teaching.definition.check import Exercise, Explore, Observation
+from superlearner.core.checking.fault_plans import from_token
+from superlearner.teaching.definition.check import Exercise, Explore, Headline, Observation
 from superlearner.teaching.definition.lesson import InvalidLesson
+from superlearner.teaching.grading.interim import current_interim, headline_of
 from superlearner.teaching.grading.recorder import local_names
 from superlearner.teaching.grading.seeds import seeded
 from superlearner.teaching.grading.thorough import effort
 from superlearner.teaching.grading.trial import STEP_TIMEOUT, Trial, observe, timed_out
 from superlearner.teaching.grading.verdicts import judge
-from superlearner.testing.exploration.report import Counterexample
-from superlearner.testing.exploration.search import explore
+from superlearner.testing.exploration.report import Counterexample, Exploration
+from superlearner.testing.exploration.run import Scenario
+from superlearner.testing.exploration.search import explore, is_searched
+from superlearner.testing.virtual.cluster import labelled
 from superlearner.testing.virtual.runaway_handlers import NeverEnds, time_limit
 
 #: Virtual seconds that one run may take.
@@ -35,19 +39,35 @@ class _NotPassed(Exception):
 
 
 def search(
-    exercise: Exercise, plan: Explore, script: Callable[[Trial], None], given: Any
+    exercise: Exercise, plan: Explore, script: Callable[[Trial], None], given: Any, earlier: int = 0
 ) -> tuple[Observation | None, int]:
-    """Return the record of the simplest run that fails, or None; and the number of runs with a fault."""
+    """Return the record of the simplest run that fails, or None; and the number of runs with a fault.
+
+    `earlier` is that number for the check's searches so far.
+    """
+    interim = current_interim()
+    is_known = False
+
+    def on_progress(report: Exploration) -> None:
+        nonlocal is_known
+        if (found := report.counterexample) is None:
+            interim.passed("fault-injection run", earlier + report.coverage.tried + report.coverage.pairs)
+        elif not is_known and (headline := headline_of(exercise, _observed(found, plan))):
+            is_known = True
+            interim.failed(headline, partial(_preview, exercise, plan, script, found.token))
+
     scenario = partial(_scenario, exercise, plan, script, given, [])
     report = explore(
         partial(scenario, quick=True),
         nodes=plan.nodes,
-        runs=plan.runs * effort.get().factor,
+        runs=_runs(plan),
         seed=seeded(plan.seed),
-        faults=plan.faults and [*plan.faults, *map(_with_id, plan.faults)],
+        faults=_faults(plan),
         timeout=_TIMEOUT,
+        progress=on_progress,
         check_determinism=False,  # a solution may use datetime.now() or secrets
     )
+    on_progress(report)  # a failure without faults is only in the last report
     if report.outcome == "nothing_explored":
         raise InvalidLesson(f"The exercise {exercise.id!r} explores no faults. {report.note}")
     if report.outcome == "unsupported":
@@ -55,11 +75,36 @@ def search(
     found = report.counterexample
     if found is not None and isinstance(found.error, _NotPassed):  # again, for its replay and its output
         again = explore(
-            partial(scenario, quick=False), nodes=plan.nodes, replay=found.token, timeout=_TIMEOUT
+            partial(scenario, quick=False),
+            nodes=plan.nodes,
+            replay=found.token,
+            timeout=_TIMEOUT,
+            progress=False,
         )
         found = again.counterexample or found
     failure = None if found is None else _observed(found, plan)
     return failure, report.coverage.tried + report.coverage.pairs
+
+
+def _runs(plan: Explore) -> int:
+    return plan.runs * effort.get().factor
+
+
+def _faults(plan: Explore) -> tuple[str, ...] | None:
+    return plan.faults and (*plan.faults, *map(_with_id, plan.faults))
+
+
+def _preview(
+    exercise: Exercise, plan: Explore, script: Callable[[Trial], None], token: str, given: Any
+) -> Headline | None:
+    """Play a run that has failed before, if the search would also make it with this code."""
+    scenario = partial(_scenario, exercise, plan, script, given, [], quick=True)
+    seed, faults = from_token(token)
+    searched = Scenario(scenario, labelled(plan.nodes), seed, _TIMEOUT)
+    if not is_searched(faults, searched, _faults(plan), _runs(plan)):
+        return None
+    found = explore(scenario, nodes=plan.nodes, replay=token, timeout=_TIMEOUT, progress=False).counterexample
+    return None if found is None else headline_of(exercise, _observed(found, plan))
 
 
 def repeat(

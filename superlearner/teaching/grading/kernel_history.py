@@ -223,7 +223,7 @@ class CheckInterrupted(KeyboardInterrupt):
     """The learner has interrupted a check. Later cells of "Run All" do not run, and no traceback is shown."""
 
     def _render_traceback_(self) -> list[str]:
-        return ["Interrupted: nothing was judged."]
+        return [str(self) or "Interrupted: nothing was judged."]
 
 
 @contextmanager

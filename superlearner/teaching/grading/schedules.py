@@ -10,10 +10,11 @@ from superlearner._util.assertions import require_assertions
 from superlearner._util.immutable import immutable
 from superlearner.core.fault_kinds import sentence
 from superlearner.teaching.definition.challenge import Challenge
-from superlearner.teaching.definition.check import Exercise, Explore, Observation
+from superlearner.teaching.definition.check import Exercise, Explore, Headline, Observation
 from superlearner.teaching.grading.attacks import run_attack
 from superlearner.teaching.grading.finders import owner_at
 from superlearner.teaching.grading.findings import with_findings
+from superlearner.teaching.grading.interim import Interim, current_interim, followed_by, headline_of
 from superlearner.teaching.grading.learner_traceback import blank_line
 from superlearner.teaching.grading.recorder import MAIN
 from superlearner.teaching.grading.seeds import seeded
@@ -118,28 +119,28 @@ def describe_steps(seen: Observation) -> str:
     return "; ".join(parts) or "none"
 
 
-def run_solution(exercise: Exercise, given: Any, manager: Any = None, id: str = "check") -> Observation:
-    """Run an exercise's script on the learner's solution.
+def run_solution(
+    exercise: Exercise, given: Any, manager: Any = None, id: str = "check", interim: Interim | None = None
+) -> Observation:
+    """Run an exercise's script on the learner's solution, and report to `interim` on the way.
 
     Return the observation of the run that fails, or else of the last schedule.
     """
     if isinstance(exercise, Challenge):
         return run_attack(exercise, given, manager, id)
-    return with_findings(given, partial(_run_all, exercise, given, manager, id))
-
-
-def _run_all(exercise: Exercise, given: Any, manager: Any, id: str) -> Observation:
-    from superlearner.testing.exploration.progress import with_progress
-
     require_assertions()
     # Checked first: a simulated cluster replaces the methods by copies without source code.
     blank = blank_line(given)
+    with followed_by(None if blank else interim):  # with a blank, a failure is "not tried"
+        return with_findings(given, partial(_run_all, exercise, given, manager, id, blank))
+
+
+def _run_all(exercise: Exercise, given: Any, manager: Any, id: str, blank: str) -> Observation:
+    current_interim().preview(given)
     seen = _first_run(exercise, given, manager, id)
     began_real = seen.run is not None and seen.run.real
-    for seed, steps in with_progress(exercise.schedules.items()):
-        if judge(exercise, seen).outcome != "passed":
-            break
-        seen = replace(play(exercise, steps, given, None, id), seed=seed)
+    if exercise.schedule or exercise.schedules or exercise.explore:
+        seen = _first_failure(exercise, given, seen, id)
     if not _is_unfinished(exercise, seen, blank):
         seen = _shrunk(exercise, given, seen, id)
         if exercise.explore:
@@ -148,11 +149,32 @@ def _run_all(exercise: Exercise, given: Any, manager: Any, id: str) -> Observati
     return Observation(blank=blank) if _is_unfinished(exercise, seen, blank) else seen
 
 
+def _first_failure(exercise: Exercise, given: Any, seen: Observation, id: str) -> Observation:
+    """After the first run, play the further schedules until one fails; return the last record."""
+    interim = current_interim()
+    first = int(bool(exercise.schedule))
+    for passed, (seed, steps) in enumerate(exercise.schedules.items(), first):
+        if judge(exercise, seen).outcome != "passed":
+            break
+        interim.passed("scripted test", passed, first + len(exercise.schedules))
+        seen = replace(play(exercise, steps, given, None, id), seed=seed)
+    if headline := headline_of(exercise, seen):
+        interim.failed(headline, None if seen.seed is None else partial(_preview, exercise, seen.steps, id))
+    else:
+        interim.passed("scripted test", first + len(exercise.schedules))
+    return seen
+
+
+def _preview(exercise: Exercise, steps: tuple[Any, ...], id: str, given: Any) -> Headline | None:
+    return headline_of(exercise, play(exercise, steps, given, None, id))
+
+
 def repeat(
     exercise: Exercise, failed: Observation, given: Any, manager: Any = None, id: str = "check"
 ) -> Observation:
     """Run only the case that `failed` has recorded, on other code."""
-    return with_findings(given, partial(_run_again, exercise, failed, given, manager, id))
+    with followed_by():
+        return with_findings(given, partial(_run_again, exercise, failed, given, manager, id))
 
 
 def _run_again(exercise: Exercise, failed: Observation, given: Any, manager: Any, id: str) -> Observation:
@@ -223,7 +245,7 @@ def _explored(exercise: Exercise, given: Any, seen: Observation) -> Observation:
 
     runs = 0
     for plan in exercise.explore:
-        failure, tried = search(exercise, plan, _searched_script(exercise, plan), given)
+        failure, tried = search(exercise, plan, _searched_script(exercise, plan), given, runs)
         if failure is not None:
             return failure if passed or judge(exercise, failure).mistake == first.mistake else seen
         runs += tried

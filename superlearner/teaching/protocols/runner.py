@@ -2,7 +2,7 @@
 
 import inspect
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from math import ceil, inf
@@ -18,6 +18,7 @@ from superlearner.teaching.definition.check import (
     Evidence,
     Exercise,
     Finder,
+    Headline,
     Mismatch,
     Mistake,
     Observation,
@@ -27,20 +28,22 @@ from superlearner.teaching.definition.check import (
 from superlearner.teaching.grading import seeds
 from superlearner.teaching.grading.budget import Costs, budget_mismatch, budget_trace, exceeded
 from superlearner.teaching.grading.findings import unnoticed_errors
+from superlearner.teaching.grading.interim import broken, current_interim
 from superlearner.teaching.grading.printed import printed_by_members
 from superlearner.teaching.grading.real_clock import REAL_CLOCK, reads_real_clock
 from superlearner.teaching.grading.thorough import effort
 from superlearner.teaching.grading.trial import CheckAborted, Trial
+from superlearner.teaching.grading.verdicts import CRASHED
 from superlearner.teaching.protocols.spent_timers import SPENT_TIMERS, timers_fired_once
-from superlearner.testing.exploration.batches import Tally
+from superlearner.testing.exploration.batches import BATCH_RUNS, Batch, Player, Tally
 from superlearner.testing.exploration.caveats import caveats
 from superlearner.testing.exploration.network_search import NetworkCounterexample, NetworkSearch
 from superlearner.testing.exploration.network_shrinker import storm_length
-from superlearner.testing.exploration.progress import ProgressLine
 from superlearner.testing.exploration.report import Exploration
 from superlearner.testing.network.run import NetworkRun, NoSuchMessage
 from superlearner.testing.network.simulation.spec import Network, newest
 from superlearner.testing.network.simulation.violations import name_of
+from superlearner.testing.network.simulation.world import SEED_STRIDE, World
 from superlearner.testing.virtual.environment import installed
 
 #: The names of the first five members of a network.
@@ -164,66 +167,107 @@ def _play(network: Network, scenario: DirectedRun, number: int) -> tuple[Network
     return run, {}
 
 
-def _failing_scenario(
-    suite: Suite, network: Network, trial: Trial, line: ProgressLine
-) -> tuple[str, NetworkRun | None]:
+def _failing_scenario(suite: Suite, network: Network, trial: Trial) -> tuple[str, NetworkRun | None]:
     """Play the scenarios until one fails; return its title and its run, if one does."""
+    interim = current_interim()
     for number, scenario in enumerate(suite.scenarios):
-        line.update(f"Simulating run {number + 1} of {suite.total_runs}")
         run, costs = _play(network, scenario, number)
         trial.answers["measured"].append(costs)
         if run.violation is not None:
+            interim.failed(_headline(run), partial(_preview_scenario, suite, number))
             trial.answers["options"] = scenario.options
             return scenario.title, run
+        interim.passed("scripted run", number + 1, len(suite.scenarios))
         trial.output = trial.output or printed_by_members(run)
     return "", None
 
 
-def _shrunk(run: NetworkRun, line: ProgressLine) -> tuple[Exploration, Tally]:
-    """Return the report and tally of shrinking a scenario's run."""
-    search = _search(run.network, run.seed, 1, line)
+def _shrunk(run: NetworkRun) -> tuple[Exploration, Tally]:
+    """Return the report and tally of shrinking a scenario's run. The hint may depend on its timing, so that stays."""
+    search = NetworkSearch(run.network, run.seed, inf, 1, None, cuts_time=False)
     return search.shrink(run), search.tally
 
 
-def _searches(
-    suite: Suite, network: Network, trial: Trial, line: ProgressLine
-) -> Iterator[tuple[Exploration, Tally]]:
+def _searches(suite: Suite, network: Network, trial: Trial) -> Iterator[tuple[Exploration, Tally]]:
     """Yield the report and tally of each search."""
-    runs = suite.runs_per_search
+    runs, factor = suite.runs_per_search, effort.get().factor
     for number, options in enumerate(suite.searches):
         trial.answers["options"] = options
-        search = _search(replace(network, **options), seeds.seeded(number), runs, line)
+        search = _search(suite, network, number, runs, earlier=number * runs)
         yield search.explore(), search.tally
-    if effort.get().factor > 1:
+    if factor > 1:
         for number, options in enumerate(suite.searches):
             trial.answers["options"] = options
-            yield _search_further(replace(network, **options), seeds.seeded(number), runs, line)
+            earlier = runs * (len(suite.searches) + number * (factor - 1))
+            yield _search_further(partial(_search, suite, network, number, factor * runs, earlier), runs)
 
 
-def _search(network: Network, seed: int, runs: int, line: ProgressLine) -> NetworkSearch:
-    """Return a search whose shrinking keeps the timing, from which the choice of a hint may follow."""
-    return NetworkSearch(network, seed, inf, runs, line, cuts_time=False)
+def _search(suite: Suite, network: Network, number: int, runs: int, earlier: int) -> NetworkSearch:
+    """Return one of a suite's searches, after `earlier` random runs. It keeps the timing, as `_shrunk` does."""
+    interim = current_interim()
+    total = suite.runs_per_search * len(suite.searches) * effort.get().factor
+
+    def on_progress(report: Exploration) -> None:
+        interim.passed("random run", earlier + report.runs, total)
+
+    def on_failure(found: World) -> None:
+        interim.failed(_headline(found), partial(_preview_search, suite, number, found.seed % SEED_STRIDE))
+
+    network = replace(network, **suite.searches[number])
+    return NetworkSearch(
+        network, seeds.seeded(number), inf, runs, on_progress, cuts_time=False, on_failure=on_failure
+    )
 
 
-def _without_idle_time(suite: Suite, run: NetworkRun, line: ProgressLine) -> NetworkRun:
+def _preview_scenario(suite: Suite, number: int, given: Any) -> Headline | None:
+    run, _ = _play(suite.network(given), suite.scenarios[number], number)
+    return None if run.violation is None else _headline(run)
+
+
+def _preview_search(suite: Suite, number: int, run: int, given: Any) -> Headline | None:
+    """Play a random run, if this check makes it. It is drawn from what the earlier runs of its batch have shown."""
+    runs = suite.runs_per_search
+    if run >= runs * effort.get().factor:
+        return None
+    first = run - (run if run < runs else run - runs) % BATCH_RUNS
+    # A batch that ends after run 0 would give that run faults.
+    batch = Batch(seeds.seeded(number), first, max(2, run + 1), check_determinism=False)
+    player = Player(replace(suite.network(given), **suite.searches[number]))
+    player.play(batch, Tally())
+    return None if player.failed is None else _headline(player.failed)
+
+
+def _headline(run: World | NetworkRun) -> Headline:
+    """Return what shrinking a failed run does not change."""
+    violation = run.violation
+    assert violation is not None
+    if violation.property == "crash":
+        return Headline("crashed", f"{CRASHED}{violation.message}")
+    if violation.property == "endless_loop":
+        return Headline("wrong", f"{violation.message}.")
+    if violation.is_error:
+        return Headline("wrong", _untestable(run.network, violation))
+    return broken(_broken_rule(run))
+
+
+def _without_idle_time(suite: Suite, run: NetworkRun) -> NetworkRun:
     """Cut stretches of time out of a shrunk run, unless that changes the features by which its hint is chosen."""
     if run.network.allowed >= {"delay_message", "clock_jump"}:  # any step could be removed already
         return run
     if storm_length(run):
         return run
-    found = NetworkSearch(run.network, run.seed, inf, 1, line).shrink(run).counterexample
+    found = NetworkSearch(run.network, run.seed, inf, 1, None).shrink(run).counterexample
     if not isinstance(found, NetworkCounterexample) or len(found.run.steps) >= len(run.steps):
         return run
     return found.run if set(suite.features(found.run)) == set(suite.features(run)) else run
 
 
-def _search_further(network: Network, seed: int, done: int, line: ProgressLine) -> tuple[Exploration, Tally]:
+def _search_further(new_search: Callable[[], NetworkSearch], done: int) -> tuple[Exploration, Tally]:
     """Play the runs that a thorough check adds to those that are `done`.
 
     They are the same in this process, which takes over if the cluster cannot run the code or runs it differently.
     """
-    factor, cluster = effort.get()
-    new_search = partial(_search, network, seed, factor * done, line)
+    cluster = effort.get().cluster
     warnings = set()
     if cluster is not None:
         with suppress(NotSerializable, ClusterClosed):
@@ -252,20 +296,17 @@ def _network(suite: Suite, trial: Trial) -> Network:
 def _check(suite: Suite, budget: Costs, trial: Trial) -> None:
     network = _network(suite, trial)
     total = Tally()
-    with closing(ProgressLine()) as line:
-        title, directed = _failing_scenario(suite, network, trial, line)
-        if directed is not None and storm_length(directed):  # it cannot be shrunk
-            _keep(suite, trial, title, directed)
-            return
-        reports = _searches(suite, network, trial, line) if directed is None else [_shrunk(directed, line)]
-        for report, tally in reports:
-            total.add(tally)
-            if not report.ok:
-                break
-        found = report.counterexample
-        failed = (
-            _without_idle_time(suite, found.run, line) if isinstance(found, NetworkCounterexample) else None
-        )
+    title, directed = _failing_scenario(suite, network, trial)
+    if directed is not None and storm_length(directed):  # it cannot be shrunk
+        _keep(suite, trial, title, directed)
+        return
+    reports = _searches(suite, network, trial) if directed is None else [_shrunk(directed)]
+    for report, tally in reports:
+        total.add(tally)
+        if not report.ok:
+            break
+    found = report.counterexample
+    failed = _without_idle_time(suite, found.run) if isinstance(found, NetworkCounterexample) else None
     trial.answers["reached"] = {name: total.reached[name] for name in report.coverage.reached}
     trial.answers["warnings"] = list(caveats(network, total, passed=report.ok))
     if failed is not None:
@@ -336,14 +377,28 @@ def _keep(suite: Suite, trial: Trial, title: str, run: NetworkRun) -> None:
             raise CheckAborted(f"{violation.message}. Does a loop in your code never end?")
     elif violation.is_error:  # the mistakes that break this property would not explain that
         trial.line = run.failing_line
-        raise CheckAborted(
-            f"The check could not test that {_requirement(run.network, violation.property)} "
-            f"With the values from your code, that test raised {violation.message}"
-        )
+        raise CheckAborted(_untestable(run.network, violation))
     else:
         # `suite.features` may read the whole trace, which for a storm could take minutes.
         features = (_STORM,) if storm else suite.features(run)
         answers["failed"] = violation.property, {title, *_faults_in(shown.trace), *features}
+
+
+def _untestable(network: Network, violation: TracedViolation) -> str:
+    return (
+        f"The check could not test that {_requirement(network, violation.property)} "
+        f"With the values from your code, that test raised {violation.message}"
+    )
+
+
+def _broken_rule(run: World | NetworkRun) -> str:
+    """Return the requirement that a run has broken, as a sentence."""
+    assert run.violation is not None
+    if run.violation.property == "snapshot_isolation":
+        rule = _snapshot_rule(run.network, run.violation, run.history)
+    else:
+        rule = _requirement(run.network, run.violation.property)
+    return rule[0].upper() + rule[1:]
 
 
 def _requirement(network: Network, name: str) -> str:
@@ -375,12 +430,7 @@ def _mismatches(mistakes: tuple[Mistake, ...], budget: Costs, seen: Observation)
         yield budget_mismatch(budget, seen.answers["attempt"])
     elif "failed" in seen.answers:
         run = seen.answers["run"]
-        name, _ = seen.answers["failed"]
-        if name == "snapshot_isolation":
-            rule = _snapshot_rule(run.network, run.violation, run.history)
-        else:
-            rule = _requirement(run.network, name)
-        yield Mismatch(rule[0].upper() + rule[1:], "", run.violation.message)
+        yield Mismatch(_broken_rule(run), "", run.violation.message)
     elif any(mistake.found(seen) is not None for mistake in mistakes):  # a crash that the lesson explains
         yield Mismatch("No handler raises an exception.", "", seen.answers["run"].violation.message)
 

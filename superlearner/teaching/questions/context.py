@@ -6,7 +6,7 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 from superlearner.errors import SuperlearnerError
-from superlearner.teaching.definition.check import Exercise, Puzzle, Question
+from superlearner.teaching.definition.check import Exercise, Preview, Puzzle, Question
 from superlearner.teaching.definition.course import short_name
 from superlearner.teaching.definition.lesson import Lesson
 from superlearner.teaching.grading.attack_moves import refuse_in_attack
@@ -38,6 +38,8 @@ class LessonContext:
         self.experiment: Experiment | None = None
         #: The exercise and the solution of each network from `Questions.network`.
         self.networks: WeakKeyDictionary[Any, tuple[Exercise, Any]] = WeakKeyDictionary()
+        #: For each exercise, the run that failed in its last check, if that can be previewed.
+        self.failed_runs: dict[str, tuple[Preview, ...]] = {}
         for question in self.questions.values():
             NOTEBOOK.words.update(() if isinstance(question, Exercise | Puzzle) else question.choices)
         self._carry_predictions_over()

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable
+from contextlib import nullcontext
 from dataclasses import replace
 from types import FunctionType
 from typing import Any
@@ -13,6 +14,7 @@ from superlearner.teaching.definition.check import Exercise, Observation, Verdic
 from superlearner.teaching.definition.exercise_script import plain, worked_solution
 from superlearner.teaching.grading.budget import budget_trace
 from superlearner.teaching.grading.failure_explanation import explained
+from superlearner.teaching.grading.interim import Interim
 from superlearner.teaching.grading.kernel_history import NOTEBOOK, interruptible
 from superlearner.teaching.grading.learner_traceback import untouched_line
 from superlearner.teaching.grading.missing_await import await_warnings
@@ -26,6 +28,7 @@ from superlearner.teaching.housekeeping.pager_night import is_night
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.teaching.questions import challenges, my_code, results
 from superlearner.teaching.questions.context import LessonContext, NoQuestion
+from superlearner.teaching.questions.early_card import early_card, is_watched
 from superlearner.teaching.ui import feedback
 from superlearner.teaching.ui.feedback import Shown, show_note
 from superlearner.views.text import numbers as fmt
@@ -46,10 +49,25 @@ def check(
     if is_borrowed(context, exercise, given):
         text = f"This {exercise.defines} is the worked solution from q.use. Run your own cell, then this one."
         return show(context, Verdict(exercise.id, "not tried", text), exercise, [], real=context.real)
+    is_early = is_watched() and not outdated_base(context, given)  # whose failure would not count
+    with early_card(context, exercise) if is_early else nullcontext() as interim:
+        return _checked(context, exercise, given, cluster, sandbox, seen, show, interim)
+
+
+def _checked(
+    context: LessonContext,
+    exercise: Exercise,
+    given: Any,
+    cluster: Any,
+    sandbox: str | None,
+    seen: Observation,
+    show: Callable[..., Shown],
+    interim: Interim | None,
+) -> Shown:
     is_unchanged = _has_failed_before(context, exercise, given)
     with interruptible():
         if exercise.script:
-            seen = _run(context, exercise, given, cluster)
+            seen = _run(context, exercise, given, cluster, interim=interim)
         elif cluster is not None and is_night(cluster):
             seen = Observation(forgotten_faults=NIGHT)
         else:
@@ -301,6 +319,7 @@ def _run(
     given: Any,
     cluster: Any = None,
     only: Observation | None = None,
+    interim: Interim | None = None,
 ) -> Observation:
     """Run a solution as the exercise prescribes, or in the case of one earlier record; return what was observed."""
     close_drills("A check has started.")
@@ -321,9 +340,10 @@ def _run(
     else:
         id = context.sandbox_for(exercise)
         other_nodes = restore_nodes(cluster) if exercise.needs_cluster else None
-        seen = (
-            repeat(exercise, only, given, cluster, id) if only else run_solution(exercise, given, cluster, id)
-        )
+        if only:
+            seen = repeat(exercise, only, given, cluster, id)
+        else:
+            seen = run_solution(exercise, given, cluster, id, interim)
         return replace(seen, other_nodes=other_nodes)
     return Observation(aborted=problem)
 

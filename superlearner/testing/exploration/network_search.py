@@ -80,7 +80,10 @@ class NetworkCounterexample(Counterexample):
 
 
 class NetworkSearch:
-    """One call of `explore` for a network. Without `cuts_time`, shrinking never moves a step to an earlier time."""
+    """One call of `explore` for a network.
+
+    Without `cuts_time`, shrinking never moves a step to an earlier time. `on_failure` gets a run before it is shrunk.
+    """
 
     def __init__(
         self,
@@ -92,11 +95,13 @@ class NetworkSearch:
         *,
         check_determinism: bool = True,
         cuts_time: bool = True,
+        on_failure: Callable[[World], object] = lambda _found: None,
     ) -> None:
         self._network = network
         self._runs = Batch(seed, 0, runs, check_determinism)
         self._progress = progress
         self._cuts_time = cuts_time
+        self._on_failure = on_failure
         self._player = Player(network)
         self._began = wall_clock()
         self._deadline = self._began + seconds
@@ -175,6 +180,7 @@ class NetworkSearch:
 
     def _shrink(self, found: World) -> Exploration:
         assert found.violation is not None
+        self._on_failure(found)
         self._shrinker = Shrinker(self._player, found, self._notify)
         is_repeatable = self._shrinker.shrink(cuts_time=self._cuts_time)
         self._tally.warnings |= self._shrinker.warnings

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Collection, Iterator
-from contextlib import closing
 from time import monotonic as wall_clock
 from typing import TYPE_CHECKING, Any
 
@@ -40,32 +38,36 @@ class ProgressLine:
         """Replace the line, if an update is due."""
         if wall_clock() - self._updated >= _UPDATE_INTERVAL:
             self._updated = wall_clock()
-            self._show(text)
+            self.show(text)
 
-    def close(self) -> None:
-        """Remove the line."""
-        if self._width:
-            self._show("")
-
-    def _show(self, text: str) -> None:
+    def show(self, text: str, html: str = "") -> None:
+        """Replace the line now. A notebook prefers the `html`."""
+        bundle = {"text/plain": text} | ({"text/html": html} if html else {})
         if self._handle is not None:
-            self._handle.update({"text/plain": text}, raw=True)
+            self._handle.update(bundle, raw=True)
         elif in_notebook():
             from IPython.display import display
 
-            self._handle = display({"text/plain": text}, raw=True, display_id=True)
-        elif sys.stderr is not None and sys.stderr.isatty():
+            self._handle = display(bundle, raw=True, display_id=True)
+        elif on_terminal():
             sys.stderr.write(f"\r{text:<{self._width}}\r")
             sys.stderr.flush()
         self._width = len(text)
 
+    def leave(self, text: str, html: str = "") -> None:
+        """Replace the line with something that `close` does not remove."""
+        self.show(text, html)
+        self._width = 0
 
-def with_progress[T](runs: Collection[T]) -> Iterator[T]:
-    """Yield each run while a progress line counts them. The line is removed when the iterator is closed."""
-    with closing(ProgressLine()) as line:
-        for number, run in enumerate(runs, 1):
-            line.update(f"Simulating run {number} of {len(runs)}")
-            yield run
+    def close(self) -> None:
+        """Remove the line."""
+        if self._width:
+            self.show("")
+
+
+def on_terminal() -> bool:
+    """Return whether this program's standard error is a terminal."""
+    return sys.stderr is not None and sys.stderr.isatty()
 
 
 def in_notebook() -> bool:

@@ -186,7 +186,7 @@ def explore(
         else:
             start = partial(search.explore)
     else:
-        selected = fault_plans.select_faults(fault_plans.DEFAULT_FAULTS if faults is None else faults)
+        selected = _selected(faults)
         plan = None
         if replay is not None:
             seed, plan = fault_plans.from_token(replay)
@@ -207,6 +207,25 @@ def explore(
         raise
     finally:
         line.close()
+
+
+def is_searched(plan: Plan, scenario: Scenario, faults: Iterable[str] | None, runs: int) -> bool:
+    """Return whether a search with ``check_determinism=False`` is certain to try a plan within its `runs`.
+
+    That is never so for a pair of faults, which depends on all runs before it.
+    """
+    if len(plan) != 1:
+        return not plan
+    try:
+        baseline = play(scenario, (), _selected(faults))
+    except CannotSimulate:
+        return False
+    singles = fault_plans.injections_at(baseline.boundaries, random.Random(scenario.seed).random)
+    return plan[0] in singles[: runs - 1]
+
+
+def _selected(faults: Iterable[str] | None) -> Callable[[PlannedFault], bool]:
+    return fault_plans.select_faults(fault_plans.DEFAULT_FAULTS if faults is None else faults)
 
 
 def _check(scenario: Any, runs: Any, seed: Any) -> None:

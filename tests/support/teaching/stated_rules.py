@@ -16,7 +16,6 @@ import argparse
 import sys
 import tomllib
 from collections.abc import Iterator, Sequence
-from contextlib import closing
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -29,7 +28,6 @@ from superlearner.teaching.definition.lesson import Lesson, find_lesson
 from superlearner.teaching.grading import seeds
 from superlearner.teaching.grading.verdicts import judge
 from superlearner.teaching.protocols import runner
-from superlearner.testing.exploration.progress import ProgressLine
 from tests.support.teaching.judge_solution import (
     LESSONS,
     SOLUTIONS,
@@ -109,11 +107,10 @@ def checked(lesson: Lesson, id: str, program: str, *, search: bool = False) -> R
 
     def check(suite, _budget, trial):
         network = runner._network(suite, trial)
-        with closing(ProgressLine()) as line:
-            title, run = runner._failing_scenario(suite, network, trial, line)
-            if run is None and search:
-                found = (report.counterexample for report, _ in runner._searches(suite, network, trial, line))
-                title, run = "the search", next((one.run for one in found if one is not None), None)
+        title, run = runner._failing_scenario(suite, network, trial)
+        if run is None and search:
+            found = (report.counterexample for report, _ in runner._searches(suite, network, trial))
+            title, run = "the search", next((one.run for one in found if one is not None), None)
         trial.answers["passed"] = run is None
         if run is not None:
             violation = run.violation
