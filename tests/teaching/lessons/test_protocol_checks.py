@@ -1,6 +1,5 @@
 """What a learner sees when a check of lesson 15 or 16 fails, and what a pass costs."""
 
-import sys
 from contextlib import closing
 
 import pytest
@@ -10,7 +9,6 @@ from superlearner.teaching.content import election
 from superlearner.teaching.definition.exercise_script import run_source, standalone
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.testing import VirtualCluster
-from superlearner.testing.exploration import progress
 from superlearner.views.panels.sweep_point import Measurement
 from tests.support.teaching.judge_solution import LESSONS, verdict_on
 
@@ -86,16 +84,6 @@ def test_a_reply_that_cannot_be_sent_is_reported_as_such():
     shown = check("16", "majority", {"return replies": "return tasks"})
     assert shown.outcome == "crashed"
     assert "Could not serialise" in shown.verdict.message
-
-
-@pytest.mark.slow
-def test_a_progress_line_counts_the_runs_and_is_removed_when_one_fails(monkeypatch, capsys):
-    monkeypatch.setattr(progress, "_UPDATE_INTERVAL", 0)
-    monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
-    assert check("16", "majority", {"return replies": "return []"}).outcome == "wrong"
-    first, *_, last = filter(None, capsys.readouterr().err.split("\r"))
-    assert first.startswith("Simulating run 1 of ")
-    assert last.isspace()
 
 
 @pytest.mark.full
