@@ -16,7 +16,7 @@ from statistics import median
 from superlearner.teaching.definition.exercise_script import run_source, standalone
 from superlearner.teaching.definition.lesson import Lesson, find_lessons
 from superlearner.teaching.grading.interim import Interim
-from superlearner.teaching.grading.schedules import run_solution
+from superlearner.teaching.grading.schedules import likely_runs, run_solution
 from superlearner.teaching.grading.trial import STEP_TIMEOUT
 from superlearner.testing import VirtualCluster
 from superlearner.testing.virtual.runaway_handlers import time_limit
@@ -42,7 +42,7 @@ def seconds_to_headline(lesson: Lesson, path: Path) -> float:
     with VirtualCluster() as cluster, time_limit(STEP_TIMEOUT):
         began = time.process_time()
         try:
-            run_solution(exercise, given, cluster, interim=Interim(None, exercise.previews, stop))
+            run_solution(exercise, given, cluster, interim=Interim(None, likely_runs(exercise), stop))
         except KeyboardInterrupt:
             if not shown:
                 raise

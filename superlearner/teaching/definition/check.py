@@ -262,6 +262,7 @@ class Exercise:
     - ``needs_cluster``: the script injects link or node faults, so it needs a cluster;
     - ``schedule``: the steps of the script, such as orders and faults, which it gets as its second argument;
     - ``schedules``: further schedules by seed, run on a simulated cluster once the first has passed;
+    - ``likely``: the seeds of late schedules that often fail. They are previewed first; the verdict stays the same;
     - ``simpler``: yields simpler versions of a schedule, boldest first, with which a failure is shrunk;
     - ``costs``: reads measurements such as ``{"Messages per write": 6}`` from a run that passed; lower is better. The
       learner sees them beside those of the worked solution, which is run in the same way;
@@ -270,7 +271,7 @@ class Exercise:
       recorded evidence;
     - ``benchmark``: the part of such a script that measures the ``costs``. The worked solution runs only this;
     - ``rerun``: for such a script, repeats only the failure in the record that it gets as its second argument;
-    - ``previews``: for such a script, the runs that are played first, for an early headline;
+    - ``preview``: for such a script, plays a ``likely`` run on a solution, and returns its `Headline` if it fails;
     - ``warnings``: reads sentences that say why the verdict may mean less than it seems to. They follow its message;
     - ``network``: builds the `superlearner.testing.Network` that it judges a solution on, for `Questions.network`;
     - ``finale``: what `Questions.finale` does with a solution on the real cluster;
@@ -318,7 +319,8 @@ class Exercise:
     starter_mistake: str | None = None
     includes: str = ""
     flags_copies: bool = True
-    previews: tuple[Preview, ...] = ()
+    likely: tuple[int | str, ...] = ()
+    preview: Callable[[Any, Any], Headline | None] | None = None
 
 
 @immutable

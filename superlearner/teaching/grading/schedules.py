@@ -10,7 +10,7 @@ from superlearner._util.assertions import require_assertions
 from superlearner._util.immutable import immutable
 from superlearner.core.fault_kinds import sentence
 from superlearner.teaching.definition.challenge import Challenge
-from superlearner.teaching.definition.check import Exercise, Explore, Headline, Observation
+from superlearner.teaching.definition.check import Exercise, Explore, Headline, Observation, Preview
 from superlearner.teaching.grading.attacks import run_attack
 from superlearner.teaching.grading.finders import owner_at
 from superlearner.teaching.grading.findings import with_findings
@@ -163,6 +163,15 @@ def _first_failure(exercise: Exercise, given: Any, seen: Observation, id: str) -
     else:
         interim.passed("scripted test", first + len(exercise.schedules))
     return seen
+
+
+def likely_runs(exercise: Exercise, id: str = "check") -> tuple[Preview, ...]:
+    """Return the previews of the runs that an exercise lists as ``likely`` to fail."""
+
+    def schedule(seed: Any, given: Any) -> Headline | None:
+        return _preview(exercise, exercise.schedules[seed], id, given)
+
+    return tuple(partial(exercise.preview or schedule, run) for run in exercise.likely)
 
 
 def _preview(exercise: Exercise, steps: tuple[Any, ...], id: str, given: Any) -> Headline | None:

@@ -25,7 +25,6 @@ from superlearner.teaching.definition.check import (
     Raised,
     Trace,
 )
-from superlearner.teaching.definition.lesson import InvalidLesson
 from superlearner.teaching.grading import seeds
 from superlearner.teaching.grading.budget import Costs, budget_mismatch, budget_trace, exceeded
 from superlearner.teaching.grading.findings import unnoticed_errors
@@ -484,20 +483,14 @@ def _means(scenarios: list[Costs]) -> dict[str, float]:
     return {label: fmean(found) for label, found in values.items()}
 
 
-def exercise(
-    suite: Suite, *, praise: str, mistakes: tuple[Mistake, ...], likely: Sequence[str] = (), **options: Any
-) -> Exercise:
+def exercise(suite: Suite, *, praise: str, mistakes: tuple[Mistake, ...], **options: Any) -> Exercise:
     """Return an exercise that passes if no run of `suite` violates a property.
 
     With ``budget={label: limit}``, the costs that its directed runs measure must also be within these limits.
     ``broke("budget", during=label)`` recognises a correct solution that exceeds one.
-
-    `likely` has the titles of directed runs that come late and often fail. They are played first as well, so that the
-    learner sees a failure sooner. The verdict does not depend on them.
+    ``likely`` lists titles of directed runs; each stands for the first run with that title.
     """
     titles = [scenario.title for scenario in suite.scenarios]
-    if unknown := [title for title in likely if title not in titles]:
-        raise InvalidLesson(f"likely= names {unknown[0]!r}, but no directed run of the suite has that title.")
     budget = options.get("budget", {})
     return Exercise(
         script=lambda trial: _check(suite, budget, trial),
@@ -511,6 +504,6 @@ def exercise(
         mismatches=lambda seen: _mismatches(mistakes, budget, seen),
         warnings=lambda seen: seen.answers["warnings"],
         rerun=lambda trial, failed: _rerun(suite, budget, trial, failed),
-        previews=tuple(partial(_preview_scenario, suite, titles.index(title)) for title in likely),
+        preview=lambda title, given: _preview_scenario(suite, titles.index(title), given),
         **options,
     )

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from superlearner.teaching.definition.check import Exercise, Headline, Preview
 from superlearner.teaching.grading.interim import Interim
 from superlearner.teaching.grading.kernel_history import CheckInterrupted
+from superlearner.teaching.grading.schedules import likely_runs
 from superlearner.teaching.questions.context import LessonContext
 from superlearner.teaching.ui.feedback import show_headline
 from superlearner.testing.exploration.progress import ProgressLine, in_notebook, on_terminal
@@ -39,9 +40,9 @@ def early_card(context: LessonContext, exercise: Exercise) -> Iterator[Interim]:
             line.close()
             print(card.text, file=sys.stderr, flush=True)  # noqa: T201
 
-    previews = dict.fromkeys((*context.failed_runs.get(exercise.id, ()), *exercise.previews))
+    previews = context.failed_runs.get(exercise.id, ()) + likely_runs(exercise, context.sandbox_for(exercise))
     try:
-        yield Interim(line, tuple(previews), on_failure)
+        yield Interim(line, previews, on_failure)
     except KeyboardInterrupt:
         if shown is None:
             raise

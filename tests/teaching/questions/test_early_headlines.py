@@ -8,13 +8,13 @@ import pytest
 
 from superlearner.otp import GenServer, cast
 from superlearner.teaching import Progress, Questions
-from superlearner.teaching.definition.exercise_script import run_source, standalone
-from superlearner.teaching.definition.lesson import find_lesson
+from superlearner.teaching.definition.exercise_script import run_source, standalone, worked_solution
+from superlearner.teaching.definition.lesson import find_lesson, find_lessons
 from superlearner.teaching.grading import schedules
 from superlearner.teaching.grading.failure_explanation import explained
 from superlearner.teaching.grading.interim import Interim
 from superlearner.teaching.grading.kernel_history import NOTEBOOK, CheckInterrupted
-from superlearner.teaching.grading.schedules import run_solution
+from superlearner.teaching.grading.schedules import likely_runs, run_solution
 from superlearner.teaching.grading.thorough import thoroughly
 from superlearner.teaching.protocols import runner
 from superlearner.teaching.protocols.runner import DirectedRun, Suite, exercise
@@ -22,7 +22,7 @@ from superlearner.testing import Network, VirtualCluster
 from superlearner.testing.exploration import progress
 from superlearner.testing.exploration.network_shrinker import Shrinker
 from superlearner.testing.network.simulation.world import SEED_STRIDE
-from tests.support.teaching.judge_solution import LESSONS
+from tests.support.teaching.judge_solution import LESSONS, exercises
 
 BREAKS = "Your code breaks this requirement: "
 NO_REPLIES = ("return replies", "return []")
@@ -139,7 +139,7 @@ def test_a_likely_scenario_gives_the_headline_but_not_the_verdict(cluster):
 
     scenarios = tuple(DirectedRun(title, lambda run: run.stabilize()) for title in ("one", "two"))
     greet = greeting(early, late, scenarios=scenarios, likely=("two",))
-    [(headline, _), _], verdict = failures(greet, Greeter, cluster, greet.previews)
+    [(headline, _), _], verdict = failures(greet, Greeter, cluster, likely_runs(greet))
     assert (headline.text, verdict.mismatch.requirement) == (f"{BREAKS}Late.", "Early.")
 
 
@@ -168,7 +168,8 @@ def test_a_schedule_has_its_headline_before_it_is_shrunk(cluster, monkeypatch):
         run_solution(shop, given, cluster, interim=Interim(None, (), lambda *failure: found.append(failure)))
     [(headline, again)] = found
     assert headline.text.startswith(BREAKS)
-    assert again(given) == headline
+    [likely] = likely_runs(replace(shop, likely=(1,)))
+    assert again(given) == likely(given) == headline
     assert again(solution("12", "shop")) is None
 
 
@@ -182,3 +183,11 @@ def test_a_fault_is_previewed_only_if_this_search_injects_it(cluster):
         assert again(given) == headline
     assert headline.text == f"{BREAKS}{verdict.mismatch.requirement}"
     assert again(given) is None
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("taught", find_lessons(LESSONS), ids=lambda taught: taught.name)
+def test_the_likely_runs_of_the_course_exist_and_pass_the_worked_solutions(taught):
+    for checked in exercises(taught).values():
+        for preview in likely_runs(checked):
+            assert preview(worked_solution(taught, checked)) is None
