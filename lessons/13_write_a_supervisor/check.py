@@ -213,6 +213,7 @@ SHUTDOWN = stage(
     id="shutdown",
     title="Restart types and graceful shutdown",
     defines="graceful",
+    likely=(4, 7, 8),
     schedule=(Start(SLOW), Exits("prices", "kill", wait=0.5), SHUT_DOWN),
     schedules=numbered(
         *map(every_reason, ("permanent", "transient", "temporary")),
@@ -284,6 +285,7 @@ INTENSITY = stage(
     id="intensity",
     title="rest_for_one with restart intensity",
     defines="rest_for_one",
+    likely=(9, 8, 10, 14),
     schedule=(Start(SLOW, "rest_for_one", (1, 600)), Exits("seats", "kill"), Exits("till", "kill")),
     schedules=numbered(
         crashes((2, 4.5), 1, 1, 1, names=("prices", "seats", "till")),

@@ -249,6 +249,7 @@ BUDGET = stage(
     id="budget",
     title="Backoff, jitter and a retry budget",
     defines="Retrier",
+    likely=(10, 5),
     praise="Your client masks brief errors, charges no one twice, and lets the bank recover from a stall.",
     costs=lambda seen: {
         "Recovery time after the stall (s)": recovery(seen.answers["report"]),
@@ -324,6 +325,7 @@ BREAKER = stage(
     id="breaker",
     title="A circuit breaker",
     defines="Breaker",
+    likely=(6,),
     praise="Your breaker ignores brief errors, fails fast in an outage, and closes again afterwards.",
     costs=lambda seen: {
         "Recovery time after an outage (s)": recovery(seen.answers["report"]),
@@ -397,6 +399,7 @@ SHEDDING = stage(
     id="shedding",
     title="Load shedding",
     defines="Shedder",
+    likely=(10,),
     praise="Your bank wastes no work, rejects early under overload, and recovers even with eager clients.",
     costs=lambda seen: {
         "Slowest payment under overload (ms)": slowest_reply(seen.answers["report"]),

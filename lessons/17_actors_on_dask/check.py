@@ -87,6 +87,7 @@ JOB = Exercise(
     traces=calls_made,
     needs_cluster=True,
     defines="prepare",
+    likely=(4, 5, 6),
     passed=lambda seen: None if "totals" in seen.answers else [],
     praise="The totals stayed exact despite reruns, worker failures, overlapping runs and actor crashes.",
     costs=lambda seen: {

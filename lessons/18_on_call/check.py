@@ -96,6 +96,7 @@ RUNBOOK = Exercise(
     traces=requests_made("The incident, and your requests", 8, 8),
     needs_cluster=True,
     defines="mitigate",
+    likely=(3,),
     passed=no_problem,
     praise="In every incident, your runbook found the cause, stayed within the error budget, and left healthy "
     "sandboxes alone.",
@@ -183,6 +184,7 @@ RELOAD = Exercise(
     mismatches=mismatch,
     needs_cluster=True,
     defines="FixedHall",
+    likely=(8,),
     passed=no_problem,
     praise="Despite crashes and reloads under load, no seat was sold twice and no customer lost a seat.",
     # A durable hall checkpoints its whole state before each reply.

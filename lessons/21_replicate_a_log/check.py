@@ -106,6 +106,7 @@ APPEND = exercise(
     id="append",
     title="Append and repair",
     defines="Replicator",
+    likely=("a leader restarts, and gets the replies to its last messages",),
     praise="Logs with a common entry agreed up to it, and every follower got its leader's log.",
     mistakes=(
         Mistake(
@@ -237,6 +238,7 @@ COMMIT = exercise(
     id="commit",
     title="Commit",
     defines="Committer",
+    likely=("a voter has not heard of a commit", "two of five nodes crash"),
     praise="No committed entry was lost or contradicted, and commands committed once the faults had ended.",
     mistakes=(
         Mistake(
@@ -338,6 +340,11 @@ RESTART = exercise(
     id="restart",
     title="Restarts",
     defines="DurableLog",
+    likely=(
+        "a leader restarts and is asked to vote",
+        "a follower replies, and restarts",
+        "a voter loses power",
+    ),
     praise="No restart lost a committed entry or a vote, and the log recovered without new commands.",
     mistakes=(
         Mistake(
@@ -432,6 +439,11 @@ BACKTRACK = exercise(
     id="backtrack",
     title="Catch up quickly",
     defines="Raft",
+    likely=(
+        "a follower lacks many entries",
+        "commands arrive one at a time",
+        "a follower has many conflicting entries",
+    ),
     finale=FINALE,
     praise="Your Raft repaired long logs in a few messages, and met every earlier requirement.",
     mistakes=(

@@ -355,6 +355,13 @@ SNAPSHOTS = exercise(
     id="snapshots",
     title="Snapshots",
     defines="CompactStore",
+    likely=(
+        "a follower catches up, and then gets a retry as the leader",
+        "a deposed leader gets a snapshot",
+        "a voter restarts between two candidates",
+        "a follower is ahead of the leader's snapshot",
+        "there are many requests",
+    ),
     praise="The log stayed short, and nothing was lost in a restart or while a member caught up.",
     finale=Finale(finale_network, members_agree, victim=leader, buttons=BUTTONS, goals=GOALS),
     mistakes=(

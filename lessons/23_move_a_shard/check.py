@@ -178,6 +178,7 @@ HANDOVER = exercise(
     id="handover",
     title="Hand over",
     defines="Server",
+    likely=("a show must move on before its move has ended",),
     praise="Each show had one owner at a time, each purchase sold one ticket, and every move finished.",
     mistakes=(
         Mistake(
@@ -305,6 +306,12 @@ RESTART = exercise(
     id="restart",
     title="Restarts",
     defines="DurableServer",
+    likely=(
+        "the power fails",
+        "the power fails while two shows move",
+        "servers restart between two configurations",
+        "servers that have had a show restart between two configurations",
+    ),
     praise="No restart lost a shard, a sale or a configuration, and none gave a show two owners.",
     finale=Finale(sale_network, audit, victim=owner_of_jazz, buttons=BUTTONS, goals=GOALS),
     mistakes=(

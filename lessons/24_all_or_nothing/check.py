@@ -236,6 +236,7 @@ RECOVERY = exercise(
     id="recovery",
     title="Recovery",
     defines="DurableShop",
+    likely=("all members restart between orders", "a refused request arrives again after a restart"),
     praise="Every promise and every decision survived the restarts, and every order finished.",
     finale=finale(recovery_network, always=reports_agree, goals=GOALS),
     mistakes=(

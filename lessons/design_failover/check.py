@@ -62,6 +62,7 @@ CORRECT = exercise(
     id="correct",
     title="A safe failover",
     defines="BoxOffice",
+    likely=("a server returns during a sale",),
     praise="The answers were linearizable, and either server carried on without the other.",
     starter_mistake="sold_twice",
     mistakes=(NOT_A_BUYER, SOLD_TWICE, FREE_AGAIN, LARGE_WITNESS, NO_FAILOVER, STUCK),

@@ -42,6 +42,7 @@ CORRECT = exercise(
     id="correct",
     title="Unique ticket numbers",
     defines="Kiosk",
+    likely=("the kiosks cannot reach each other for a long time",),
     praise="Every customer got a number of their own.",
     starter_mistake="collides",
     mistakes=(FORGETS, COLLIDES, TOO_HIGH, UNSERVED),

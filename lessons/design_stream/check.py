@@ -42,6 +42,7 @@ CORRECT = exercise(
     id="correct",
     title="Exact totals",
     defines="Consumer",
+    likely=("a consumer stops for good", "the job moves back and forth"),
     praise="Every total was exact, never decreased, and ended complete.",
     starter_mistake="miscounted",
     mistakes=(UNREADABLE, MISCOUNTED, WENT_BACK, INCOMPLETE),
