@@ -49,7 +49,7 @@ def early_card(context: LessonContext, exercise: Exercise) -> Iterator[Interim]:
         if in_notebook():
             card = show_headline(shown, exercise)
             line.leave(card.text, card.html)
-        raise CheckInterrupted("Interrupted: this failure was not recorded.") from None
+        raise CheckInterrupted("Interrupted before the check could show the failing case.") from None
     finally:
         line.close()
     if shown is None:

@@ -90,7 +90,7 @@ def test_the_headline_comes_before_shrinking_and_an_interrupt_records_nothing(
     q, given = on_terminal("16"), solution("16", "majority", *NO_REPLIES)
     with monkeypatch.context() as patch:
         patch.setattr(Shrinker, "shrink", interrupt)
-        with pytest.raises(CheckInterrupted, match="this failure was not recorded"):
+        with pytest.raises(CheckInterrupted, match="could show the failing case"):
             q.check("majority", given)
     early = capsys.readouterr().err
     assert Progress().entries(lesson("16").name) == {}
