@@ -300,13 +300,17 @@ steps = st.one_of(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_entity", [False, True])
-@settings(derandomize=True, deadline=None)
-@given(steps=st.lists(steps, min_size=4, max_size=8), padding=st.sampled_from([0, 2**17]))
-@example(steps=[("callback", [("take", 0)])], padding=2**17)
-@example(steps=[("direct", [("order", 0)]), ("stored", [("pay", 0), ("raise", 0)])], padding=0)
-def test_a_default_actor_behaves_as_a_plain_object(is_entity, steps, padding):
-    with VirtualCluster(nodes=2) as cluster:
-        comparison = Comparison(cluster, is_entity=is_entity, padding=padding)
-        for name, *arguments in itertools.chain(steps, [("fire_timers",), ("kill",)]):
-            getattr(comparison, name)(*arguments)
-            comparison.check()
+@pytest.mark.parametrize("examples", [10, pytest.param(50, marks=pytest.mark.full)])
+def test_a_default_actor_behaves_as_a_plain_object(is_entity, examples):
+    @settings(max_examples=examples)
+    @given(steps=st.lists(steps, min_size=4, max_size=8), padding=st.sampled_from([0, 2**17]))
+    @example(steps=[("callback", [("take", 0)])], padding=2**17)
+    @example(steps=[("direct", [("order", 0)]), ("stored", [("pay", 0), ("raise", 0)])], padding=0)
+    def compare(steps, padding):
+        with VirtualCluster(nodes=2) as cluster:
+            comparison = Comparison(cluster, is_entity=is_entity, padding=padding)
+            for name, *arguments in itertools.chain(steps, [("fire_timers",), ("kill",)]):
+                getattr(comparison, name)(*arguments)
+                comparison.check()
+
+    compare()

@@ -53,6 +53,7 @@ def gate(tmp_path):
     path.touch()
 
 
+@pytest.mark.full_after(1)
 @pytest.mark.parametrize(("where", "crashes"), [("method", 3), ("thread", 4)])
 def test_only_the_call_that_kills_its_shard_ends(real, gate, where, crashes):
     customers = real.actors(Customer, name=where, shards=1, max_seconds=600)
