@@ -180,11 +180,9 @@ class QuickCalls:
             asyncio.wrap_future(self._batch).add_done_callback(self._end_if_done)
 
     def _run(self) -> None:
-        first = self._requests[0]
-        are_stored = is_stored(first)
-        for index, request in enumerate(self._requests):
-            if are_stored and index and not self._stored.begin(first.arguments, request.arguments):
-                return
+        are_stored = is_stored(self._requests[0])
+        requests = self._stored.in_turn(self._requests) if are_stored else self._requests
+        for index, request in enumerate(requests):
             self._started = index + 1  # before `_stop` is read, so that `has_started` misses nothing
             if self._stop and index:
                 self._started = index

@@ -8,12 +8,13 @@ file holds one frame.
 
 import contextlib
 import os
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import TypeAlias
 
 import msgpack
 
-from superlearner._util.os_compat.file_io import open_private
+from superlearner._util.os_compat.file_io import open_private, write_at_start
 from superlearner.sandbox.protocol.actors import BatchProgress
 from superlearner.sandbox.protocol.codec import Codec, encode
 from superlearner.sandbox.protocol.inspection import Inspect, Inspected
@@ -41,18 +42,24 @@ def put(directory: str, frame: Inspect | Inspected | Halt) -> bool:
     return True
 
 
-def overwrite(directory: str, frame: BatchProgress) -> bool:
-    """Write as `put` does, but in place: creating a file would take longer than the call that follows."""
-    content: bytes = msgpack.packb(encode(frame), buf_size=256)  # the default would be mapped anew
+@contextlib.contextmanager
+def overwriting(directory: str) -> Iterator[Callable[[BatchProgress], None]]:
+    """Yield a function that writes in place, as `put` would take longer than a call. Both may raise OSError."""
+    pack = msgpack.Packer(buf_size=256).pack  # the default buffer would be mapped anew each time
+    handle = open_private(f"{directory}/{_NAMES[BatchProgress]}", os.O_WRONLY | os.O_CREAT)
+    size = None
+
+    def write(frame: BatchProgress) -> None:
+        nonlocal size
+        content = pack(encode(frame))
+        if size != len(content):
+            os.ftruncate(handle, size := len(content))
+        write_at_start(handle, content)
+
     try:
-        handle = open_private(f"{directory}/{_NAMES[BatchProgress]}", os.O_WRONLY | os.O_CREAT)
-        try:
-            os.ftruncate(handle, len(content))
-            return os.write(handle, content) == len(content)
-        finally:
-            os.close(handle)
-    except OSError:
-        return False
+        yield write
+    finally:
+        os.close(handle)
 
 
 def take[Filed: _Filed](directory: str, kind: type[Filed]) -> Filed | None:

@@ -4,7 +4,9 @@ The inbox admits only the first call of a batch. The others run before the event
 that it would admit as they are.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Generator, Iterable
+from contextlib import suppress
+from typing import Any
 
 from superlearner.sandbox.actors.stored_calls.inbox import Inbox
 from superlearner.sandbox.actors.turns.runner import Turns
@@ -26,16 +28,23 @@ class StoredBatches:
     def count_following(self, first: Delivery, queued: Iterable[Delivery]) -> int:
         """Return how many of the `queued` calls may run directly after the admitted call `first`."""
         # A call that may have killed the process runs alone, so that another crash counts only against it.
-        if self.directory is None or first.deaths or self._turns.had_running_work:
+        if first.deaths or self._turns.had_running_work:
             return 0
         return self._inbox.count_ordinary(first, queued)
 
-    def begin(self, first: Delivery, call: Delivery) -> bool:
-        """In the actor's thread, return whether the next call of a batch may begin.
+    def in_turn(self, requests: list[Any]) -> Generator[Any]:
+        """In the actor's thread, yield each request of a batch when it may begin.
 
         If it raises, its undo must not erase what a thread of an earlier call has done. If it hangs while it holds the
         GIL, the event loop cannot name it for ``skip_call``, so the node finds its name in a file.
         """
-        assert self.directory is not None
-        progress = BatchProgress(first=first.id, running=call.id)
-        return not self._has_other_work() and inspection_files.overwrite(self.directory, progress)
+        first, *following = requests
+        yield first
+        if not following or self.directory is None:
+            return
+        with suppress(OSError), inspection_files.overwriting(self.directory) as write:
+            for request in following:
+                if self._has_other_work():
+                    return
+                write(BatchProgress(first=first.arguments.id, running=request.arguments.id))
+                yield request

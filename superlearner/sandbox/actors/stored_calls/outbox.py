@@ -114,6 +114,7 @@ class Outbox:
         #: The couriers with calls that are not stored yet.
         self._waiting: dict[str, Courier] = {}
         self._store_failed = False
+        self._is_store_due = self._is_report_due = False
         #: The receivers that had overdue calls at the last check.
         self._overdue: list[str] = []
         #: How many calls have left the table, and how many of those a stored checkpoint is known to lack.
@@ -186,7 +187,13 @@ class Outbox:
         """Store a call; see `Entry`."""
         entry = Entry(receiver, method, arguments, self._now(), timer, source, past)
         self._new.append((entry, held_actors.reference(receiver)))
-        self._loop.call_soon_threadsafe(self._store, context=self._context)
+        if not self._is_store_due:  # waking the loop costs as much as a small call, so once for a batch
+            self._is_store_due = True
+            self._loop.call_soon_threadsafe(self._on_added, context=self._context)
+
+    def _on_added(self) -> None:
+        self._is_store_due = False  # first, or a call that a thread adds meanwhile could be missed
+        self._store()
 
     def delay(self, timer: TimerKey, receiver: str) -> None:
         """Record that a timer will store a call."""
@@ -337,7 +344,13 @@ class Outbox:
             courier.recall()
             del self._couriers[courier.receiver]
             self._waiting.pop(courier.receiver, None)
-        self._loop.call_soon(self.report)  # after the other answers that have arrived with this one
+        if not self._is_report_due:  # after the other answers that have arrived with this one
+            self._is_report_due = True
+            self._loop.call_soon(self._report_answers)
+
+    def _report_answers(self) -> None:
+        self._is_report_due = False
+        self.report()
 
     def _save_drop(self, courier: Courier) -> None:
         """Store that calls were dropped, and only then send the later ones.

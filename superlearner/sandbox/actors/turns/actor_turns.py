@@ -49,7 +49,7 @@ class ActorTurn(Turn):
 
     def begin(self) -> None:
         """Find or take the savepoint. One that an exception restores must have the work of threads that have ended."""
-        self.before = self._savepoints.current() if self.has_caller else None
+        self.before = self._savepoints.current() if self.has_caller or self.is_following else None
         if self.before is None and self._needs_savepoint:
             with suppress(BaseException):  # pickling a value may raise SystemExit
                 self.before = self._savepoints.take()

@@ -121,6 +121,7 @@ class Turns:
             previous = self._ended[-1]
         except IndexError:  # not checked first, as the event loop may settle that turn at any time
             return
+        turn.is_following = True
         turn.follows_unchanged = previous.changes_nothing
         turn.repeats_change = previous.name == turn.name and not previous.changes_nothing
 

@@ -54,6 +54,8 @@ class Turn(ABC):
         self.changes_nothing = False
         #: Whether it counts as a change whatever it does, so that it need not watch the code.
         self.repeats_change = False
+        #: Whether it runs directly after another call of its batch.
+        self.is_following = False
         #: Whether the batch's previous call has changed nothing, so that its check of the code still holds.
         self.follows_unchanged = False
         #: Whether the actor was seen without threads and tasks after its method had returned.
