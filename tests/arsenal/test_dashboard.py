@@ -390,7 +390,7 @@ def test_only_operators_get_the_arguments_and_tracebacks_of_failed_calls(server,
     call.discard()
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @in_a_browser
 def test_an_operator_retries_and_discards_failed_calls_and_a_reader_only_looks(server, world):
     holder = failed_calls(world, "<b>tea</b>", "cake", "jam", "milk")[0].holder

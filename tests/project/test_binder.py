@@ -179,7 +179,7 @@ def test_a_lesson_that_kills_a_node_fits_into_the_memory():
     assert 100 < json.loads(done.stdout)["08"]["MB PSS"] < 1200
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.timeout(600)
 def test_the_steps_of_binder_work_in_a_clean_environment(tmp_path: Path):
     """Install the pins, run postBuild in a copy of the tree, then start a command that inspects the result."""

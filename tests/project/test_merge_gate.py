@@ -81,7 +81,15 @@ MODULES = [
 ]
 #: Long variations in those modules may wait for a release. Each is listed under the test that covers its guarantee.
 VARIATIONS = {
-    "test_backups_of_a_bank_under_traffic_balance": ["test_twenty_backups_of_the_bank_test_keep_its_rules"],
+    "test_backups_of_a_bank_under_traffic_balance": [
+        "test_twenty_backups_of_the_bank_test_keep_its_rules",
+        "test_a_dask_cluster_is_backed_up_and_restored_as_the_manual_says",
+    ],
+    "test_the_books_agree_after_simulated_faults": [
+        "test_it_notices_if_calls_leave_before_they_are_stored",
+        "test_it_notices_if_a_retry_is_not_atomic",
+    ],
+    "test_ctrl_c_saves_the_actors_of_dask_worker": ["test_ctrl_c_saves_the_actors_of_a_subprocess_cluster"],
     "test_a_step_survives_its_nodes_the_scheduler_and_a_reopening": [
         "test_a_thousand_steps_take_effect_once_through_real_kills"
     ],

@@ -55,6 +55,7 @@ def page():
         yield opened
 
 
+@pytest.mark.full
 def test_a_cell_keeps_its_figure_and_the_output_of_its_threads(tmp_path, page):
     lab.write_notebook(tmp_path / "plot.ipynb", DASHBOARD, DRAW)
     with lab.jupyterlab(tmp_path) as url:

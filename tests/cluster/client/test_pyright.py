@@ -57,7 +57,7 @@ def programs():
     }
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.skipif(shutil.which("npm") is None, reason="needs npm")  # or Pyright would download Node.js
 def test_pyright_reports_exactly_the_planted_mistakes(tmp_path, monkeypatch):
     monkeypatch.setenv("PYRIGHT_PYTHON_IGNORE_WARNINGS", "1")  # it would look for a newer version

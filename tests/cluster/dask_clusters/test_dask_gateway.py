@@ -84,7 +84,7 @@ def wait_for_proxy(port):
     pytest.fail("The gateway's proxy does not respond.")
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_actors_work_behind_a_gateway_and_survive_scaling_down(tmp_path, unused_port):
     config = tmp_path / "gateway.py"
     inherited = [name for name in os.environ if name.startswith(("PATH", "PYTHON", "TMPDIR", "SUPERLEARNER"))]

@@ -133,7 +133,7 @@ def command(*words):
     return done.returncode, done.stdout, done.stderr
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.timeout(300)
 def test_a_dask_cluster_is_backed_up_and_restored_as_the_manual_says(tmp_path):
     state, copy = tmp_path / "state", tmp_path / "backups" / "monday"

@@ -72,7 +72,7 @@ def test_it_notices_if_duplicates_run(monkeypatch):
     assert finds("repeated")
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_it_notices_if_calls_leave_before_they_are_stored(monkeypatch):
     def send_immediately(self):
         self.take_new()
@@ -88,7 +88,7 @@ def test_it_notices_if_a_failed_timer_is_dropped(monkeypatch):
     assert finds("lost")
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_it_notices_if_a_retry_is_not_atomic(monkeypatch):
     def in_two_checkpoints(self, ids, *, retry):
         records = list(filter(None, map(self.failed.take, ids)))

@@ -61,6 +61,7 @@ def run_script(tmp_path):
         yield run
 
 
+@pytest.mark.full
 def test_ctrl_c_saves_the_actors_of_a_subprocess_cluster(run_script):
     first, _ = run_script("first")
     first.press_ctrl_c()

@@ -71,7 +71,7 @@ def local():
         yield started
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_a_blocked_worker_or_scheduler_restarts_nothing(tmp_path):
     with (
         dask_by_hand(tmp_path, ["only"], env={"DASK_SUPERLEARNER__LEASE": str(LEASE)}) as address,

@@ -1,5 +1,7 @@
 """A question's options in JupyterLab: a radio group that works with the keyboard, and while the kernel is busy."""
 
+import pytest
+
 from superlearner.teaching.definition.lesson import find_lesson
 from superlearner.teaching.learner.progress import Progress
 from tests.support.pace import scaled
@@ -13,6 +15,7 @@ BLOCK = (
 )
 
 
+@pytest.mark.full
 def test_options_are_a_radio_group(tmp_path, monkeypatch):
     from playwright.sync_api import expect
 

@@ -58,6 +58,7 @@ def close_all(page):
     page.evaluate("[...jupyterapp.shell.widgets('main')].forEach(widget => widget.dispose())")
 
 
+@pytest.mark.full
 def test_the_panel_follows_a_fresh_copy_and_a_move(folder, page):
     fresh = f"{FIRST}_2.ipynb"
     with lab.jupyterlab(folder.parent) as url:

@@ -52,6 +52,7 @@ def open_panel(page, url):
     return panel
 
 
+@pytest.mark.full
 def test_a_learner_resumes_with_the_keyboard_and_sees_their_progress(home, page):
     questions = find_lesson(FIRST).questions()
     for id, question in questions.items():
