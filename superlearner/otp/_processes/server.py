@@ -359,7 +359,8 @@ class ServerProcess(Process):
         request = sender.request
         sender.request = None
         began = sender.arrived and self.kernel.clock()
-        if self.kernel.save_then is not None and self._outside is not None:  # durable, and has started
+        # A sandbox gets `save_then` once it has started. No reply before that leaves it.
+        if self.kernel.is_durable and self.kernel.save_then is not None and self._outside is not None:
             check = partial(self._answered_durably, self._outside.snapshot(), sender, request, began)
             return self._handle_result(self._on_call(request, sender, self.state), check)
         result = self._on_call(request, sender, self.state)
