@@ -8,6 +8,8 @@ import pytest
 
 from superlearner.testing import VirtualCluster
 
+pytestmark = pytest.mark.slow_after(1)
+
 
 class NamedSemaphore(asyncio.Semaphore):
     name = "provider"

@@ -7,6 +7,8 @@ import pytest
 import superlearner as sl
 from superlearner.testing import VirtualCluster
 
+pytestmark = pytest.mark.slow_after(1)
+
 PERIOD = 10
 
 

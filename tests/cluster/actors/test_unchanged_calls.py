@@ -12,6 +12,8 @@ from superlearner.sandbox.actors.turns.turn import Turn
 from superlearner.sandbox.calls.actor_messages import PROCESS, Describe
 from superlearner.testing import VirtualCluster, explore
 
+pytestmark = pytest.mark.slow_after(1)
+
 
 @pytest.fixture
 def cluster():

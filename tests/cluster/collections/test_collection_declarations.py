@@ -13,6 +13,8 @@ from superlearner.errors import ReloadFailed
 from superlearner.sandbox.actors.shard import Shard, current_turn
 from tests.support.cluster.entities import ANN, DISTANT, SHARDS, Cart
 
+pytestmark = pytest.mark.slow_after(1)
+
 
 def ids(cluster):
     return [info.id for info in cluster.sandboxes()]

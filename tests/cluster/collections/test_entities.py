@@ -13,6 +13,8 @@ from superlearner.errors import NotInProcess, NotSerializable
 from superlearner.testing import explore
 from tests.support.cluster.entities import ANN, DISTANT, NEIGHBOUR, SHARDS, Cart
 
+pytestmark = pytest.mark.slow_after(1)
+
 anywhere = pytest.mark.parametrize("other", [NEIGHBOUR, DISTANT], ids=["same shard", "other shard"])
 
 

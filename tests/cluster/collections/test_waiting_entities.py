@@ -13,6 +13,8 @@ from superlearner.core.redaction import for_reader
 from superlearner.errors import MoveFailed, ReloadFailed
 from superlearner.testing import explore
 
+pytestmark = pytest.mark.slow_after(1)
+
 SHARD = "accounts-0-of-1"
 
 

@@ -24,6 +24,8 @@ from superlearner.teaching.submissions.grader import Grade
 from superlearner.teaching.submissions.platforms import Student
 from tests.support.teaching.marking_kit import collect, grade, read_gradebook, write, zipped
 
+pytestmark = pytest.mark.slow_after(1)
+
 LESSON = find_lesson("01")
 NAME = f"{LESSON.name}.ipynb"
 PROGRESS = ".local/share/superlearner/progress.json"
