@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.plugins import lean_collection
-from tests.support.rotation import START_METHODS, deal
+from tests.support.rotation import ALWAYS_SOLVED, START_METHODS, deal
 from tests.support.teaching.solved_lessons import COURSE
 
 ROOT = Path(__file__).parents[2]
@@ -46,16 +46,24 @@ def test_plain_pytest_runs_the_default_suite(pytestconfig):
     assert markers == lean_collection.DEFAULT
 
 
-def test_each_turn_runs_each_notebook_once_and_the_turns_cover_every_combination():
+def test_each_turn_runs_each_notebook_once_and_the_turns_solve_every_lesson_on_every_python():
     notebooks = [path.stem for path in ROOT.glob("notebooks/*.ipynb")]
+    always = [name for name in COURSE if name.startswith(ALWAYS_SOLVED)]
     seen = set()
     for turn in range(len(PYTHONS) * len(START_METHODS)):
         runs = list(deal(PYTHONS, turn))
-        assert Counter(name for _, _, name in runs) == Counter([*notebooks, *COURSE])
+        assert (
+            Counter([*notebooks, *always])
+            <= Counter(name for _, _, name in runs)
+            <= Counter([*notebooks, *COURSE])
+        )
         # Given an empty list of notebooks, pytest would run everything.
         assert {run[:2] for run in runs} >= set(product(PYTHONS, ["simulated", *START_METHODS]))
         seen.update(runs)
-    assert seen >= set(product(PYTHONS, START_METHODS, COURSE))
+    assert seen >= set(product(PYTHONS, START_METHODS, always))
+    assert {(python, name) for python, way, name in seen if way in START_METHODS} == set(
+        product(PYTHONS, COURSE)
+    )
 
 
 @pytest.mark.slow

@@ -15,6 +15,8 @@ ROOT = Path(__file__).parents[2]
 START_METHODS = ("fork", "fork", "spawn")
 #: The tour, the playground, and the lessons that need Dask's tasks or the REST API.
 ON_A_REAL_CLUSTER = ("00_", "17_", "18_", "playground")
+#: Each turn solves these lessons, and a third of the others, whose checks are long searches on a simulated network.
+ALWAYS_SOLVED = ("0", "10_", "11_", "12_", "17_", "18_")
 
 
 def current_turn() -> int:
@@ -22,13 +24,14 @@ def current_turn() -> int:
 
 
 def deal(pythons: Sequence[str], turn: int) -> Iterator[tuple[str, str, str]]:
-    """Yield the Python, the way and the name of each run: every notebook once untouched, and once solved."""
+    """Yield the Python, the way and the name of each run: every notebook once untouched, and many once solved."""
     for place, path in enumerate(sorted(ROOT.glob("notebooks/*.ipynb")), turn):
         cluster = "real" if path.name.startswith(ON_A_REAL_CLUSTER) else "simulated"
         yield pythons[place % len(pythons)], cluster, path.stem
     for place, path in enumerate(sorted(ROOT.glob("tests/teaching/outputs/*.txt")), turn + 2):
         lap, seat = divmod(place, len(pythons))
-        yield pythons[seat], START_METHODS[lap % len(START_METHODS)], path.stem
+        if path.name.startswith(ALWAYS_SOLVED) or place % 3 == 0:
+            yield pythons[seat], START_METHODS[lap % len(START_METHODS)], path.stem
 
 
 if __name__ == "__main__":

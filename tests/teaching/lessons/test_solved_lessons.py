@@ -4,6 +4,7 @@ import nbformat
 import pytest
 
 from tests.support.nbval_kit import run_nbval
+from tests.support.rotation import ALWAYS_SOLVED
 from tests.support.teaching.lesson_kit import refresh_advice, to_try
 from tests.support.teaching.solved_lessons import COURSE, expected_verdicts, with_expected_output
 
@@ -16,7 +17,11 @@ def validate(notebook, folder):
     return run_nbval("--nbval", folder / "solved.ipynb")
 
 
-@pytest.mark.parametrize("name", [FIRST, *(pytest.param(name, marks=pytest.mark.slow) for name in OTHERS)])
+def with_its_suite(name):
+    return pytest.param(name, marks=pytest.mark.slow if name.startswith(ALWAYS_SOLVED) else pytest.mark.full)
+
+
+@pytest.mark.parametrize("name", [FIRST, *map(with_its_suite, OTHERS)])
 def test_solved_lesson_produces_the_expected_output(name, tmp_path):
     done = validate(with_expected_output(name), tmp_path)
     assert done.returncode == 0, f"{done.stdout}\n{refresh_advice(name)}"
