@@ -526,9 +526,12 @@ def test_restarts_back_off_until_sandbox_fails():
     assert isinstance(sim.values["again"], SandboxFailed)
 
 
-def test_a_refused_conversion_is_not_tried_again():
+@pytest.mark.parametrize(
+    "reason", ["another Python has stored it, and it does not load", "its code was pickled by Python 3.14"]
+)
+def test_a_sandbox_of_another_python_is_not_tried_again(reason):
     sim = running("alpha", "beta")
-    sim.tell(InstanceExited("shop", 1, "another Python has stored it, and it does not load", **WHY))
+    sim.tell(InstanceExited("shop", 1, reason, **WHY))
     assert shop(sim).status == "failed"
 
 

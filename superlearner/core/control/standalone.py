@@ -11,7 +11,7 @@ from superlearner.core.control.records import ControlPolicy, SandboxEntry, Waite
 from superlearner.core.control.sandboxes import Sandboxes, explain
 from superlearner.core.scheduling.placement import Placement
 from superlearner.core.supervision.restart import ASKED, should_restart
-from superlearner.errors.sandboxes import is_refused_conversion
+from superlearner.errors.sandboxes import is_from_other_python
 
 
 @dataclass(eq=False, repr=False)
@@ -66,8 +66,8 @@ class StandaloneRestarter:
             self._sandboxes.leave_down(entry, event, reason, failed=failed)
             return
         entry.intensity, allowed = entry.intensity.spend(event.at)
-        # Each attempt would convert the whole state, only to refuse it again.
-        if not allowed or is_refused_conversion(reason):
+        # All nodes have the same Python, and each attempt might convert the whole state, only to refuse it again.
+        if not allowed or is_from_other_python(reason):
             self._sandboxes.leave_down(entry, event, reason, failed=True)
             return
         delay = self._policy.backoff.wait(len(entry.intensity.restarts))
