@@ -127,7 +127,7 @@ class Soak:
 
 
 def main(address):
-    with sl.connect(address, state_dir=False) as cluster:
+    with sl.connect(address) as cluster:
         soak = Soak(cluster)
         tell([True, "ready"])
         for line in sys.stdin:
