@@ -67,6 +67,14 @@ def blank_line(given: Any) -> str:
     ...     return divmod(n, 2)
     >>> blank_line(double), blank_line(halve), blank_line(len)
     ('return ...', '', '')
+
+    The code that a library adds to a class does not count:
+
+    >>> from typing import NamedTuple
+    >>> class Config(NamedTuple):
+    ...     term: int
+    >>> blank_line(Config)
+    ''
     """
     for code in _codes(given):
         statement = statement_of(code)
@@ -154,7 +162,10 @@ def functions(value: Any) -> list[FunctionType]:
         if inspect.isclass(one):
             found[id(one)] = one
             for member in vars(one).values():
-                visit(member)
+                if (
+                    getattr(member, "__module__", None) == one.__module__
+                ):  # not what `NamedTuple` or `Enum` adds
+                    visit(member)
         elif isinstance(one, FunctionType):
             found[id(one)] = one
             for helper in named_globals(one).values():
