@@ -162,9 +162,8 @@ def functions(value: Any) -> list[FunctionType]:
         if inspect.isclass(one):
             found[id(one)] = one
             for member in vars(one).values():
-                if (
-                    getattr(member, "__module__", None) == one.__module__
-                ):  # not what `NamedTuple` or `Enum` adds
+                # Skip the methods that a library adds, as `NamedTuple` and `Enum` do.
+                if getattr(member, "__module__", None) == one.__module__:
                     visit(member)
         elif isinstance(one, FunctionType):
             found[id(one)] = one
