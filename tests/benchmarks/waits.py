@@ -1,9 +1,9 @@
-"""Times what users wait for, and rewrites its table in the manual: ``python tests/benchmarks/waits.py [PART ...]``.
+"""Times what users wait for, and rewrites its table in the README: ``python tests/benchmarks/waits.py [PART ...]``.
 
 Each row has a floor or a peer that is measured in the same process. With ``--against``, the measurements alternate with
 those of another checkout. Run this on an idle machine, with the ``lab``, ``site`` and ``test`` extras, and with
-``SUPERLEARNER_TEST_OTHER_PYTHON`` set to an environment's interpreter of another version. A run of all parts writes the
-table, and the comparison into the README of this folder.
+``SUPERLEARNER_TEST_OTHER_PYTHON`` set to an environment's interpreter of another version. Only a run of all parts with
+``--against`` writes the table.
 """
 
 import argparse
@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from alone import MeasurementFailed, measure
-from page import PAGE, markdown, shown, within
+from page import markdown, shown, within
 
 README = Path(__file__).with_name("README.md")
 #: The seconds of each workload, at one size or two.
@@ -161,10 +161,10 @@ def version_of(python: str) -> str:
     return subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
 
 
-def write(page: Path, heading: list[str], rows: list[list[str]]) -> None:
-    """Replace the table of waits in a page."""
+def write(heading: list[str], rows: list[list[str]]) -> None:
+    """Replace the table of waits in the README of this folder."""
     text = f"Measured on {dt.datetime.now(dt.UTC):%Y-%m-%d}.\n\n{markdown(heading, rows)}"
-    page.write_text(within(page.read_text("utf-8"), "waits", text), encoding="utf-8")
+    README.write_text(within(README.read_text("utf-8"), "waits", text), encoding="utf-8")
 
 
 def main() -> None:
@@ -193,10 +193,8 @@ def main() -> None:
         rows += found
         failed += [] if found or options.tiny else [name]
 
-    if not (options.parts or options.tiny):
-        write(PAGE, heading[:-1], [row[:-1] for row in rows])
-        if options.against:
-            write(README, [heading[0], heading[-1]], [[row[0], row[-1]] for row in rows if row[-1] != "–"])
+    if options.against and not (options.parts or options.tiny):
+        write(heading, rows)
     if failed:
         sys.exit(f"These parts have failed: {' '.join(failed)}")
 

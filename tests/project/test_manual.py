@@ -226,7 +226,6 @@ LIMITS = {
     "last 16 KiB": "sandbox.spawn.output:PAST_KEPT",
     "state over 16 KiB": "otp._processes.handler_savepoints:MAX_SMALL",
     "128 KiB": "sandbox.payloads.parcel:LARGE",
-    "256 KiB or more": "sandbox.state_files:MIN_STATE_FILE_SIZE",
     "state of 1 MiB": "core.durability.checkpoints:LARGE",
     "at most 8 checkpoints": "core.durability.set_aside:MAX_SET_ASIDE",
     "adds up to 8 KiB": "core.durability.change_log:TAIL",

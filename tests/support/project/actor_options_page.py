@@ -33,7 +33,7 @@ def table() -> str:
         "",
         f"- These apply to a [collection](#using-a-collection) as a whole: {listed(whole)}.",
         f"- A collection accepts only the defaults of these: {listed(refused)}. The rest apply to each shard.",
-        f"- All options are *reserved*, except {listed(free)}.",
+        f"- A constructor's parameter takes precedence over these: {listed(free)}.",
     ]
     return "\n".join(lines) + "\n"
 

@@ -89,8 +89,8 @@ class Signature(Protocol):
         accept_edits: Annotated[
             Any,
             Option(
-                'With `if_exists="reload"`, the classes whose [refused edits](reloading.md#edits-that-must-be-meant) '
-                "are meant.",
+                'With `if_exists="reload"`, the names of the [refused edits](reloading.md#refused-edits) '
+                "that you accept.",
                 "whole",
             ),
         ] = ...,
