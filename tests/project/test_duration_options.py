@@ -38,14 +38,25 @@ FORMS = ["1000 ms", timedelta(seconds=1), np.timedelta64(10**9, "ns"), np.int64(
 
 #: Classes that we create and users read, and functions that look up a point in time in them.
 RESULTS = {
-    *("Alert", "CallTimeout", "ClusterSnapshot", "Entry", "Event", "Exploration", "LastException", "Message"),
-    *("NetworkStep", "NotEnded", "Observation", "Operation", "PendingTimer", "Rows", "RunningCall", "Sample"),
+    *(
+        "Alert",
+        "CallTimeout",
+        "ClusterSnapshot",
+        "Customer",
+        "Entry",
+        "Event",
+        "Exploration",
+        "LastException",
+    ),
+    *("LinkInfo", "Message", "NetworkStep", "NotEnded", "Observation", "Operation", "PendingTimer", "Press"),
+    *("RecordedCall", "Rows", "RunningCall", "Sample"),
     *("Trace", "TraceEvent", "TreeNode", "TreeView", "Verdict", "owner_at", "request_ids"),
 }
 #: Numbers that are points in time, or no times at all.
 OTHER_NUMBERS = {
     *("began", "now", "predicted_at", "since", "time"),
-    *("bytes_per_second", "cpu", "end", "hours", "probability", "start"),
+    *("bytes_per_second", "cpu", "end", "hours", "probability", "rate", "start"),
+    "moves",  # of a drill, where a string is the label of a button
 }
 
 
