@@ -35,7 +35,16 @@ def write_manifest(root: Path, names: list[str]) -> None:
 
 
 def refuse_altered_backup(root: Path) -> None:
-    """Raise `InvalidSpec` if `root` is a backup that no cluster has opened, and has other files than it should."""
+    """Raise `InvalidSpec` if `root` is a backup that no cluster has opened, and has other files than it should.
+
+    It also raises if a backup is inside `root`, which is where ``cp`` puts it if `root` exists.
+    """
+    if nested := min(root.glob(f"*/{MANIFEST}"), default=None):
+        raise InvalidSpec(
+            f"state_dir={str(root)!r} has the backup {nested.parent.name!r} inside it, which was not restored. No "
+            "sandbox was started, and nothing was deleted. To restore it, move the state directory away, and put the "
+            "backup in its place. To keep the current state, move the backup out."
+        )
     try:
         listed = set(json.loads(read_file(root / MANIFEST)))
     except FileNotFoundError:

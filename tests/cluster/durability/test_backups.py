@@ -294,6 +294,17 @@ def test_an_interrupted_backup_has_another_name_and_does_not_open(store, tmp_pat
     assert not left.exists()
 
 
+def test_a_backup_that_was_copied_into_a_state_directory_is_refused(store, tmp_path):
+    backup = settled(store, tmp_path / "monday")
+    backup.finish()
+    backup.close()
+    shutil.copytree(tmp_path / "monday", store.path / "monday")  # what cp does if the target exists
+    with pytest.raises(sl.InvalidSpec, match=r"backup 'monday' inside it, which was not restored"):
+        start(store.path)
+    shutil.rmtree(store.path / "monday")
+    start(store.path)
+
+
 def test_a_backup_is_checked_until_its_first_start_or_until_its_manifest_is_deleted(store, tmp_path):
     backup = settled(store, tmp_path / "copy")
     backup.finish()
