@@ -47,13 +47,13 @@ from superlearner.sandbox.actors.shard import method_of
 from superlearner.sandbox.actors.steps.copies import copied_step, loaded_result
 from superlearner.sandbox.actors.steps.task import Task, new_id, task_in
 from superlearner.sandbox.actors.stored_calls.failed_calls import FailingCall
-from superlearner.sandbox.actors.stored_calls.failures import SKIPPED, loaded_error
+from superlearner.sandbox.actors.stored_calls.failures import SKIPPED
 from superlearner.sandbox.actors.stored_calls.outbox import Outbox
 from superlearner.sandbox.actors.stored_calls.stored_arguments import ProxyMethod, serialize
 from superlearner.sandbox.actors.turns.turn import Turn
 from superlearner.sandbox.calls.call_texts import timer_text
 from superlearner.sandbox.calls.hook_context import START_HOOK, in_stop_hook
-from superlearner.sandbox.payloads.payload import dumps, loads
+from superlearner.sandbox.payloads.payload import dumps, loaded_error, loads
 
 __name__ = stored_as("sandbox.host.timers")
 

@@ -36,7 +36,14 @@ from superlearner.pickling.objects.layouts import pickler_with_names
 from superlearner.pickling.objects.model_upgrade import Mismatch
 from superlearner.pickling.other_python.origin import WITH_CODE, is_foreign, python_of
 from superlearner.sandbox.payloads import by_value
-from superlearner.sandbox.payloads.error_chains import Chain, add_frames, chain_of, restore_chain, with_chain
+from superlearner.sandbox.payloads.error_chains import (
+    Chain,
+    add_frames,
+    chain_of,
+    drop_tracebacks,
+    restore_chain,
+    with_chain,
+)
 from superlearner.sandbox.payloads.local_modules import is_in_environment, local_modules
 from superlearner.sandbox.payloads.parcel import LARGE, Deferred, HoldsParcel, Parcel, Payload, size_of
 from superlearner.sandbox.payloads.pickled_imports import PickledImports
@@ -257,6 +264,16 @@ def dumps_error(error: BaseException, what: str = "the error") -> bytes:
     no_chain = Chain(frames="", earlier=None, members=[])
     chain = chain_of(error, lambda earlier: _dumps_error(earlier, None, no_chain, what))
     return _dumps_error(error, error.__cause__, chain, what)
+
+
+def loaded_error(pickled: bytes) -> BaseException:
+    """Return a method's exception, or why it does not load, without its frames."""
+    try:
+        error: BaseException = loads(pickled, "the error")
+    except SuperlearnerError as unloadable:
+        return unloadable
+    drop_tracebacks(error)
+    return error
 
 
 def _dumps_error(error: BaseException, cause: BaseException | None, chain: Chain, what: str) -> bytes:

@@ -570,6 +570,14 @@ def test_a_call_that_spoils_the_state_is_undone_and_refused(simulated):
     assert (failed(simulated), bob.balance, len(bob.history), bob.is_whole().result()) == ([], 0, 0, True)
 
 
+def test_a_refusal_names_the_exception_that_it_replaces(bob):
+    with pytest.raises(
+        NotSerializable, match=r"undone.*had raised ConnectionError\('the mail server is down'\)"
+    ):
+        bob.run(lambda self: (self.spoil(), self.deposit(1))).result()
+    assert bob.balance == 0
+
+
 class Mover:
     def __init__(self):
         self.lock = threading.Lock()

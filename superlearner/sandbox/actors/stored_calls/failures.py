@@ -10,7 +10,6 @@ from superlearner.core.durability import stored_calls
 from superlearner.core.durability.failed_calls import FailedRecord, Past
 from superlearner.core.durability.timer_chains import MIN_PERIOD
 from superlearner.core.health.deliveries import count_calls, count_pending
-from superlearner.errors import SuperlearnerError
 from superlearner.otp.lowlevel import ServerProcess
 from superlearner.otp.messages import one_line
 from superlearner.sandbox.actors.stored_calls.bursts import BURST, Bursts
@@ -20,8 +19,7 @@ from superlearner.sandbox.actors.stored_calls.stored_arguments import (
 )
 from superlearner.sandbox.actors.turns.turn import Turn
 from superlearner.sandbox.calls.call_texts import entities_of
-from superlearner.sandbox.payloads.error_chains import drop_tracebacks
-from superlearner.sandbox.payloads.payload import loads
+from superlearner.sandbox.payloads.payload import loaded_error
 
 #: Maximum number of calls that are listed in the log when they are dropped together.
 _MAX_LOGGED = 100
@@ -210,13 +208,3 @@ def _log(what: str, calls: list[FailingCall] | list[FailedRecord]) -> None:
 
 def _count_timers(count: int) -> str:
     return "1 timer" if count == 1 else f"{count:,} timers"
-
-
-def loaded_error(pickled: Any) -> BaseException:
-    """Return a method's exception, or why it does not load: the call must be kept either way."""
-    try:
-        error: BaseException = loads(pickled, "the error")
-    except SuperlearnerError as unloadable:
-        return unloadable
-    drop_tracebacks(error)
-    return error

@@ -17,6 +17,7 @@ from typing import Any
 
 from superlearner.errors import SuperlearnerError, UnsavedChange
 from superlearner.otp.lowlevel import ServerProcess
+from superlearner.otp.messages import safe_repr
 from superlearner.pickling.objects.async_locks import one_call
 from superlearner.pickling.savepoints.outside_data import OutsideData
 from superlearner.sandbox.actors.method_calls import Raised, failure
@@ -24,7 +25,7 @@ from superlearner.sandbox.actors.shard import class_of
 from superlearner.sandbox.actors.timers import TimerCall, Timers
 from superlearner.sandbox.actors.turns.turn import Turn
 from superlearner.sandbox.calls.actor_messages import Delivery, MethodResult
-from superlearner.sandbox.payloads.payload import dumps_error
+from superlearner.sandbox.payloads.payload import dumps_error, loaded_error
 
 
 class Turns:
@@ -148,6 +149,9 @@ class Turns:
 
     def _keep(self, turn: Turn, outcome: MethodResult) -> Any:
         if (error := self._refusal_for_outside(turn) or turn.save()) is not None:
+            if outcome[0] == "error":
+                raised = safe_repr(loaded_error(outcome[1]))
+                error.advice = f"The method itself had raised {raised}. {error.advice}".rstrip()
             return self._refuse(turn, error)
         if turn.new_timers or turn.cancelled or turn.stored or not turn.has_caller:
             turn.changes_nothing = False
