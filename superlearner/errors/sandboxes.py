@@ -237,7 +237,7 @@ class ReloadFailed(SuperlearnerError):
     """Loading new code failed; the old code, states and specs were restored."""
 
     code = "reload_failed"
-    template = "The reload failed at {id!q} and was rolled back: {reason!w}."
+    template = "The reload failed at {id!q}, and the code was not changed: {reason!w}."
     advice = "The application keeps running as before."
 
     #: The child at which it failed.

@@ -477,7 +477,7 @@ ERRORS = [
         errors.ReloadFailed("counter", "no money"),
         "reload_failed",
         True,
-        "The reload failed at 'counter' and was rolled back: no money.",
+        "The reload failed at 'counter', and the code was not changed: no money.",
         "The application keeps running as before.",
     ),
     (

@@ -53,7 +53,7 @@ class ClassData:
             for old, new in successors.items()
             if new in self._sent and old in identity.records
             for path, variable in find_variables(old).items()
-            if _is_changed(old, path, variable)
+            if is_changed(old, path, variable)
         ]
         self._changes += known
         self._kept: list[Variable] = []
@@ -68,14 +68,15 @@ class ClassData:
                 continue
 
             cls = self._defining_class(change)
-            if cls is not None and _is_unedited(change.version, *self._sent[cls][change.path]):
+            if cls is not None and is_unedited(change.version.origin, *self._sent[cls][change.path]):
                 self._keep(cls, change)
             elif is_data(change.value) and not self._loses_nothing(cls, change):
                 edit = "no longer defines" if cls is None else "has another initial value for"
                 yield Doubt(
                     change.successor.__name__,
                     f"the new code {edit} {change.title}, so the sandbox's changes to it would be dropped",
-                    f"Keep the definition of {change.title} as it was; data is safer on self.",
+                    f"Keep the definition of {change.title} as it was. To move its value into the state, copy it in "
+                    "a new __setstate__ or code_change, and accept the edit in a later reload.",
                 )
 
     def _defining_class(self, change: Change) -> type | None:
@@ -111,7 +112,8 @@ def _assign(variable: Variable, value: Any, version: Version) -> Variable:
     return assigned
 
 
-def _is_changed(cls: type, path: str, variable: Variable) -> bool:
+def is_changed(cls: type, path: str, variable: Variable) -> bool:
+    """Return whether this sandbox has changed a variable, which a reload then carries over."""
     # What a function has in its closure or attributes, such as a decorator's cache, belongs to that function's code.
     if "/" in path or variable.name.startswith("__") or variable.is_definition():
         return False
@@ -122,13 +124,13 @@ def _is_changed(cls: type, path: str, variable: Variable) -> bool:
     return variable.version.source == COMPUTED or variable.is_edited()
 
 
-def _is_unedited(own: Version, packed: tuple[Any, ...], value: Any) -> bool:
-    """Return whether a reload brings the value that the sandbox began with."""
+def is_unedited(origin: bytes | None, packed: tuple[Any, ...], value: Any) -> bool:
+    """Return whether a program's version and value are those that the sandbox began with, whose hash is `origin`."""
     sent = Version(*packed)
-    if own.origin is None or same_origin(content_hash(value), own.origin):
+    if origin is None or same_origin(content_hash(value), origin):
         return True
     # Whenever the program changed it: a busy sandbox always has the later change.
-    return same_origin(sent.origin, own.origin) and sent.source != CHANGED
+    return same_origin(sent.origin, origin) and sent.source != CHANGED
 
 
 def is_data(value: Any) -> bool:

@@ -208,7 +208,8 @@ def _about_missing(cls: str, names: str) -> Doubt:
     return Doubt(
         cls,
         f"a new {cls} gets the attribute {names}, which a stored one lacks, as __init__ does not run again",
-        f"Set what is missing in {cls}.__setstate__, or give an immutable value as a default in the class.",
+        f"Set what is missing in {cls}.__setstate__, or give an immutable value as a default in the class. For a "
+        "rename, let __setstate__ move the old attribute's value.",
     )
 
 

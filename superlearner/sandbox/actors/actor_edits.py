@@ -48,7 +48,7 @@ def _about_timers(cls: type, method: str, count: int) -> Doubt:
         risk = f"{cls.__name__}.{method}() no longer takes the arguments of {timers}"
         return Doubt(cls.__name__, risk, f"Let {method}() take the old arguments until they have run.")
     risk = f"{cls.__name__} has no method {method}(), which {timers} would call"
-    remedy = f"Keep the method until they have run; after a rename, as an alias: {method} = new_name."
+    remedy = f"Keep the method while a timer calls it; after a rename, as an alias: {method} = new_name."
     return Doubt(cls.__name__, risk, remedy)
 
 

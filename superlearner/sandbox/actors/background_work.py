@@ -52,7 +52,7 @@ _PASSIVE = {
     "decimal": _RECREATE,
     "temporary": "A temporary directory is deleted with its OS process: keep the data on self or on shared storage.",
     "shared": "A view stays one only of a contiguous array in the state: keep that too, or store a copy().",
-    "changes": "Class attributes and globals are not part of the state: keep the data on self.",
+    "changes": "Keep such data on self, where checkpoints and reloads always keep it.",
 }
 #: Containers whose changes are detected by their length.
 _CONTAINERS = (list, dict, set, deque, bytearray)

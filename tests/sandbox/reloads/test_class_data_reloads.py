@@ -91,6 +91,59 @@ def test_an_edited_definition_is_refused_until_it_is_put_back(cluster, cell, old
     assert declare(cluster, cell(DEARER))("read") == ([2], 1, 1, True)
 
 
+@pytest.mark.slow_after(1)
+@pytest.mark.parametrize("kind", ["actor", "server", "entity"])
+@pytest.mark.parametrize(("old", "new"), [("LOG = []", "LOG = [0]"), ("items = []", "items = [0]")])
+def test_an_initial_value_is_refused_even_if_it_is_the_only_edit(cluster, cell, kind, old, new):
+    call = declare(cluster, cell(ORDERS), kind)
+    call("add")
+    with pytest.raises(ReloadFailed, match="another initial value"):
+        declare(cluster, cell(ORDERS.replace(old, new)), kind)
+    assert call("read") == ([1], 1, 1, True)
+
+
+@pytest.mark.slow
+def test_a_change_by_the_sandbox_is_no_edit(cluster, cell):
+    notebook = cell(ORDERS + "Orders.own_class = lambda self: type(self)")
+    call = declare(cluster, notebook)
+    call("add")
+    declare(cluster, notebook)
+    assert (
+        len(call("own_class").items) == len(notebook.Orders.items) == 1
+    )  # the program has received the change
+    call("add")
+    declare(cluster, notebook)
+    declare(cluster, cell(ORDERS + "Orders.own_class = lambda self: type(self)"))  # with another RANDOM
+    assert [event for event in cluster.events() if "reload" in event.kind] == []
+
+
+@pytest.mark.slow
+def test_a_global_moves_into_the_state_as_the_refusal_advises(cluster, cell):
+    source = """
+SOLD = 0
+class Till:
+    def __init__(self): self.name = "till"
+    def sell(self):
+        global SOLD
+        SOLD += 1
+        return SOLD
+"""
+    moved = """
+class Till:
+    def sell(self):
+        self.sold += 1
+        return self.sold
+"""
+    hook = "    def __setstate__(self, state): vars(self).update({'sold': SOLD} | state)"
+    till = cluster.actor(cell(source).Till, name="till")
+    till.sell().result()
+    with pytest.raises(ReloadFailed, match="copy it in a new __setstate__"):
+        cluster.sandbox("till").reload(cell(moved).Till)
+    cluster.sandbox("till").reload(cell(moved + hook).Till)
+    cluster.sandbox("till").reload(cell(moved).Till, accept_edits=["Till"])
+    assert till.sell().result() == 2
+
+
 @pytest.mark.slow
 def test_an_edit_stays_refused_after_the_sandbox_has_changed_the_variable_again(cluster, cell):
     call = declare(cluster, cell(ORDERS))
