@@ -30,7 +30,7 @@ from superlearner.core.health.state_loss import risk_of
 from superlearner.core.info import SandboxInfo
 from superlearner.errors import InvalidSpec, SuperlearnerError, in_words
 from superlearner.errors.sandboxes import DECLARE_AGAIN, is_from_other_python
-from superlearner.pickling.conversion.program_edits import edited_names
+from superlearner.pickling.classes.program_edits import edited_names
 from superlearner.sandbox.actors.server import UNNAMED_ACTOR
 
 logger = logging.getLogger(__name__)

@@ -6,6 +6,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from superlearner._util.os_compat.file_io import sync_file, sync_folder
+from superlearner._util.os_compat.files import is_own
 from superlearner._util.os_compat.own_files import refuse_replaced
 from superlearner.cluster.storage.file_format import TEMPORARY, read_file, write_file
 from superlearner.cluster.storage.privacy import GROUPS, MANIFEST, SANDBOXES
@@ -39,11 +40,12 @@ def refuse_altered_backup(root: Path) -> None:
 
     It also raises if a backup is inside `root`, which is where ``cp`` puts it if `root` exists.
     """
-    if nested := min(root.glob(f"*/{MANIFEST}"), default=None):
+    # A shared folder may hold other users' backups.
+    if nested := min((path for path in root.glob(f"*/{MANIFEST}") if is_own(path.lstat())), default=None):
         raise InvalidSpec(
             f"state_dir={str(root)!r} has the backup {nested.parent.name!r} inside it, which was not restored. No "
-            "sandbox was started, and nothing was deleted. To restore it, move the state directory away, and put the "
-            "backup in its place. To keep the current state, move the backup out."
+            "sandbox was started, and nothing was deleted. Move the backup out. The next start then keeps the "
+            "current state, unless you first replace the state directory with the backup."
         )
     try:
         listed = set(json.loads(read_file(root / MANIFEST)))

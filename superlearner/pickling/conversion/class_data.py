@@ -53,7 +53,7 @@ class ClassData:
             for old, new in successors.items()
             if new in self._sent and old in identity.records
             for path, variable in find_variables(old).items()
-            if is_changed(old, path, variable)
+            if _is_changed(old, path, variable)
         ]
         self._changes += known
         self._kept: list[Variable] = []
@@ -68,7 +68,7 @@ class ClassData:
                 continue
 
             cls = self._defining_class(change)
-            if cls is not None and is_unedited(change.version.origin, *self._sent[cls][change.path]):
+            if cls is not None and _is_unedited(change.version, *self._sent[cls][change.path]):
                 self._keep(cls, change)
             elif is_data(change.value) and not self._loses_nothing(cls, change):
                 edit = "no longer defines" if cls is None else "has another initial value for"
@@ -112,8 +112,7 @@ def _assign(variable: Variable, value: Any, version: Version) -> Variable:
     return assigned
 
 
-def is_changed(cls: type, path: str, variable: Variable) -> bool:
-    """Return whether this sandbox has changed a variable, which a reload then carries over."""
+def _is_changed(cls: type, path: str, variable: Variable) -> bool:
     # What a function has in its closure or attributes, such as a decorator's cache, belongs to that function's code.
     if "/" in path or variable.name.startswith("__") or variable.is_definition():
         return False
@@ -124,13 +123,13 @@ def is_changed(cls: type, path: str, variable: Variable) -> bool:
     return variable.version.source == COMPUTED or variable.is_edited()
 
 
-def is_unedited(origin: bytes | None, packed: tuple[Any, ...], value: Any) -> bool:
-    """Return whether a program's version and value are those that the sandbox began with, whose hash is `origin`."""
+def _is_unedited(own: Version, packed: tuple[Any, ...], value: Any) -> bool:
+    """Return whether a reload brings the value that the sandbox began with."""
     sent = Version(*packed)
-    if origin is None or same_origin(content_hash(value), origin):
+    if own.origin is None or same_origin(content_hash(value), own.origin):
         return True
     # Whenever the program changed it: a busy sandbox always has the later change.
-    return same_origin(sent.origin, origin) and sent.source != CHANGED
+    return same_origin(sent.origin, own.origin) and sent.source != CHANGED
 
 
 def is_data(value: Any) -> bool:

@@ -14,10 +14,10 @@ from superlearner.otp import Runtime, as_application
 from superlearner.otp.application import in_durable_sandbox
 from superlearner.otp.lowlevel import ClassHost, snapshots
 from superlearner.pickling.classes import identity as class_identity
+from superlearner.pickling.classes.program_edits import StoredCode, stored_code
 from superlearner.pickling.classes.reloads import Reload, TrialPassed, reloading
 from superlearner.pickling.classes.variables import unpickling
 from superlearner.pickling.conversion.conversion import collect_discarded, stored_functions
-from superlearner.pickling.conversion.program_edits import StoredCode, stored_code
 from superlearner.sandbox.actors.background_work import passive
 from superlearner.sandbox.actors.class_mismatches import ClassMismatches, converted_arguments
 from superlearner.sandbox.actors.held_actors import held_actors

@@ -571,11 +571,11 @@ def test_a_call_that_spoils_the_state_is_undone_and_refused(simulated):
 
 
 def test_a_refusal_names_the_exception_that_it_replaces(bob):
-    with pytest.raises(
-        NotSerializable, match=r"undone.*had raised ConnectionError\('the mail server is down'\)"
-    ):
+    with pytest.raises(NotSerializable, match=r"undone.*had raised ConnectionError: the mail server is down"):
         bob.run(lambda self: (self.spoil(), self.deposit(1))).result()
     assert bob.balance == 0
+    refusal = bob.run(lambda self: (self.spoil(), {}["key" * 100_000])).exception()
+    assert (type(refusal), len(str(refusal)) < 1000) == (NotSerializable, True)
 
 
 class Mover:

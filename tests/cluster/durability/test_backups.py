@@ -294,12 +294,15 @@ def test_an_interrupted_backup_has_another_name_and_does_not_open(store, tmp_pat
     assert not left.exists()
 
 
-def test_a_backup_that_was_copied_into_a_state_directory_is_refused(store, tmp_path):
+def test_a_backup_that_was_copied_into_a_state_directory_is_refused(store, tmp_path, monkeypatch):
     backup = settled(store, tmp_path / "monday")
     backup.finish()
     backup.close()
     shutil.copytree(tmp_path / "monday", store.path / "monday")  # what cp does if the target exists
     with pytest.raises(sl.InvalidSpec, match=r"backup 'monday' inside it, which was not restored"):
+        start(store.path)
+    with monkeypatch.context() as patch:  # as another user of a shared folder
+        patch.setattr("superlearner.cluster.storage.backup_manifest.is_own", lambda _status: False)
         start(store.path)
     shutil.rmtree(store.path / "monday")
     start(store.path)

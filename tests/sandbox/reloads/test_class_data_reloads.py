@@ -91,30 +91,12 @@ def test_an_edited_definition_is_refused_until_it_is_put_back(cluster, cell, old
     assert declare(cluster, cell(DEARER))("read") == ([2], 1, 1, True)
 
 
-@pytest.mark.slow_after(1)
-@pytest.mark.parametrize("kind", ["actor", "server", "entity"])
-@pytest.mark.parametrize(("old", "new"), [("LOG = []", "LOG = [0]"), ("items = []", "items = [0]")])
-def test_an_initial_value_is_refused_even_if_it_is_the_only_edit(cluster, cell, kind, old, new):
-    call = declare(cluster, cell(ORDERS), kind)
-    call("add")
-    with pytest.raises(ReloadFailed, match="another initial value"):
-        declare(cluster, cell(ORDERS.replace(old, new)), kind)
-    assert call("read") == ([1], 1, 1, True)
-
-
 @pytest.mark.slow
-def test_a_change_by_the_sandbox_is_no_edit(cluster, cell):
-    notebook = cell(ORDERS + "Orders.own_class = lambda self: type(self)")
-    call = declare(cluster, notebook)
-    call("add")
-    declare(cluster, notebook)
-    assert (
-        len(call("own_class").items) == len(notebook.Orders.items) == 1
-    )  # the program has received the change
-    call("add")
-    declare(cluster, notebook)
-    declare(cluster, cell(ORDERS + "Orders.own_class = lambda self: type(self)"))  # with another RANDOM
-    assert [event for event in cluster.events() if "reload" in event.kind] == []
+def test_an_unedited_declaration_keeps_a_global_that_was_edited_before_the_sandbox_changed_it(cluster, cell):
+    declare(cluster, cell(ORDERS))
+    edited = ORDERS.replace("LOG = []", "LOG = [0]")
+    declare(cluster, cell(edited))("add")
+    assert declare(cluster, cell(edited))("read") == ([1], 1, 2, True)
 
 
 @pytest.mark.slow

@@ -38,8 +38,8 @@ from superlearner.errors import (
     no_such_node,
 )
 from superlearner.errors.sandboxes import DECLARE_AGAIN, is_from_other_python, needs_reload
+from superlearner.pickling.classes.program_edits import CodeComparison, StoredCode, edited_names
 from superlearner.pickling.conversion.doubtful_edits import about_unmatched
-from superlearner.pickling.conversion.program_edits import CodeComparison, StoredCode, edited_names
 from superlearner.sandbox.actors.server import ActorClass, setup_of, with_setup
 from superlearner.sandbox.payloads import imported_code, payload
 from superlearner.sandbox.payloads.by_value import objects_in

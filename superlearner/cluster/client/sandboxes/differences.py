@@ -22,8 +22,8 @@ from superlearner.otp import GenServer
 from superlearner.otp.application import ByPath
 from superlearner.otp.supervisor import is_subclass
 from superlearner.pickling.classes.fingerprints import is_library_code
+from superlearner.pickling.classes.program_edits import CodeComparison
 from superlearner.pickling.conversion.pinning import Contents, has_hooks
-from superlearner.pickling.conversion.program_edits import CodeComparison
 from superlearner.pickling.objects.model_upgrade import field_names
 from superlearner.pickling.objects.references import is_value_class
 from superlearner.sandbox.actors.server import setup_of

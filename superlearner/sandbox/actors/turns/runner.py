@@ -15,9 +15,10 @@ from concurrent.futures import Executor
 from contextvars import copy_context
 from typing import Any
 
+from superlearner._util.value_text import cut
 from superlearner.errors import SuperlearnerError, UnsavedChange
 from superlearner.otp.lowlevel import ServerProcess
-from superlearner.otp.messages import safe_repr
+from superlearner.otp.messages import one_line
 from superlearner.pickling.objects.async_locks import one_call
 from superlearner.pickling.savepoints.outside_data import OutsideData
 from superlearner.sandbox.actors.method_calls import Raised, failure
@@ -26,6 +27,9 @@ from superlearner.sandbox.actors.timers import TimerCall, Timers
 from superlearner.sandbox.actors.turns.turn import Turn
 from superlearner.sandbox.calls.actor_messages import Delivery, MethodResult
 from superlearner.sandbox.payloads.payload import dumps_error, loaded_error
+
+#: Maximum characters of a method's exception in the refusal that replaces it.
+_MAX_QUOTED = 200
 
 
 class Turns:
@@ -150,7 +154,7 @@ class Turns:
     def _keep(self, turn: Turn, outcome: MethodResult) -> Any:
         if (error := self._refusal_for_outside(turn) or turn.save()) is not None:
             if outcome[0] == "error":
-                raised = safe_repr(loaded_error(outcome[1]))
+                raised = cut(one_line(loaded_error(outcome[1])).partition("\n")[0], _MAX_QUOTED)
                 error.advice = f"The method itself had raised {raised}. {error.advice}".rstrip()
             return self._refuse(turn, error)
         if turn.new_timers or turn.cancelled or turn.stored or not turn.has_caller:

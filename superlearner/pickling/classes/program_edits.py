@@ -26,8 +26,7 @@ from superlearner.pickling.classes.fingerprints import (
 )
 from superlearner.pickling.classes.identity import ClassId, identify
 from superlearner.pickling.classes.lazy_imports import import_for
-from superlearner.pickling.classes.versions import COMPUTED, INITIAL, RELOADED, Version, same_origin
-from superlearner.pickling.conversion.class_data import is_changed, is_data, is_unedited
+from superlearner.pickling.classes.versions import COMPUTED, INITIAL, RELOADED, same_origin
 
 #: By the path of a variable: the content hashes that its value may have in the program that sent it. There are
 #: none if it cannot be compared.
@@ -37,8 +36,6 @@ StoredCode = dict[ClassId, VariableHashes]
 _DECLARATIONS = ""
 #: In place of a path: the methods that initialise an object of the class.
 _CONSTRUCTOR = "()"
-#: Before the path of a variable that the sandbox has changed: its initial value.
-_INITIALLY = "="
 
 
 def stored_code(pickled: Iterable[Update] = ()) -> StoredCode:
@@ -216,7 +213,7 @@ def _used_by(function: FunctionType) -> dict[str, Any]:
 
 
 def _received_variables(cls: type) -> VariableHashes:
-    """Hash the variables of a class. Those that the sandbox has changed are its state, so only their origins count."""
+    """Hash the variables of a class, except those that the sandbox has changed: they are its state."""
     hashes = {_DECLARATIONS: _declarations(cls), _CONSTRUCTOR: [content_hash(_constructors(cls))]}
     for path, variable in find_variables(cls).items():
         hashes[path] = []
@@ -229,12 +226,9 @@ def _received_variables(cls: type) -> VariableHashes:
         ):
             continue  # the generated methods of a dataclass with slots refer to its discarded original
         origin, source, *_ = variable.version
-        if origin is None:
+        if origin is None or source == COMPUTED or variable.is_edited():
             continue
-        if source == COMPUTED or variable.is_edited():
-            if origin and is_data(variable.value) and is_changed(cls, path, variable):
-                hashes[_INITIALLY + path] = [origin]
-        elif source == INITIAL:
+        if source == INITIAL:
             hashes[path] = [origin]
         elif type(variable.value) in SCALARS or is_code(variable.value):
             hashes[path] = [content_hash(variable.value)]  # a notebook may have edited it since its origin
@@ -261,21 +255,11 @@ def _edited_variables(cls: type, hashes: VariableHashes) -> Iterator[str]:
     for path, variable in variables.items():
         if path not in hashes and _is_sent_attribute(cls, variable):
             yield _display_name(cls, path)
-        if _has_other_origin(variable, hashes.get(_INITIALLY + path, ())):
-            yield _display_name(cls, path)
         if not hashes.get(path):
             continue
         own = content_hash(variable.value)
         if not any(same_origin(own, stored) for stored in hashes[path]) and not _holds_proxy(variable.value):
             yield _display_name(cls, path)
-
-
-def _has_other_origin(variable: Variable, origins: Iterable[bytes]) -> bool:
-    """Return whether a reload would give a variable that the sandbox has changed another initial value."""
-    # This program has no version of a variable that it has not sent yet.
-    version = variable.version if variable.key in variable.versions else Version(None, INITIAL, 0)
-    is_other = not all(is_unedited(origin, version.packed(), variable.value) for origin in origins)
-    return is_other and not _holds_proxy(variable.value)
 
 
 def _is_sent_attribute(cls: type, variable: Variable) -> bool:
