@@ -102,11 +102,13 @@ def _reloaded_versions(cls: type, values: Values) -> Values:
     """Return `values` with the versions that they have once a reload has replaced the variables of a class."""
     before = find_variables(cls)
     reloaded = {}
-    for path, ((origin, *_), value) in values.items():
+    for path, (packed, value) in values.items():
+        sent = Version(*packed)
         earlier = _earlier_origins(before[path]) if path in before else []
-        replaced = [old for old in dict.fromkeys(earlier) if old and not same_origin(old, origin)]
+        replaced = [old for old in dict.fromkeys(earlier) if old and not same_origin(old, sent.origin)]
         superseded = tuple(replaced[-_MAX_SUPERSEDED:])
-        reloaded[path] = Version(origin, RELOADED, time.time_ns(), superseded).packed(), value
+        version = Version(sent.origin, RELOADED, time.time_ns(), superseded, assigned=sent.assigned)
+        reloaded[path] = version.packed(), value
     return reloaded
 
 

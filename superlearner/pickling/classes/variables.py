@@ -14,6 +14,7 @@ from superlearner._util.stored_names import stored_as
 from superlearner.pickling.classes import identity, virtual_subclasses
 from superlearner.pickling.classes.class_state import (
     Update,
+    content_hash,
     is_in_program,
     record_versions,
     replace_attributes,
@@ -53,6 +54,8 @@ def reduce_class(
         version = variable.version
         if variable.is_edited():
             source = CHANGED if is_in_program(record) else COMPUTED
+            if source == CHANGED:
+                version = version._replace(assigned=content_hash(variable.value))
             version = variable.record(version.changed(source, time.time_ns()))
         values[path] = version.packed(), variable.value
     state = virtual_subclasses.with_registrations(cls, with_members(cls, state), by_name)

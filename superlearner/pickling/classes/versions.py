@@ -23,11 +23,15 @@ class Version(NamedTuple):
     superseded: tuple[bytes, ...] = ()
     #: For a sandbox's change: the `since` of the last change that its holder has received, which may be this one.
     base: int = 0
+    #: The hash of the last value that a program has changed it to, as by running an edited cell.
+    assigned: bytes | None = None
 
     def packed(self) -> tuple[Any, ...]:
         """Return the plain tuple that messages and checkpoints contain."""
-        if self.base:
+        if self.assigned:
             return tuple(self)
+        if self.base:
+            return self[:5]
         return self[:4] if self.superseded else self[:3]
 
     @property

@@ -126,7 +126,10 @@ def _is_changed(cls: type, path: str, variable: Variable) -> bool:
 def _is_unedited(own: Version, packed: tuple[Any, ...], value: Any) -> bool:
     """Return whether a reload brings the value that the sandbox began with."""
     sent = Version(*packed)
-    if own.origin is None or same_origin(content_hash(value), own.origin):
+    if own.origin is None:
+        return True
+    # A notebook keeps the origin of a global when its cell is edited.
+    if same_origin(sent_hash := content_hash(value), own.origin) or sent_hash == own.assigned:
         return True
     # Whenever the program changed it: a busy sandbox always has the later change.
     return same_origin(sent.origin, own.origin) and sent.source != CHANGED

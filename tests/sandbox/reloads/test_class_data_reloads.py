@@ -91,12 +91,23 @@ def test_an_edited_definition_is_refused_until_it_is_put_back(cluster, cell, old
     assert declare(cluster, cell(DEARER))("read") == ([2], 1, 1, True)
 
 
-@pytest.mark.slow
-def test_an_unedited_declaration_keeps_a_global_that_was_edited_before_the_sandbox_changed_it(cluster, cell):
-    declare(cluster, cell(ORDERS))
-    edited = ORDERS.replace("LOG = []", "LOG = [0]")
-    declare(cluster, cell(edited))("add")
-    assert declare(cluster, cell(edited))("read") == ([1], 1, 2, True)
+@pytest.mark.slow_after(1)
+@pytest.mark.parametrize("way", ["accepted", "reloaded", "replaced"])
+def test_an_edited_global_is_the_definition_from_then_on(cluster, cell, way):
+    call = declare(cluster, cell(ORDERS))
+    edited = DEARER.replace("LOG = []", "LOG = [0]")
+    if way == "accepted":
+        call("add")
+    options = {"accept_edits": ["Orders"]} if way == "accepted" else {}
+    if_exists = "replace" if way == "replaced" else "reload"
+    cluster.actor(cell(edited).Orders, name="orders", if_exists=if_exists, **options).add().result()
+
+    for price in (2, 3, 4):
+        prices, _, logged, _ = declare(cluster, cell(edited.replace("return 2", f"return {price}")))("read")
+        assert (prices[-1], logged) == (price, 2)
+        cluster.chaos.kill_sandbox("orders")
+    with pytest.raises(ReloadFailed, match="another initial value for the global LOG"):
+        declare(cluster, cell(ORDERS.replace("LOG = []", "LOG = [1]")))
 
 
 @pytest.mark.slow
