@@ -266,7 +266,7 @@ def dumps_error(error: BaseException, what: str = "the error") -> bytes:
     return _dumps_error(error, error.__cause__, chain, what)
 
 
-def loaded_error(pickled: bytes) -> BaseException:
+def loaded_error(pickled: Payload) -> BaseException:
     """Return a method's exception, or why it does not load, without its frames."""
     try:
         error: BaseException = loads(pickled, "the error")
