@@ -18,6 +18,7 @@ from superlearner.teaching.grading.kernel_history import NOTEBOOK
 from superlearner.teaching.grading.verdicts import judge
 from superlearner.testing import VirtualCluster
 from superlearner.testing.virtual import browser
+from superlearner.views.panels.panel import Panel
 from tests.support.teaching.failure_standard import assert_explains_itself
 from tests.support.teaching.lesson_kit import cells_of, to_try, untouched_verdicts, verdicts
 
@@ -65,6 +66,7 @@ def play(monkeypatch, capsys):
     """Run cells in this interpreter; return each with its output and the text of its result."""
     monkeypatch.setattr(sl, "connect", browser.connect)
     monkeypatch.setattr(NOTEBOOK, "_memories", {})  # each is a new notebook
+    panels = set()
 
     def run(sources: list[str]) -> list[tuple[str, str]]:
         names, played = {"__name__": "__main__"}, []
@@ -78,11 +80,14 @@ def play(monkeypatch, capsys):
             shown = ast.fix_missing_locations(ast.Expression(result))
             value = eval(compile(shown, file, "eval"), names)
             played.append((source, f"{capsys.readouterr().out}\n{value}"))
+            panels.update(one for one in (value, *names.values()) if isinstance(one, Panel))
         if "panel" in names:
             names["panel"].close()
         return played
 
     yield run
+    for panel in panels:  # a notebook keeps them open until its kernel ends
+        panel.close()
     browser.connect().close()
 
 
